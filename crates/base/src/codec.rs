@@ -43,6 +43,12 @@ pub trait Stored: Serialize + DeserializeOwned {
     /// The structs in it that had fewer fields in older versions.
     const GROWN: &'static [Grown] = &[];
 
+    /// The version of this value's encoding. A type on a hot path skips its empty new fields itself, and then names the
+    /// older version here. That saves the trial encodings of [`Stored::OLDEST`].
+    fn written_version(&self) -> u8 {
+        Self::VERSION
+    }
+
     /// Decodes the body of an older version. Its checksum has been checked.
     fn upgrade(version: u8, body: &[u8]) -> Result<Self, CodecError> {
         decode_grown(version, body)
@@ -109,7 +115,7 @@ pub fn seal<T: Stored>(value: &T) -> Result<Vec<u8>, CodecError> {
             }
         }
     }
-    encode(T::NAME, T::VERSION, value)
+    encode(T::NAME, value.written_version(), value)
 }
 
 /// Two lower-case digits for each byte.

@@ -22,7 +22,7 @@ use crate::store::{AccessError, Alive, AuthorizedStore, Caller, Consistency, Sto
 fn as_reply(error: WriteError) -> Result<Reply, AccessError> {
     match &error {
         WriteError::Refused(Refusal::QuotaExceeded { .. } | Refusal::ReviewRequired { .. })
-        | WriteError::RightsChanged
+        | WriteError::RightsChanged(_)
         | WriteError::Failed(_) => Err(as_error(error)),
         WriteError::Refused(refusal) => Ok(refusal.into()),
     }
@@ -41,14 +41,14 @@ impl Raft {
     /// # Errors
     /// [`Error::Unknown`] if the command may have been applied (R3). After any other error it was not.
     pub async fn propose(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<Response> {
-        self.propose_typed(origin, command).await.map(Response::from)
+        self.propose_typed(origin.into(), command).await.map(Response::from)
     }
 }
 
 impl Store {
     /// See [`Store::write_typed`].
     pub async fn write(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<Response> {
-        self.write_typed(origin, command).await.map(Response::from)
+        self.write_typed(origin.into(), command).await.map(Response::from)
     }
 
     /// Waits in the queue of a lock, and returns the fence, or `None` when the wait is over. If `stopping` is ready
@@ -61,12 +61,12 @@ impl Store {
         wait: Option<Duration>,
         stopping: impl Future<Output = ()>,
     ) -> Result<Option<u64>> {
-        self.lock_typed(origin, lock, session, wait, stopping).await.map_err(WriteError::untyped)
+        self.lock_typed(origin.into(), lock, session, wait, stopping).await.map_err(WriteError::untyped)
     }
 
     /// Creates a session, and returns it with its first lease. Returns `None` if the quota is used up.
     pub async fn create_session(&self, origin: Origin, new: NewSession, quota: Option<Quota>) -> Result<Option<Alive>> {
-        self.create_session_typed(origin, new, quota).await.map_err(WriteError::untyped)
+        self.create_session_typed(origin.into(), new, quota).await.map_err(WriteError::untyped)
     }
 }
 
@@ -78,7 +78,7 @@ impl AuthorizedStore {
         request: Option<RequestId>,
         command: Command,
     ) -> Result<Reply, AccessError> {
-        self.write_typed(caller, request, command).await.or_else(as_reply)
+        self.write_typed(caller, request.map(Into::into), command).await.or_else(as_reply)
     }
 
     /// See [`AuthorizedStore::write_with_typed`].
@@ -89,7 +89,7 @@ impl AuthorizedStore {
         command: Command,
         options: &WriteOptions,
     ) -> Result<Reply, AccessError> {
-        self.write_with_typed(caller, request, command, options).await.or_else(as_reply)
+        self.write_with_typed(caller, request.map(Into::into), command, options).await.or_else(as_reply)
     }
 
     /// See [`AuthorizedStore::write_catalog_typed`].
@@ -99,7 +99,7 @@ impl AuthorizedStore {
         request: Option<RequestId>,
         command: Command,
     ) -> Result<Reply, AccessError> {
-        self.write_catalog_typed(caller, request, command).await.or_else(as_reply)
+        self.write_catalog_typed(caller, request.map(Into::into), command).await.or_else(as_reply)
     }
 
     /// See [`AuthorizedStore::sync_typed`].
@@ -109,7 +109,7 @@ impl AuthorizedStore {
         request: Option<RequestId>,
         command: Command,
     ) -> Result<Reply, AccessError> {
-        self.sync_typed(caller, request, command).await.or_else(as_reply)
+        self.sync_typed(caller, request.map(Into::into), command).await.or_else(as_reply)
     }
 
     /// See [`AuthorizedStore::commit_typed`].
@@ -120,12 +120,23 @@ impl AuthorizedStore {
         commit: Commit,
         options: &WriteOptions,
     ) -> Result<Reply, AccessError> {
-        self.commit_typed(caller, request, commit, options).await.or_else(as_reply)
+        self.commit_typed(caller, request.map(Into::into), commit, options).await.or_else(as_reply)
     }
 
     /// See [`AuthorizedStore::dry_run_typed`].
     pub async fn dry_run(&self, caller: &Caller, commit: Commit) -> Result<Reply, AccessError> {
         self.dry_run_typed(caller, commit).await.or_else(as_reply)
+    }
+
+    /// See [`AuthorizedStore::create_session_typed`].
+    pub async fn create_session(
+        &self,
+        caller: &Caller,
+        request: Option<RequestId>,
+        new: NewSession,
+        quota: Option<Quota>,
+    ) -> Result<Option<Alive>, AccessError> {
+        self.create_session_typed(caller, request.map(Into::into), new, quota).await.map_err(WriteError::untyped)
     }
 
     /// See [`AuthorizedStore::lock_typed`].
@@ -137,7 +148,7 @@ impl AuthorizedStore {
         session: Uuid,
         wait: Option<Duration>,
     ) -> Result<Option<u64>, AccessError> {
-        self.lock_typed(caller, request, lock, session, wait).await.map_err(WriteError::untyped)
+        self.lock_typed(caller, request.map(Into::into), lock, session, wait).await.map_err(WriteError::untyped)
     }
 }
 

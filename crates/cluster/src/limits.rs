@@ -19,7 +19,7 @@ pub const DNS_PORT_TRIES: usize = 16;
 
 // --- Access control --------------------------------------------------------------------------------------------------
 
-/// How often a write checks its rights again, if they change while it runs.
+/// How often a write checks its rights again at least, if they change while it runs.
 pub const RIGHTS_TRIES: usize = 4;
 /// How long a server tries to confirm rights with its leader, if its own state may answer as well.
 pub(crate) const TOKEN_CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
@@ -534,8 +534,8 @@ pub(crate) const ROOT_TOO_EARLY: Duration = Duration::from_secs(24 * 60 * 60);
 pub(crate) const EARLIEST_TIME: u64 = 1_767_225_600;
 /// The cross-signed roots that come with a certificate. Some libraries accept at most six between it and their root.
 pub(crate) const CROSS_SIGNED_ROOTS: usize = 5;
-/// How long a write waits for the revocation that has overtaken it, before it asks the leader.
-pub(crate) const REVOCATION_WAIT: Duration = Duration::from_millis(500);
+/// How long a write is authorized again and again, while the permissions or the folder rules of its own caller keep changing.
+pub(crate) const REAUTHORIZE_TIMEOUT: Duration = Duration::from_secs(10);
 
 // --- Folders ---------------------------------------------------------------------------------------------------------
 

@@ -111,6 +111,14 @@ pub const MAX_INCARNATIONS: usize = 16_384;
 /// Answers that are remembered for all incarnations, about 40 MiB. The least recently used incarnation is forgotten
 /// first. This is many times [`OPEN_REQUESTS`], so an incarnation in use is not forgotten.
 pub const MAX_ANSWERS: usize = 262_144;
+/// A remembered answer of this size, with its key, is never forgotten for lack of bytes.
+pub(crate) const SMALL_ANSWER: u64 = 128;
+/// The bytes of all remembered answers. The largest one is forgotten first. The small ones fill at most half.
+pub(crate) const MAX_ANSWER_BYTES: u64 = 2 * SMALL_ANSWER * MAX_ANSWERS as u64;
+/// Revocations that the state remembers. A write that more of them overtake is authorized again.
+pub(crate) const MAX_REVOCATIONS: usize = 8_192;
+/// The bytes of a rule's prefix that a revocation keeps.
+pub(crate) const MAX_REVOKED_PREFIX: usize = 256;
 /// An incarnation is forgotten after this idle time, in log time (W of R3). An agent stops repeating after half of it.
 pub const REQUEST_MEMORY: Duration = Duration::from_secs(10 * 60);
 

@@ -148,7 +148,7 @@ impl SyncService {
             }
             // Consul answers 500 to an invalid registration.
             let command = validated(request.command, caller.datacenter()).map_err(|why| Failure::refused(500, why))?;
-            match self.store.sync_typed(&caller, request.id, command).await {
+            match self.store.sync_typed(&caller, request.id.map(Into::into), command).await {
                 Err(WriteError::Refused(refusal)) => Err(Failure::refused(500, refusal.to_string())),
                 Err(error) => Err(error.untyped().into()),
                 Ok(Reply::Forgotten) => Err(Error::Unknown("the request id is too old to be remembered".into()).into()),

@@ -21,7 +21,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::Call;
 use crate::state::refusal::{EncodedResponse, TypedResponse};
-use crate::state::{Command, Origin, Reply, RequestId};
+use crate::state::{Command, GuardedOrigin, ISOLATION_VERSION, Reply, RequestId};
 use crate::sync::MutexExt;
 use crate::world::Instant;
 
@@ -178,7 +178,7 @@ impl Raft {
     }
 
     /// [`Raft::propose`] with a request id on the leader, too. So it learns the outcome of a write that an election meets.
-    pub(crate) async fn propose_repeatable(&self, origin: Origin, command: &Command) -> Result<TypedResponse> {
+    pub(crate) async fn propose_repeatable(&self, origin: GuardedOrigin, command: &Command) -> Result<TypedResponse> {
         self.require_version(command.first_version()).await?;
         self.propose_anywhere(origin, command, true).await
     }
@@ -186,10 +186,12 @@ impl Raft {
     /// Has the leader write, wherever it is.
     pub(super) async fn propose_anywhere(
         &self,
-        origin: Origin,
+        mut origin: GuardedOrigin,
         command: &Command,
         needs_id: bool,
     ) -> Result<TypedResponse> {
+        // An older server could not read a guard.
+        origin.guard.take_if(|_| self.view().state.cluster_version() < ISOLATION_VERSION);
         let mut carrying = Carrying { raft: self, origin, needs_id, own: None, copies: 0, lost: None };
         let start = self.inner.world.clock.now();
         loop {
@@ -220,7 +222,7 @@ impl Raft {
 struct Carrying<'a> {
     raft: &'a Raft,
     /// The id and the rights that came with the write.
-    origin: Origin,
+    origin: GuardedOrigin,
     /// Whether it gets an id even if this server leads.
     needs_id: bool,
     /// The id that this server gave to the write.
@@ -241,11 +243,12 @@ impl Carrying<'_> {
         };
         match leader {
             Leader::Here => {
-                let outcome = self.raft.propose_here(Origin { request: id, ..self.origin }, command).await;
+                let outcome = self.raft.propose_here(GuardedOrigin { request: id, ..self.origin }, command).await;
                 outcome.map_err(Failed::answered)
             }
             Leader::There(node, member) => {
-                let write = Write { request: id, command: command.clone(), rights: self.origin.rights };
+                let GuardedOrigin { rights, guard, .. } = self.origin;
+                let write = Write { request: id, command: command.clone(), rights, guard };
                 let asking = std::pin::pin!(self.raft.ask_leader::<call::Write>((*node, member), &write));
                 self.raft.forwarded(*node, asking).await.map(EncodedResponse::decode)
             }

@@ -22,7 +22,7 @@ use super::types::{
 use crate::codec::{self, CodecError, Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::{Command, RequestId};
+use crate::state::{Command, Guard, ISOLATION_VERSION, RequestId};
 use crate::storage::wal::{EntryKind, LogEntry, Position};
 
 /// Raft's rows of the table of calls, with their messages.
@@ -67,7 +67,6 @@ stored!(Transferred, "transfer answer", version 1);
 stored!(SnapshotHead, "snapshot head", version 1);
 stored!(SnapshotRows, "snapshot rows", version 1);
 stored!(SnapshotTaken, "snapshot answer", version 1);
-stored!(Write, "forwarded write", version 1);
 stored!(ReadIndex, "read index", version 1);
 stored!(Greeting, "greeting", version 1);
 stored!(Join, "join message", version 1);
@@ -440,6 +439,18 @@ pub(super) struct Write {
     pub request: Option<RequestId>,
     pub command: Command,
     pub rights: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guard: Option<Guard>,
+}
+
+impl Stored for Write {
+    const NAME: &'static str = "forwarded write";
+    const VERSION: u8 = ISOLATION_VERSION;
+    const GROWN: &'static [Grown] = &[Grown { name: "Write", until: 9, fields: 3 }];
+
+    fn written_version(&self) -> u8 {
+        if self.guard.is_some() { Self::VERSION } else { 1 }
+    }
 }
 
 /// The answer to a request for a read index. A server must have applied this index before it answers reads that were

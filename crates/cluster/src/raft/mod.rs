@@ -71,7 +71,7 @@ use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::folder::Stamp;
 use crate::state::refusal::TypedResponse;
-use crate::state::{BASE_VERSION, Command, Entry, Origin};
+use crate::state::{BASE_VERSION, Command, Entry, GuardedEntry, GuardedOrigin};
 use crate::storage::{CURE, CheckpointStore, Wal};
 use crate::world::{Instant, Task, World};
 use checkpointer::Checkpointer;
@@ -284,7 +284,7 @@ impl Raft {
     /// [`Error::TooLarge`] if it does not fit into a log entry. [`Error::Request`] if not all servers support it.
     pub(crate) async fn propose_typed(
         &self,
-        origin: impl Into<Origin>,
+        origin: impl Into<GuardedOrigin>,
         command: impl Borrow<Command>,
     ) -> Result<TypedResponse> {
         // An older leader could not read the command, and would not say why.
@@ -293,7 +293,7 @@ impl Raft {
     }
 
     /// [`Raft::propose`] on the leader.
-    async fn propose_here(&self, origin: Origin, command: &Command) -> Result<TypedResponse> {
+    async fn propose_here(&self, origin: GuardedOrigin, command: &Command) -> Result<TypedResponse> {
         let inner = &*self.inner;
         self.accepts_writes()?;
         let proposal = inner.seal(self.log_clock().await?, origin, command.clone())?;
@@ -489,19 +489,20 @@ impl Inner {
     }
 
     /// Stamps and encodes an entry, once for the log and every follower.
-    fn seal(&self, clock: LogClock, origin: Origin, command: Command) -> Result<Proposal> {
-        let Origin { request, rights } = origin;
+    fn seal(&self, clock: LogClock, origin: GuardedOrigin, command: Command) -> Result<Proposal> {
+        let GuardedOrigin { request, rights, guard } = origin;
         let command = match self.published.view().state.needs_time(&command) {
             true => command.annotated(Stamp { time: self.world.clock.wall().0, ..Stamp::default() }, None)?,
             false => command,
         };
+        let version = command.first_version();
         let entry = Entry { time: clock.at(self.world.clock.now()), request, command, rights };
-        let sealed = codec::seal(&entry).map_err(|e| Error::TooLarge(e.to_string()))?;
+        let sealed = codec::seal(&GuardedEntry { entry, guard }).map_err(|e| Error::TooLarge(e.to_string()))?;
         // The message that carries it to a follower has the same limit, and a head.
         if sealed.len() > codec::MAX_SEALED - limits::KIB {
             return Err(Error::TooLarge(format!("the write has {} bytes in the log: split it", sealed.len())));
         }
-        upgrade::require(&self.published.view().state, entry.command.first_version().max(codec::version(&sealed)))?;
+        upgrade::require(&self.published.view().state, version.max(codec::version(&sealed)))?;
         Ok(Proposal(sealed.into()))
     }
 

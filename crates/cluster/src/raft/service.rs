@@ -21,7 +21,7 @@ use super::{Inner, Raft, snapshot, upgrade};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
 use crate::rpc::{self, Call, CallKind, Peer, Receiver, Sender, StreamKind, unknown_call};
-use crate::state::{Origin, STATE_FORMAT};
+use crate::state::{GuardedOrigin, STATE_FORMAT};
 use crate::sync::{Mutex, MutexExt};
 
 #[derive(Clone, Default)]
@@ -109,10 +109,10 @@ impl rpc::Service for Service {
             }
             Some(CallKind::Recall) => self.among_members(&peer).await?.recall(peer.node, &body),
             Some(CallKind::Write) => {
-                let Write { request, command, rights } = call::Write::decode_request(&body)?;
+                let Write { request, command, rights, guard } = call::Write::decode_request(&body)?;
                 upgrade::check_forwarded(&command)?;
                 let raft = self.raft()?;
-                let response = raft.lead()?.propose_here(Origin { request, rights }, &command).await?;
+                let response = raft.lead()?.propose_here(GuardedOrigin { request, rights, guard }, &command).await?;
                 let done = |error| Error::Unknown(format!("the write is done, but its answer cannot be sent: {error}"));
                 let version = raft.view().state.cluster_version();
                 call::Write::encode_response(&response.encode(version)).map_err(done)

@@ -17,7 +17,7 @@ use super::types::{LogId, Membership, Proposal, SnapshotMeta, StoredMembership, 
 use super::view::{Published, View};
 use crate::codec;
 use crate::state::refusal::TypedResponse;
-use crate::state::{Entry, Reply, State, Touched};
+use crate::state::{GuardedEntry, Reply, State, Touched};
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Arc<State>>;
 
@@ -54,9 +54,10 @@ impl StateMachine {
         );
         let response = match payload {
             EntryPayload::Normal(proposal) => {
-                let entry: Entry = codec::open(&proposal.0).map_err(|e| self.unreadable.note(&log_id, e))?;
+                let GuardedEntry { entry, guard } =
+                    codec::open(&proposal.0).map_err(|e| self.unreadable.note(&log_id, e))?;
                 let (term, state) = (log_id.committed_leader_id().term, &mut self.view.state);
-                state.apply_typed(term, &entry, touched).inspect_untyped(|response| {
+                state.apply_guarded(term, &entry, guard, touched).inspect_untyped(|response| {
                     self.published.observers().iter().for_each(|own| own.applied(term, &entry, response, state));
                 })
             }

@@ -28,7 +28,7 @@ pub(super) fn require(state: &State, needed: u8) -> Result<()> {
 
 /// Refuses a version from another server. The leader has not checked it, and a server that does not support it would stop.
 pub(super) fn check_forwarded(command: &Command) -> Result<()> {
-    if matches!(command, Command::Cluster(ClusterChange::Upgrade { .. })) {
+    if matches!(*command.without_annotation(), Command::Cluster(ClusterChange::Upgrade { .. })) {
         return Err(Error::Request("only the leader raises the cluster version, when all servers support it".into()));
     }
     Ok(())
@@ -137,5 +137,19 @@ pub(super) async fn run(raft: Raft) {
         {
             tracing::debug!(%error, "cannot raise the cluster version; trying again");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forwarded_version_is_refused_also_with_an_annotation() {
+        let annotated = |command: Command| command.annotated(Default::default(), None).unwrap();
+        let upgrade = Command::Cluster(ClusterChange::Upgrade { version: u8::MAX, new: false });
+        assert!(check_forwarded(&upgrade).is_err());
+        assert!(check_forwarded(&annotated(upgrade)).is_err());
+        assert_eq!(check_forwarded(&annotated(Command::LockPass)), Ok(()));
     }
 }

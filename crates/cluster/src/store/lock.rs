@@ -14,7 +14,7 @@ use super::{Store, WriteError};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::refusal::Refusal;
-use crate::state::{Command, Key, Origin, Reply, Subject};
+use crate::state::{Command, GuardedOrigin, Key, Reply, Subject};
 
 impl Store {
     /// Waits in the queue of a lock, and returns the fence. Returns `None` if the session has not got the lock when the
@@ -28,7 +28,7 @@ impl Store {
     /// As [`Store::write`]. It is refused if the session does not exist.
     pub(crate) async fn lock_typed(
         &self,
-        origin: impl Into<Origin>,
+        origin: impl Into<GuardedOrigin>,
         lock: Key,
         session: Uuid,
         wait: Option<Duration>,
@@ -66,7 +66,13 @@ impl Store {
         turn
     }
 
-    async fn join(self, origin: Origin, lock: Key, session: Uuid, wait: Duration) -> Result<Asked, WriteError<Error>> {
+    async fn join(
+        self,
+        origin: GuardedOrigin,
+        lock: Key,
+        session: Uuid,
+        wait: Duration,
+    ) -> Result<Asked, WriteError<Error>> {
         let asked = self.write_typed(origin, Command::LockQueue { lock: lock.clone(), session, wait }).await?;
         match asked.reply.map_err(WriteError::Refused)? {
             Reply::Granted { fence } => Ok(Asked::Held(fence)),
@@ -74,7 +80,7 @@ impl Store {
             Reply::Queued { place } => {
                 Ok(Asked::Waits(InLine { store: self, lock, session, place, asked: asked.revision, over: false }))
             }
-            Reply::RightsChanged => Err(WriteError::RightsChanged),
+            Reply::RightsChanged => Err(WriteError::RightsChanged(asked.revision)),
             other => Err(Error::Unknown(format!("the session may or may not wait for the lock: {other:?}")).into()),
         }
     }

@@ -35,7 +35,7 @@ use crate::opaque::Opaque;
 use crate::raft::{self, Raft};
 use crate::state::catalog::Counts;
 use crate::state::refusal::TypedResponse;
-use crate::state::{Command, Origin, State};
+use crate::state::{Command, GuardedOrigin, State};
 use crate::world::World;
 
 pub use crate::leader::Condition;
@@ -118,7 +118,11 @@ impl Store {
     ///
     /// # Errors
     /// As [`Raft::propose`]: `Retry` if the command was certainly not applied, `Unknown` if it may have been (R3).
-    pub async fn write_typed(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<TypedResponse> {
+    pub async fn write_typed(
+        &self,
+        origin: impl Into<GuardedOrigin>,
+        command: impl Borrow<Command>,
+    ) -> Result<TypedResponse> {
         self.inner.raft.propose_typed(origin, command).await
     }
 

@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 use crate::leader::{Left, Renewed, leases, requests};
 use crate::limits;
 use crate::state::session::Behavior;
-use crate::state::{Command, Origin, Quota, Reply, Session, SessionRow};
+use crate::state::{Command, GuardedOrigin, Quota, Reply, Session, SessionRow};
 
 #[derive(Debug, Clone)]
 pub struct Alive {
@@ -28,7 +28,7 @@ impl Store {
     /// [`Error::Request`] if the session is invalid. [`Error::Unknown`] if it may have been created (R3).
     pub(crate) async fn create_session_typed(
         &self,
-        origin: Origin,
+        origin: GuardedOrigin,
         new: NewSession,
         quota: Option<Quota>,
     ) -> Result<Option<Alive>, WriteError<Error>> {
@@ -55,11 +55,12 @@ impl Store {
             None => Command::SessionCreate { id, session },
             Some(quota) => Command::SessionCreateWithin { id, session: session.into(), quota },
         };
+        let response = self.write_typed(origin, command).await?;
         // Take the id from the answer: a repeated request gets the session of the first one.
-        let id = match self.write_typed(origin, command).await?.reply.map_err(WriteError::Refused)? {
+        let id = match response.reply.map_err(WriteError::Refused)? {
             Reply::Session(id) => id,
             Reply::Done(false) => return Ok(None),
-            Reply::RightsChanged => return Err(WriteError::RightsChanged),
+            Reply::RightsChanged => return Err(WriteError::RightsChanged(response.revision)),
             other => {
                 return Err(Error::Unknown(format!("the session may or may not have been created: {other:?}")).into());
             }

@@ -203,6 +203,7 @@ impl Scope {
     fn holds(&self, change: &Touched) -> bool {
         let here = match self {
             Scope::Key(_, own) => *own == change.key,
+            Scope::Prefix(Subject::Folder, inner) if inner.as_bytes().starts_with(change.key.as_bytes()) => true,
             Scope::Prefix(_, prefix) => change.key.as_bytes().starts_with(prefix.as_bytes()),
         };
         here && change.subject == self.subject()
@@ -210,7 +211,7 @@ impl Scope {
 }
 
 impl Waiting {
-    fn wake(&self, key: &Key, revision: u64, round: u64) {
+    fn wake(&self, Touched { subject, key, .. }: &Touched, revision: u64, round: u64) {
         // The waits of one scope wake together, and once in a round. So many keys do not multiply with many waits.
         let wake = |waits: &Waits| {
             let asleep = waits.values().take_while(|waiter| waiter.round.swap(round, Relaxed) != round);
@@ -220,6 +221,10 @@ impl Waiting {
             wake(waits);
         }
         let bytes = key.as_bytes();
+        if *subject == Subject::Folder {
+            let inner = self.prefixes.range(key.clone()..).take_while(|(inner, _)| inner.as_bytes().starts_with(bytes));
+            inner.for_each(|(_, waits)| wake(waits));
+        }
         for (length, _) in self.lengths.range((Bound::Unbounded, Bound::Included(bytes.len()))) {
             if let Some(waits) = self.prefixes.get(&bytes[..*length]) {
                 wake(waits);
@@ -237,7 +242,7 @@ impl Inner {
         if let Some(waiting) = self.subjects.get(&change.subject) {
             // A change does not say which of etcd's revisions it has. It is not before the first new one.
             let revision = if change.subject == Subject::Etcd { self.told_etcd + 1 } else { change.revision };
-            waiting.wake(&change.key, revision, self.round);
+            waiting.wake(change, revision, self.round);
         }
     }
 
@@ -313,6 +318,17 @@ impl Wait {
     /// Waits for a change in the scope after the wait was registered, or last woke up.
     pub(super) async fn changed(&self) {
         self.waiter.changed.notified().await;
+    }
+
+    /// The keys of the scope that have changed after `seen`, which moves on to the newest revision. `None` if the index does
+    /// not remember that far.
+    pub(super) fn changed_keys(&self, seen: &mut u64) -> Option<Vec<Key>> {
+        let after = self.quiet_after(*seen);
+        let inner = self.index.lock();
+        *seen = inner.told;
+        let later = inner.recent.changes.iter().rev().take_while(|change| change.revision > after);
+        let keys = later.filter(|change| self.scope.holds(change)).map(|change| change.key.clone());
+        (inner.recent.since <= after).then(|| keys.collect())
     }
 
     /// Ends the next wait at once.

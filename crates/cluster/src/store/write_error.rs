@@ -10,8 +10,8 @@ use crate::state::refusal::Refusal;
 pub enum WriteError<E = AccessError> {
     /// The state has refused the command.
     Refused(Refusal),
-    /// The client's permissions have changed since they were checked. Nothing was done.
-    RightsChanged,
+    /// The client's permissions have changed since they were checked, at this revision or before. Nothing was done.
+    RightsChanged(u64),
     Failed(E),
 }
 
@@ -22,7 +22,7 @@ impl<E: From<Error>> WriteError<E> {
             "Nothing was done: the rights have changed since they were looked at; repeat the request";
         match self {
             WriteError::Refused(refusal) => Error::from(refusal).into(),
-            WriteError::RightsChanged => Error::Retry(RIGHTS_CHANGED.into()).into(),
+            WriteError::RightsChanged(_) => Error::Retry(RIGHTS_CHANGED.into()).into(),
             WriteError::Failed(error) => error,
         }
     }
@@ -31,7 +31,7 @@ impl<E: From<Error>> WriteError<E> {
     pub(super) fn widen<F: From<E>>(self) -> WriteError<F> {
         match self {
             WriteError::Refused(refusal) => WriteError::Refused(refusal),
-            WriteError::RightsChanged => WriteError::RightsChanged,
+            WriteError::RightsChanged(revision) => WriteError::RightsChanged(revision),
             WriteError::Failed(error) => WriteError::Failed(error.into()),
         }
     }

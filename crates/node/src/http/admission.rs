@@ -126,9 +126,10 @@ impl Call {
             return Err(body::refuse(&edge.world, headers, body, refused).await);
         }
         if self.is_charged {
-            return body::read(&edge.world, headers, body, limit).await;
+            return body::read(&edge.world, headers, body, limit).await.inspect(|bytes| self.record_body(bytes));
         }
         let (bytes, permits) = edge.read_charged(&self.account, (self.route, headers), body, limit).await?;
+        self.record_body(&bytes);
         // A call has one body.
         let _ = self.body_permits.set(permits);
         Ok(bytes)

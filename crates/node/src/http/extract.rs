@@ -170,6 +170,11 @@ impl Query {
         [COMMON].iter().chain(self.declared).copied().flatten().any(|declared| declared.name == name)
     }
 
+    /// The names and values of all parameters.
+    pub(super) fn pairs(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        self.places.iter().map(|(name, value)| (&self.decoded[name.clone()], &self.decoded[value.clone()]))
+    }
+
     /// The values of a parameter, even if the route does not declare it.
     pub(super) fn sent(&self, name: &str) -> impl Iterator<Item = &[u8]> {
         let named = self.places.iter().filter(move |(own, _)| self.decoded[own.clone()] == *name.as_bytes());

@@ -18,6 +18,7 @@ mod admission;
 mod authorize;
 mod backlog;
 mod extract;
+mod idempotency;
 mod middleware;
 pub mod parameters;
 mod router;
@@ -170,6 +171,8 @@ pub(crate) struct Call {
     /// See [`Source::is_charged`].
     is_charged: bool,
     body_permits: OnceLock<BodyPermits>,
+    /// Set if the request has a body and a request id.
+    body_hash: OnceLock<u64>,
 }
 
 /// Routes whose answers do not end by themselves.
@@ -190,7 +193,19 @@ impl Call {
         let Incoming { route, head, query, source: Source { peer, connection, is_charged } } = incoming;
         let waits = may_wait(&head.uri);
         let (head, account) = (if waits { on_its_own(head) } else { head }, connection.account(edge.client(&caller)));
-        Call { edge, route, head, peer, query, caller, waits, account, is_charged, body_permits: OnceLock::new() }
+        Call {
+            edge,
+            route,
+            head,
+            peer,
+            query,
+            caller,
+            waits,
+            account,
+            is_charged,
+            body_permits: OnceLock::new(),
+            body_hash: OnceLock::new(),
+        }
     }
 
     /// Charges a request that may wait to its client.

@@ -14,7 +14,7 @@ use crate::acl::Authorizer;
 use crate::api::json;
 use crate::budget::Resource;
 use crate::limits;
-use crate::state::{Command, Reply, RequestId, State, Subject};
+use crate::state::{Command, Reply, State, Subject};
 use crate::store::{Answer, AuthorizedStore, Consistency, Found, ReadOptions, Scope, WriteOptions};
 
 /// A [`Call`] on a server. The methods here call the store as the client of the request.
@@ -105,17 +105,6 @@ impl ServerCall {
     pub(super) fn write_options(&self) -> Result<WriteOptions, Failure> {
         let expire = if self.route.declares("expire") { self.query.life("expire")? } else { None };
         Ok(WriteOptions { message: extract::message(&self.head.headers)?, expire })
-    }
-
-    /// The id with which the client can repeat a write (R3).
-    pub(super) fn request_id(&self) -> Result<Option<RequestId>, Failure> {
-        extract::request_id(&self.head.headers, self.store.unchecked().entries())
-    }
-
-    /// The id for a row that the request creates. A repeated request gets the same one, also at another server (R3).
-    pub(super) fn new_id(&self) -> Result<uuid::Uuid, Failure> {
-        let derived = |id: RequestId| uuid::Uuid::from_u128(id.incarnation.as_u128() ^ u128::from(id.sequence));
-        Ok(self.request_id()?.map_or_else(|| self.edge.world.entropy.uuid(), derived))
     }
 
     /// Answers a read of anything but keys. Its index is that of its whole subject.

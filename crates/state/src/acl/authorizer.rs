@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::{Access, Denied, Resource, Rights};
+use super::{Access, Bearer, Denied, Resource, Rights};
 use crate::state::SessionRow;
+use crate::state::acl::ANONYMOUS;
 use crate::state::catalog::{CheckRow, ServiceRow};
 use crate::state::txn::Given;
 
@@ -94,6 +95,16 @@ pub struct Authorizer {
 }
 
 impl Authorizer {
+    /// The accessor id of the token whose permissions these are. `None` if they do not come from a token.
+    pub fn accessor(&self) -> Option<uuid::Uuid> {
+        match self.rights.bearer() {
+            bearer if self.open || *bearer == Bearer::PRIMARY_DOWN => None,
+            Bearer::Anonymous => Some(ANONYMOUS),
+            Bearer::Token(accessor) => Some(*accessor),
+            Bearer::Recovery(_) | Bearer::Agent(_) => None,
+        }
+    }
+
     /// Shows what `rights` allow, and sets `filtered` when it leaves something out.
     pub fn new(rights: Rights, filtered: Filtered) -> Authorizer {
         Authorizer { rights, open: false, filtered }

@@ -10,6 +10,7 @@ mod copy;
 mod extension;
 mod login;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -343,6 +344,17 @@ impl Acl {
             let row = self.role(*id)?;
             of_policies(&row.role.grants, newest.max(row.modify_index))
         })
+    }
+
+    /// The ids of all rows that decide the permissions of a token: the token, its roles, and the policies of both. A
+    /// deleted row counts, too.
+    pub fn sources_of(&self, accessor: Uuid) -> BTreeSet<Uuid> {
+        let mut sources = BTreeSet::from([accessor]);
+        if let Some(Grants { policies, roles, .. }) = self.token(accessor).map(|row| &row.token.grants) {
+            let of_roles = roles.iter().filter_map(|id| self.role(*id)).flat_map(|row| &row.role.grants.policies);
+            sources.extend(policies.iter().chain(roles).chain(of_roles));
+        }
+        sources
     }
 
     /// The id of the policy with this name.

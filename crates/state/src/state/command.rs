@@ -37,7 +37,7 @@ pub struct Entry {
     /// Makes the write safe to repeat (R3).
     pub request: Option<RequestId>,
     pub command: Command,
-    /// The state's index of [`Subject::Revoked`](super::Subject::Revoked) when the client's rights were checked. If rights have
+    /// The state's index of [`Subject::Revoked`](super::Subject::Revoked) when the client's rights were checked. If they have
     /// changed since then, the command is not executed. So nobody can use a right after it was removed.
     #[serde(default)]
     pub rights: Option<u64>,
@@ -56,6 +56,7 @@ pub const GROWN: &[Grown] = &[
     Grown { name: "Check", until: 2, fields: 10 },
     Grown { name: "Entry", until: 3, fields: 3 },
     Grown { name: "EncodedResponse", until: 9, fields: 2 },
+    Grown { name: "GuardedEntry", until: 9, fields: 1 },
 ];
 
 /// Where a write comes from.

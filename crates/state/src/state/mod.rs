@@ -1,6 +1,6 @@
 //! The replicated state machine.
 //!
-//! [`State::apply_typed`] takes one log entry and changes the state. It gives the same result on every node: it never reads a
+//! [`State::apply_guarded`] takes one log entry and changes the state. It gives the same result on every node: it never reads a
 //! clock, draws a random number, iterates over a hash map, does I/O, or knows its node. Time, ids and secrets come with
 //! the entry. Cloning a [`State`] copies a pointer, so a consistent snapshot costs nothing.
 //!
@@ -23,6 +23,7 @@ mod digest;
 pub mod etcd;
 mod facts;
 pub mod folder;
+mod guard;
 pub mod history;
 mod invariants;
 mod key;
@@ -36,6 +37,7 @@ pub mod refusal;
 pub mod replica;
 mod requests;
 pub mod restore;
+mod revocations;
 mod semaphore;
 pub mod session;
 mod stored;
@@ -61,6 +63,7 @@ pub use cluster::{BASE_VERSION, FACTS_VERSION, ISOLATION_VERSION, SETTINGS_VERSI
 pub use command::{Command, Entry, GROWN, LogTime, Origin, Registration, Reply, RequestId, Response};
 pub use digest::Digest;
 pub use facts::AclMode;
+pub use guard::{Guard, GuardedEntry, GuardedOrigin, IdempotencyKey};
 pub use history::{Change, History};
 pub use key::Key;
 pub use kv::{Holder, KvRow, KvTable};
@@ -105,6 +108,7 @@ pub struct State {
     etcd: etcd::KeySpace,
     indexes: Indexes,
     requests: Requests,
+    revocations: table::Table<revocations::Revocation>,
     /// The revision at which a backup was last restored.
     epoch: u64,
     staging: restore::Staging,
@@ -200,12 +204,23 @@ impl<'a> Step<'a> {
 }
 
 impl State {
+    /// [`State::apply_guarded`] for an entry without a guard.
+    pub fn apply_typed(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> TypedResponse {
+        self.apply_guarded(term, entry, None, touched)
+    }
+
     /// Applies one log entry and appends the changed rows to `touched`. The same entries give the same state and the
     /// same answers on every node.
     ///
     /// The work does not grow with the state. Only commands that delete a tree, a node or a session take as long as
     /// these are large.
-    pub fn apply_typed(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> TypedResponse {
+    pub fn apply_guarded(
+        &mut self,
+        term: u64,
+        entry: &Entry,
+        guard: Option<Guard>,
+        touched: &mut Vec<Touched>,
+    ) -> TypedResponse {
         self.entries += 1;
         self.log_time = self.log_time.max(entry.time);
         self.kv.tombstones.reap_due(self.log_time);
@@ -214,9 +229,10 @@ impl State {
         self.staging.drop_due(self.log_time);
 
         let place = Place { entry: self.entries, time: self.log_time };
-        let admission = entry.request.as_ref().map(|id| (id, self.requests.judge(id, place)));
+        let caller = guard.unwrap_or_default();
+        let admission = entry.request.as_ref().map(|id| (id, self.requests.judge(id, caller, place)));
         let first = matches!(admission, None | Some((_, Admission::First)));
-        if first && entry.rights.is_some_and(|seen| seen < self.indexes.of(Subject::Revoked)) {
+        if first && self.is_outdated(entry, guard) {
             // Does not store this answer, because a client that still has the right repeats the write with the same
             // request id.
             return TypedResponse { revision: self.revision, reply: Ok(Reply::RightsChanged) };
@@ -227,7 +243,7 @@ impl State {
             Admission::First => {
                 let response = self.execute(term, &entry.command, touched);
                 let version = self.cluster_version();
-                self.requests.remember(id, &response, version);
+                self.requests.remember(id, caller, &response, version);
                 return response;
             }
             Admission::Repeat(response) => return response,
@@ -249,7 +265,9 @@ impl State {
         assert!(reply.is_ok() || !step.changed, "a refused command must change nothing");
         if step.changed {
             self.revision = step.revision;
+            let revoked = self.indexes.of(Subject::Revoked);
             touched[before..].iter().for_each(|change| self.indexes.raise(change.subject, change.revision));
+            self.record_revocations(revoked, &touched[before..]);
         }
         if cfg!(debug_assertions) {
             self.assert_invariants(previous, &touched[before..]);

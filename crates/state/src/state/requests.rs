@@ -5,6 +5,11 @@
 //! watermark. The state remembers the results from the watermark on, at most [`OPEN_REQUESTS`] for each writer. They
 //! are rows, so they survive elections, restarts and snapshots. A write without an id costs nothing here.
 //!
+//! # Whose id is it?
+//! A result belongs to one request and one token ([`Guard`]). Another request with the same id is refused. So is the same
+//! request with another token, which is either a retry after the token was replaced, or a second client. The first must not
+//! be applied again, and the second must not be told of a success.
+//!
 //! # New or forgotten?
 //! The memory is bounded. An incarnation of a writer is forgotten when it was idle for [`REQUEST_MEMORY`], or when
 //! there are too many and it was used least recently. A late repeat of a forgotten incarnation looks like the first
@@ -21,13 +26,16 @@
 //! without need. But this writer has sent only one copy, so it knows that nothing was applied, and can start again with
 //! a newer `born`. The state counts entries and not time, because two entries can have the same log time.
 
+mod responses;
+
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
+use self::responses::Responses;
 use super::digest::RowHash;
 use super::refusal::{EncodedResponse, Refusal, TypedResponse};
 use super::table::{self, Row, Table};
-use super::{GROWN, Key, LogTime, Reply, RequestId, Response};
+use super::{GROWN, Guard, ISOLATION_VERSION, Key, LogTime, Reply, RequestId, Response};
 use crate::codec::{self, Grown, Stored, stored};
 use crate::limits::{KIB, MAX_ANSWERS, MAX_INCARNATIONS, OPEN_REQUESTS, REQUEST_MEMORY};
 
@@ -86,8 +94,7 @@ pub(super) struct Place {
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Requests {
     pub(super) incarnations: Table<Incarnation>,
-    /// By incarnation and number.
-    pub(super) answers: Table<EncodedResponse>,
+    pub(super) answers: Responses,
     /// The incarnations by the last entry that used them. Derived from the rows, not stored.
     by_use: OrdMap<u64, Key>,
     forgotten_before: u64,
@@ -95,7 +102,7 @@ pub(super) struct Requests {
 
 impl Requests {
     /// Decides about a request, and changes nothing.
-    pub fn judge(&self, id: &RequestId, place: Place) -> Admission {
+    pub fn judge(&self, id: &RequestId, guard: Guard, place: Place) -> Admission {
         if id.sequence == 0 {
             return Admission::Refused(Refusal::SequenceZero);
         }
@@ -113,8 +120,16 @@ impl Requests {
         if id.sequence - watermark >= OPEN_REQUESTS as u64 {
             return Admission::Refused(Refusal::TooManyOpenRequests);
         }
-        let answer = self.answers.get(answer_key(id).as_bytes()).map(|answer| EncodedResponse::clone(answer).decode());
-        answer.map_or(Admission::First, Admission::Repeat)
+        match self.answers.get(id) {
+            None => Admission::First,
+            Some((first, _)) if differ(first.fingerprint, guard.fingerprint) => {
+                Admission::Refused(Refusal::RequestIdReused)
+            }
+            Some((first, _)) if differ(first.token, guard.token) => {
+                Admission::Refused(Refusal::RequestIdOfAnotherToken)
+            }
+            Some((_, answer)) => Admission::Repeat(answer.clone().decode()),
+        }
     }
 
     /// Notes a request after [`Requests::judge`]. Only [`Admission::First`] and [`Admission::Repeat`] change anything:
@@ -129,17 +144,20 @@ impl Requests {
     }
 
     /// Stores the result of a first copy, and forgets another writer if there are too many results.
-    pub fn remember(&mut self, id: &RequestId, response: &TypedResponse, version: u8) {
+    pub fn remember(&mut self, id: &RequestId, guard: Guard, response: &TypedResponse, version: u8) {
         // An answer can be larger than a row, which must also fit into a part of a snapshot. Servers of format 8 leave
         // no room for that, and must have the same digest.
         let margin = if version < super::cluster::FACTS_VERSION { 0 } else { KIB };
         let row = response.clone().encode(version);
         let fits = codec::seal(&row).is_ok_and(|row| row.len() <= codec::MAX_SEALED - margin);
         let forgotten = TypedResponse { revision: response.revision, reply: Ok(Reply::Forgotten) };
-        self.answers.insert(answer_key(id), if fits { row } else { forgotten.encode(version) });
+        self.answers.insert(responses::key(id, guard), if fits { row } else { forgotten.encode(version) });
+        if version >= ISOLATION_VERSION {
+            self.answers.shrink(response.revision);
+        }
         // An entry adds at most one incarnation and one answer. Every incarnation has an answer, so forgetting one
         // incarnation makes room for both.
-        if self.incarnations.len() > MAX_INCARNATIONS || self.answers.len() > MAX_ANSWERS {
+        if self.incarnations.len() > MAX_INCARNATIONS || self.answers.rows.len() > MAX_ANSWERS {
             self.forget_oldest();
         }
     }
@@ -166,7 +184,7 @@ impl Requests {
         self.by_use.remove(&old.used);
         if old.watermark < watermark {
             let acknowledged = RequestId { sequence: watermark, ..*id };
-            self.drop_answers(&id.incarnation.as_bytes()[..], Some(&answer_key(&acknowledged)));
+            self.answers.remove(id.incarnation.as_bytes(), Some(&acknowledged));
         }
     }
 
@@ -174,15 +192,8 @@ impl Requests {
         let Some((used, incarnation)) = self.by_use.get_min().cloned() else { return };
         self.by_use.remove(&used);
         self.incarnations.remove(incarnation.as_bytes());
-        self.drop_answers(incarnation.as_bytes(), None);
+        self.answers.remove(incarnation.as_bytes(), None);
         self.forgotten_before = self.forgotten_before.max(used);
-    }
-
-    /// Removes an incarnation's answers below a key, or all of them.
-    fn drop_answers(&mut self, incarnation: &[u8], below: Option<&Key>) {
-        let answers = self.answers.prefix(incarnation, None).map(|(key, _)| key);
-        let doomed: Vec<Key> = answers.take_while(|key| below.is_none_or(|below| *key < below)).cloned().collect();
-        doomed.iter().for_each(|key| drop(self.answers.remove(key.as_bytes())));
     }
 
     pub fn load_incarnation(&mut self, key: Key, row: Incarnation) {
@@ -190,21 +201,14 @@ impl Requests {
         self.incarnations.insert(key, row);
     }
 
-    pub fn load_answer(&mut self, key: Key, row: EncodedResponse) {
-        self.answers.insert(key, row);
-    }
-
     pub fn load_forgotten_before(&mut self, entry: u64) {
         self.forgotten_before = entry;
     }
 }
 
-/// The number is big-endian, so that the order of the keys is the order of the numbers.
-fn answer_key(id: &RequestId) -> Key {
-    let mut key = [0; 24];
-    key[..16].copy_from_slice(id.incarnation.as_bytes());
-    key[16..].copy_from_slice(&id.sequence.to_be_bytes());
-    Key::from(&key[..])
+/// Whether both are known, and not equal. A retry can follow an upgrade, or the start of access control.
+fn differ<T: PartialEq>(first: Option<T>, second: Option<T>) -> bool {
+    first.is_some() && second.is_some() && first != second
 }
 
 #[cfg(test)]
@@ -222,14 +226,14 @@ mod tests {
     /// Judges a request and takes note of it.
     fn admit(requests: &mut Requests, id: RequestId, entry: u64) -> Admission {
         let place = Place { entry, time: LogTime(0) };
-        let admission = requests.judge(&id, place);
+        let admission = requests.judge(&id, Guard::default(), place);
         requests.admit(&id, place, &admission);
         admission
     }
 
     fn first(requests: &mut Requests, id: RequestId, entry: u64) {
         assert_eq!(admit(requests, id, entry), Admission::First);
-        requests.remember(&id, &DONE, 9);
+        requests.remember(&id, Guard::default(), &DONE, 9);
     }
 
     #[test]
@@ -238,8 +242,23 @@ mod tests {
         for (version, remembered) in [(8, true), (9, false)] {
             let mut requests = Requests::default();
             admit(&mut requests, id(1, 0, 1), 1);
-            requests.remember(&id(1, 0, 1), &large, version);
+            requests.remember(&id(1, 0, 1), Guard::default(), &large, version);
             assert_eq!(admit(&mut requests, id(1, 0, 1), 2) == Admission::Repeat(large.clone()), remembered);
+        }
+    }
+
+    #[test]
+    fn beyond_the_bound_in_bytes_the_largest_answers_are_forgotten_and_never_executed_again() {
+        let sized = |bytes| TypedResponse { revision: 1, reply: Err(Refusal::Legacy("x".repeat(bytes))) };
+        let mut requests = Requests::default();
+        for (n, bytes) in (1..).zip([10, 1_000].into_iter().chain([6_000_000; 12])) {
+            assert_eq!(admit(&mut requests, id(n, 0, 1), n), Admission::First);
+            requests.remember(&id(n, 0, 1), Guard::default(), &sized(bytes), ISOLATION_VERSION);
+        }
+        assert!(requests.answers.rows.bytes() <= crate::limits::MAX_ANSWER_BYTES);
+        let forgotten = TypedResponse { revision: 1, reply: Ok(Reply::Forgotten) };
+        for (n, answer) in [(1, sized(10)), (2, sized(1_000)), (14, forgotten)] {
+            assert!(admit(&mut requests, id(n, 0, 1), 20 + n) == Admission::Repeat(answer), "{n}");
         }
     }
 
@@ -270,7 +289,7 @@ mod tests {
             let (incarnation, sequence) = (n / OPEN_REQUESTS as u64 + 1, n % OPEN_REQUESTS as u64 + 1);
             first(&mut requests, id(incarnation, 0, sequence), entry);
         }
-        assert_eq!(requests.answers.len(), MAX_ANSWERS + 1 - OPEN_REQUESTS);
+        assert_eq!(requests.answers.rows.len(), MAX_ANSWERS + 1 - OPEN_REQUESTS);
         assert_eq!(admit(&mut requests, id(1, 0, 1), entry + 1), Admission::Forgotten);
     }
 }

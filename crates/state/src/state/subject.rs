@@ -38,7 +38,8 @@ pub enum Subject {
     Autopilot,
     /// Coordinates of nodes, by name in lower case.
     Place,
-    /// Changes that can take rights away, by the id of the token, policy or role. The rules of folders count, too.
+    /// Changes that can take rights away, by the id of the token, policy or role. The rules of folders count, too, by `rule:`
+    /// and their prefix. The empty key concerns everybody.
     Revoked,
     /// Config entries, by [`key`](super::config::key).
     Config,
@@ -46,7 +47,7 @@ pub enum Subject {
     Etcd,
     /// Its leases, by their [timer](super::etcd::Lease::timer).
     EtcdLease,
-    /// Rules and drafts, by prefix.
+    /// Rules and drafts, by prefix. A change also concerns the longer prefixes.
     Folder,
     /// The reports of hosts, by prefix.
     Report,

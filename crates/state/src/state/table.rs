@@ -89,6 +89,7 @@ pub(super) mod id {
     pub const ZOOKEEPER_SESSIONS: u8 = 45;
     /// One row with the counter of ZooKeeper's key space.
     pub const ZXID: u8 = 46;
+    pub const REVOCATIONS: u8 = 47;
 }
 
 pub(super) trait Row: Stored + Eq {

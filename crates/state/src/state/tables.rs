@@ -62,8 +62,8 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &Rows {
         name: "answers to request ids",
         kind: "Request",
-        of: |state| &state.requests.answers,
-        load: |state, key, row| state.requests.load_answer(key, row),
+        of: |state| &state.requests.answers.rows,
+        load: |state, key, row| state.requests.answers.insert(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Omitted(|state| state.requests = Default::default()),
             restore: Restore::Keep(|state, at| state.requests = at.own.requests.clone()),
@@ -571,6 +571,21 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &zookeeper::NODES,
     &zookeeper::SESSIONS,
     &zookeeper::ZXID,
+    &Rows {
+        name: "recent changes of permissions and rules",
+        kind: "Revocation",
+        of: |state| &state.revocations,
+        load: |state, key, row| drop(state.revocations.insert(key, row)),
+        lifecycle: Lifecycle {
+            backup: Backup::Omitted(|state| state.revocations = Default::default()),
+            restore: Restore::Clear,
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        },
+    },
 ];
 
 /// A backup from before access control must not shut everybody out.

@@ -1,4 +1,5 @@
-//! The numbers of a writer's request ids (R3): each is executed once, and repeated until it is acknowledged.
+//! The numbers of a writer's request ids (R3): each is executed once, and repeated until it is acknowledged. Another
+//! request with the same number is refused.
 
 use std::collections::BTreeMap;
 
@@ -19,16 +20,20 @@ pub async fn run(s: &mut Serial) -> Checked {
         let (incarnation, watermark, answers) = &mut writers[s.below(2) as usize];
         let sequence = (*watermark + s.pick(&[0, 1, 2, 2, 3, 4, OPEN + 1, OPEN + 2])).saturating_sub(2).max(1);
         let acknowledged = sequence.min(watermark.saturating_sub(1) + s.pick(&[0, 1, 1, 2, 3]));
+        let first = answers.get(&sequence).copied();
+        let flags = first.filter(|_| s.chance(70)).unwrap_or(flags);
         let body = json!([{"KV": {"Verb": "set", "Key": "requests", "Flags": flags}}]);
         let request_id = Some(format!("{incarnation}/{sequence}/{acknowledged}"));
         let request = Request { request_id: request_id.clone(), ..s.request("PUT /v1/txn", body) };
         let (answer, below) = (s.send(&request).await, acknowledged.max(*watermark));
-        let is_right = if (below..below + OPEN).contains(&sequence) {
-            *watermark = below;
-            let first = answers.entry(sequence).or_insert_with(|| (executed = flags, flags).1);
-            answer.body["Results"][0]["KV"]["Flags"] == *first
-        } else {
+        let is_right = if !(below..below + OPEN).contains(&sequence) {
             answer.status >= 400
+        } else if first.is_some_and(|first| first != flags) {
+            answer.status == 422
+        } else {
+            *watermark = below;
+            answers.entry(sequence).or_insert_with(|| (executed = flags, flags).1);
+            answer.body["Results"][0]["KV"]["Flags"] == flags
         };
         if !is_right {
             return Err(format!("R3: {request_id:?} is answered {answer:?}, and all below {below} are acknowledged"));

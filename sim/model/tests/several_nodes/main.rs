@@ -7,6 +7,7 @@
 mod anti_entropy;
 mod autopilot;
 mod cache;
+mod callers;
 mod client;
 mod forward;
 mod health;
@@ -97,6 +98,7 @@ cases! {
         servers_that_come_back_changed;
     cache: cached_answers cache_without_servers cache_after_a_pause bounds_of_the_cache shared_queries
         cache_of_another_datacenter wait_for_an_evicted_answer;
+    callers: requests_beside_revocations reused_request_ids repeated_bootstrap;
     forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests relayed_waits
         streamed_bodies;
     health: alias_of_a_dead_host maintenance_in_a_new_catalog registrations_over_an_outage;

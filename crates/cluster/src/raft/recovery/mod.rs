@@ -25,7 +25,7 @@ use super::view::View;
 use crate::codec;
 use crate::error::{Error, Result};
 use crate::rpc;
-use crate::state::{Entry, State};
+use crate::state::{GuardedEntry, State};
 use crate::storage::wal::{Done, Position, Vote};
 use crate::storage::{CheckpointStore, Wal};
 use crate::world::World;
@@ -64,8 +64,9 @@ impl Survivor {
                 EntryPayload::Blank => {}
                 EntryPayload::Membership(members) => view.membership = StoredMembership::new(view.applied, members),
                 EntryPayload::Normal(proposal) => {
-                    let entry: Entry = codec::open(&proposal.0).map_err(|error| unreadable(error.to_string()))?;
-                    view.state.apply_typed(term, &entry, &mut Vec::new());
+                    let GuardedEntry { entry, guard } =
+                        codec::open(&proposal.0).map_err(|error| unreadable(error.to_string()))?;
+                    view.state.apply_guarded(term, &entry, guard, &mut Vec::new());
                     view.state.check_version()?;
                 }
             }

@@ -12,7 +12,7 @@ use crate::acl::{self, Access, Authorizer, Bearer, Denied, Resource, Rights, Rul
 use crate::coordinate::Coordinate;
 use crate::error::Error;
 use crate::limits;
-use crate::state::{Command, Reply, RequestId, State};
+use crate::state::{Command, IdempotencyKey, Reply, State};
 use crate::store::{ReadOptions, WriteError};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
@@ -40,7 +40,7 @@ impl AuthorizedStore {
     pub async fn sync_typed(
         &self,
         caller: &Caller,
-        request: Option<RequestId>,
+        request: Option<IdempotencyKey>,
         command: Command,
     ) -> Result<Reply, WriteError> {
         if !matches!(command, Command::Register(_) | Command::Deregister { .. }) {
@@ -57,7 +57,7 @@ impl AuthorizedStore {
     pub async fn write_catalog_typed(
         &self,
         caller: &Caller,
-        request: Option<RequestId>,
+        request: Option<IdempotencyKey>,
         mut command: Command,
     ) -> Result<Reply, WriteError> {
         if let Command::Register(registration) = &mut command

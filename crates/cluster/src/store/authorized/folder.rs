@@ -6,7 +6,7 @@ use super::{AccessError, AuthorizedStore, Caller, WriteOptions};
 use crate::error::Error;
 use crate::limits;
 use crate::state::folder::{Commit, Edit, FolderChange, Outcome};
-use crate::state::{Command, Entry, Reply, RequestId};
+use crate::state::{Command, Entry, IdempotencyKey, Reply};
 use crate::store::{ReadOptions, WriteError};
 
 impl AuthorizedStore {
@@ -17,7 +17,7 @@ impl AuthorizedStore {
     pub async fn commit_typed(
         &self,
         caller: &Caller,
-        request: Option<RequestId>,
+        request: Option<IdempotencyKey>,
         mut commit: Commit,
         options: &WriteOptions,
     ) -> Result<Reply, WriteError> {
@@ -40,15 +40,17 @@ impl AuthorizedStore {
         };
         let written = written.await;
         // After any other failure, the log may be out of reach. The parts end by themselves.
-        let is_refused = match &written {
+        let has_parts_left = match &written {
             // A conflict has dropped the parts.
             Err(WriteError::Refused(refusal)) => !refusal.is_conflict(),
             Err(WriteError::Failed(error)) => {
                 matches!(error, AccessError::Denied(_) | AccessError::Failed(Error::Request(_) | Error::Operator(_)))
             }
-            Err(WriteError::RightsChanged) | Ok(_) => false,
+            Err(WriteError::RightsChanged(_)) => true,
+            // A repeated request gets the first result, and leaves its own parts.
+            Ok(_) => request.is_some(),
         };
-        if is_refused {
+        if has_parts_left {
             let _ = self.0.store.write_typed(None, Command::from(FolderChange::Abandon { upload })).await;
         }
         written

@@ -13,6 +13,7 @@ mod folder;
 mod read;
 mod readiness;
 mod stream;
+mod subscriptions;
 #[cfg(test)]
 mod tests;
 mod turns;
@@ -32,6 +33,7 @@ use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::State;
 use crate::state::acl::ANONYMOUS;
+use crate::sync::Mutex;
 
 pub use caller::{Caller, Confirm};
 pub use stream::AuthorizedStream;
@@ -63,8 +65,7 @@ struct Inner {
     store: Store,
     access: Arc<AccessControl>,
     is_recovery: Box<dyn Fn(&str) -> bool + Send + Sync>,
-    /// The index of the newest change that can concern the rights of an existing token.
-    acl_index: watch::Sender<u64>,
+    subscriptions: Mutex<subscriptions::Subscriptions>,
     warnings: anti_entropy::Warnings,
     parsers: turns::Turns,
     stopping: watch::Receiver<bool>,
@@ -81,10 +82,18 @@ impl AuthorizedStore {
         is_recovery: Box<dyn Fn(&str) -> bool + Send + Sync>,
         stopping: watch::Receiver<bool>,
     ) -> AuthorizedStore {
-        let (acl_index, warnings) = (watch::Sender::new(0), Default::default());
+        let subscriptions = Mutex::default();
+        let warnings = Default::default();
         let parsers = turns::Turns::new();
-        let this =
-            AuthorizedStore(Opaque::new(Inner { store, access, is_recovery, acl_index, warnings, parsers, stopping }));
+        let this = AuthorizedStore(Opaque::new(Inner {
+            store,
+            access,
+            is_recovery,
+            subscriptions,
+            warnings,
+            parsers,
+            stopping,
+        }));
         this.0.store.world().spawn(this.clone().follow_acl());
         this
     }

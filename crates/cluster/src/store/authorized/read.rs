@@ -10,14 +10,11 @@ use super::{AccessError, AuthorizedStore, Caller, Evaluate, stopped};
 use crate::acl::{AccessControl, Authorizer, Rights, UnknownToken};
 use crate::error::Error;
 use crate::limits;
-use crate::state::{Key, KvTable, State, Subject};
-use crate::store::{Answer, Consistency, Forgotten, Found, ReadOptions, Scope, Store};
+use crate::state::{Key, KvTable, State};
+use crate::store::{Answer, Forgotten, Found, ReadOptions, Scope, Store};
 
 /// What a read has found, without its type.
 type Erased = Box<dyn Any + Send>;
-
-/// What tells of changes of rights, and the rights that a waiting read was allowed with.
-type Followed = (watch::Receiver<u64>, Result<Rights, UnknownToken>);
 
 impl AuthorizedStore {
     /// Reads what the caller may see, after a wait if `options` ask for one. `evaluate` checks the rights, and can be
@@ -63,8 +60,6 @@ impl AuthorizedStore {
         };
         let store = &self.0.store;
         if options.index > 0 {
-            // Before the decision, so that no change falls between it and the wait.
-            let changes = self.0.acl_index.subscribe();
             let allowed = |state: &State, authorizer: &Authorizer| {
                 evaluate(state, authorizer).map(|_| self.0.access.rights(state, caller.token()))
             };
@@ -73,7 +68,7 @@ impl AuthorizedStore {
                 true => self.decide(caller, false, &allowed).await?,
                 false => store.here(|state| self.0.access.rights(state, caller.token())),
             };
-            let changed = pin!(self.rights_changed(caller, (changes, rights)));
+            let changed = pin!(self.rights_changed(caller, rights));
             let reading = pin!(store.read(options, scope.clone(), &authorized));
             tokio::select! {
                 biased;
@@ -95,14 +90,15 @@ impl AuthorizedStore {
     }
 
     /// Waits until the rights of the caller's token differ from these.
-    async fn rights_changed(&self, caller: &Caller, mut followed: Followed) {
-        let (changes, before) = &mut followed;
-        while changes.changed().await.is_ok() {
-            if self.0.store.here(|state| self.0.access.rights(state, caller.token())) != *before {
+    async fn rights_changed(&self, caller: &Caller, before: Result<Rights, UnknownToken>) {
+        loop {
+            // Before the comparison, so that no change falls between it and the wait.
+            let subscriber = self.subscribe(caller);
+            if self.0.store.here(|state| self.0.access.rights(state, caller.token())) != before {
                 return;
             }
+            subscriber.changed().await;
         }
-        std::future::pending().await
     }
 
     /// Reads one state, as fresh as `options` say. `evaluate` checks the rights.
@@ -151,35 +147,6 @@ impl AuthorizedStore {
         // That read has made this server's state as fresh as `options` say.
         let authorizer = self.authorizer_here(caller)?;
         Ok(now.map(|now| (now, authorizer)))
-    }
-
-    /// Notes every change that can concern the rights of an existing token, until the server stops.
-    pub(super) async fn follow_acl(self) {
-        let (store, seen) = (&self.0.store, &self.0.acl_index);
-        let following = async {
-            // Without access control, this would be a blocking query that no client has sent.
-            while !self.0.access.is_on() {
-                store.world().sleep(limits::RECONCILE).await;
-            }
-            // Only a copy can add a policy or a role that a token names already.
-            let subject = if self.0.access.is_secondary() { Subject::Acl } else { Subject::Revoked };
-            let changes = |state: &State| Found { value: Some(()), index: state.index_of(subject) };
-            loop {
-                let index = (*seen.borrow()).max(1);
-                let options = ReadOptions { consistency: Consistency::Stale, index, ..ReadOptions::default() };
-                match store.read(&options, Scope::Prefix(subject, "".into()), changes).await {
-                    Ok(answer) => {
-                        seen.send_if_modified(|seen| std::mem::replace(seen, answer.index) != answer.index);
-                    }
-                    Err(_) => store.world().sleep(limits::ACCEPT_PAUSE).await,
-                }
-            }
-        };
-        tokio::select! {
-            biased;
-            () = stopped(self.0.stopping.clone()) => {}
-            () = following => {}
-        }
     }
 }
 

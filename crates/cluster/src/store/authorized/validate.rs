@@ -1,7 +1,7 @@
 //! What the rules of folders demand before a write goes into the log: valid values, and an author (C1, C3).
 //!
-//! The entry carries the index of the rules that this server saw, like that of the rights. If a rule has changed since,
-//! the state refuses the entry, and the write is checked again.
+//! The entry carries the index of the rules that this server saw, like that of the rights. If a rule of its keys has
+//! changed since, the state refuses the entry, and the write is checked again.
 
 use std::time::Duration;
 

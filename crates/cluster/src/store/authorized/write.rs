@@ -1,4 +1,4 @@
-//! Writes, locks and sessions of a caller. Each entry carries the index of the rights that allowed it.
+//! Writes, locks and sessions of a caller. Each entry names the token that allowed it, and the index of its rights.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use crate::error::Error;
 use crate::limits;
 use crate::state::folder::{Commit, FolderChange};
 use crate::state::txn::{self, Operation};
-use crate::state::{Command, Key, Origin, Quota, Reply, RequestId, Session, State, Subject, etcd};
-use crate::store::{Alive, Consistency, Found, ReadOptions, Scope, WriteError};
+use crate::state::{Command, GuardedOrigin, IdempotencyKey, Key, Quota, Reply, Session, State, Subject, etcd};
+use crate::store::{Alive, ReadOptions, WriteError};
 
 impl AuthorizedStore {
     /// Writes a command, if the caller has the right to.
@@ -23,7 +23,7 @@ impl AuthorizedStore {
     pub async fn write_typed(
         &self,
         caller: &Caller,
-        request: Option<RequestId>,
+        request: Option<IdempotencyKey>,
         command: Command,
     ) -> Result<Reply, WriteError> {
         self.write_with_typed(caller, request, command, &WriteOptions::default()).await
@@ -36,12 +36,12 @@ impl AuthorizedStore {
     pub async fn write_with_typed(
         &self,
         caller: &Caller,
-        request: Option<RequestId>,
+        request: Option<IdempotencyKey>,
         command: Command,
         options: &WriteOptions,
     ) -> Result<Reply, WriteError> {
         // The rights and the values of a stored draft are checked here, so this server must have it.
-        let mut newest = matches!(
+        let newest = matches!(
             command.folder_change(),
             Some(
                 FolderChange::Publish { .. }
@@ -49,48 +49,44 @@ impl AuthorizedStore {
                     | FolderChange::Commit(Commit { draft: Some(_), .. })
             )
         );
-        for _ in 0..=limits::RIGHTS_TRIES {
-            let rights = self.permit(caller, &command, newest).await?;
-            let Validated { annotated, index } = self.validate(caller, &command, options, newest).await?;
-            let rights = rights.into_iter().chain(index).min();
-            let origin = Origin { request, rights };
-            let response = self.0.store.write_typed(origin, annotated.as_ref().unwrap_or(&command)).await?;
+        let command = &command;
+        let write = |origin, annotated: Option<Command>| async move {
+            let response = self.0.store.write_typed(origin, annotated.as_ref().unwrap_or(command)).await?;
             match response.reply.map_err(WriteError::Refused)? {
-                // The rights or the rules have changed since they were checked.
-                Reply::RightsChanged => newest = !Box::pin(self.learn_of_revocation(rights.unwrap_or(1))).await,
-                reply => return Ok(reply),
+                Reply::RightsChanged => Err(WriteError::RightsChanged(response.revision)),
+                reply => Ok(reply),
             }
-        }
-        Err(Error::Busy("Nothing was written: rights change too often; repeat the request".into()).into())
+        };
+        self.authorized((caller, request), (command, options), newest, write).await
     }
 
-    /// Waits for a revocation after this index, and returns whether it came. Between distant servers, a question to the
-    /// leader would take as long as the write, and the next revocation could overtake it.
-    async fn learn_of_revocation(&self, index: u64) -> bool {
-        let wait = Some(limits::REVOCATION_WAIT);
-        let options = ReadOptions { consistency: Consistency::Stale, index, wait, ..ReadOptions::default() };
-        let newest = |state: &State| Found { value: Some(()), index: state.index_of(Subject::Revoked) };
-        let answer = self.0.store.read(&options, Scope::Prefix(Subject::Revoked, "".into()), newest).await;
-        answer.is_ok_and(|answer| answer.index > index)
+    /// The attempts of a write whose permissions or rules change while it is on its way.
+    pub(in crate::store) fn attempts(&self) -> impl Iterator<Item = usize> {
+        let clock = &self.0.store.world().clock;
+        let mut deadline = None;
+        (0..).take_while(move |attempt| {
+            *attempt <= limits::RIGHTS_TRIES
+                || clock.now() < *deadline.get_or_insert_with(|| clock.now() + limits::REAUTHORIZE_TIMEOUT)
+        })
     }
 
-    /// The index of the rights that allow a command. `None` without access control.
+    /// The token that allows a command, and the index of its rights. Both are `None` without access control.
     pub(super) async fn permit(
         &self,
         caller: &Caller,
         command: &Command,
         newest: bool,
-    ) -> Result<Option<u64>, AccessError> {
+    ) -> Result<(Option<Uuid>, Option<u64>), AccessError> {
         if !self.0.access.may_be_on() {
-            return Ok(None);
+            return Ok((None, None));
         }
         // The log does not check again what these commands replace or delete, so this server must not be behind.
         let newest = newest || !self.0.access.is_on() || self.0.store.here(|state| needs_newest(state, command));
         let permitted = |state: &State, authorizer: &Authorizer| {
             acl::permit(state, authorizer.rights(), command)?;
-            Ok(state.index_of(Subject::Revoked))
+            Ok((authorizer.accessor(), Some(state.index_of(Subject::Revoked))))
         };
-        self.decide(caller, newest, &permitted).await.map(Some)
+        self.decide(caller, newest, &permitted).await
     }
 
     /// The operations of a transaction that the caller may not do. If it only reads, the rights are as fresh as
@@ -125,44 +121,38 @@ impl AuthorizedStore {
     pub async fn lock_typed(
         &self,
         caller: &Caller,
-        request: Option<RequestId>,
+        request: Option<IdempotencyKey>,
         lock: Key,
         session: Uuid,
         wait: Option<Duration>,
     ) -> Result<Option<u64>, WriteError> {
         let command = Command::LockQueue { lock: lock.clone(), session, wait: Duration::ZERO };
-        let queue = |rights| {
-            self.0.store.lock_typed(
-                Origin { request, rights },
-                lock.clone(),
-                session,
-                wait,
-                stopped(self.0.stopping.clone()),
-            )
-        };
-        self.authorized(caller, &command, queue).await
+        let queue =
+            |origin, _| self.0.store.lock_typed(origin, lock.clone(), session, wait, stopped(self.0.stopping.clone()));
+        self.authorized((caller, request), (&command, &WriteOptions::default()), false, queue).await
     }
 
-    /// Runs a call of the store that proposes this command, with the index of the rights and rules that allow it. Like
-    /// a write, it is checked and run again if they have changed meanwhile.
+    /// Authorizes and validates a command, and has `propose` write it, or its annotated form. All three steps are repeated
+    /// if the caller's permissions, or the rules of its keys, have changed in between.
     async fn authorized<T, F: Future<Output = Result<T, WriteError<Error>>>>(
         &self,
-        caller: &Caller,
-        command: &Command,
-        call: impl Fn(Option<u64>) -> F,
+        (caller, request): (&Caller, Option<IdempotencyKey>),
+        (command, options): (&Command, &WriteOptions),
+        newest: bool,
+        propose: impl Fn(GuardedOrigin, Option<Command>) -> F,
     ) -> Result<T, WriteError> {
-        let mut newest = false;
-        for _ in 0..=limits::RIGHTS_TRIES {
-            let rights = self.permit(caller, command, newest).await?;
-            let Validated { index, .. } = self.validate(caller, command, &WriteOptions::default(), newest).await?;
+        for _ in self.attempts() {
+            let (token, rights) = self.permit(caller, command, newest).await?;
+            let Validated { annotated, index } = self.validate(caller, command, options, newest).await?;
             let rights = rights.into_iter().chain(index).min();
-            match call(rights).await {
-                Err(WriteError::RightsChanged) => {}
+            let origin = GuardedOrigin::new(request, token, rights);
+            let revision = match propose(origin, annotated).await {
+                Err(WriteError::RightsChanged(revision)) => revision,
                 done => return done.map_err(WriteError::widen),
-            }
-            newest = !Box::pin(self.learn_of_revocation(rights.unwrap_or(1))).await;
+            };
+            Box::pin(self.0.store.raft().reach(revision)).await?;
         }
-        Err(WriteError::RightsChanged)
+        Err(Error::Busy("Nothing was written: rights change too often; repeat the request".into()).into())
     }
 
     /// [`Store::create_session`](crate::store::Store::create_session), if the caller may. A session without a node
@@ -170,21 +160,20 @@ impl AuthorizedStore {
     ///
     /// # Errors
     /// The right is missing, or as that function.
-    pub async fn create_session(
+    pub async fn create_session_typed(
         &self,
         caller: &Caller,
-        request: Option<RequestId>,
+        request: Option<IdempotencyKey>,
         mut new: NewSession,
         quota: Option<Quota>,
-    ) -> Result<Option<Alive>, AccessError> {
+    ) -> Result<Option<Alive>, WriteError> {
         if new.node.is_empty() {
             new.node = caller.agent().into();
         }
         let session = Session { node: new.node.clone(), ..Session::default() };
-        let create = |rights| self.0.store.create_session_typed(Origin { request, rights }, new.clone(), quota.clone());
-        self.authorized(caller, &Command::SessionCreate { id: Uuid::nil(), session }, create)
-            .await
-            .map_err(WriteError::untyped)
+        let command = Command::SessionCreate { id: Uuid::nil(), session };
+        let create = |origin, _| self.0.store.create_session_typed(origin, new.clone(), quota.clone());
+        self.authorized((caller, request), (&command, &WriteOptions::default()), false, create).await
     }
 
     /// [`Store::renew_session`](crate::store::Store::renew_session), if the caller may destroy the session.

@@ -22,7 +22,7 @@ use super::{AuthorizedStore, Caller, Scope, Store};
 use crate::budget::Account;
 use crate::error::{Error, Result};
 use crate::state::zookeeper::{Change, Credentials, Handshake, Outcome};
-use crate::state::{Command, Key, Origin, Quota, Reply, Subject};
+use crate::state::{Command, GuardedOrigin, Key, Quota, Reply, Subject};
 
 pub use lease::{Ended, Lease};
 pub use read::{Found, Query, Read, Resumed};
@@ -103,10 +103,10 @@ impl ZooKeeperStore {
     }
 
     /// Writes a command once, also across an election, and waits until this server has applied it. `None` if the rights
-    /// have changed since that index.
-    async fn propose(&self, rights: Option<u64>, command: &Command) -> Result<Option<Outcome>> {
+    /// of its origin have changed.
+    async fn propose(&self, origin: impl Into<GuardedOrigin>, command: &Command) -> Result<Option<Outcome>> {
         let raft = &self.store().inner.raft;
-        let response = raft.propose_repeatable(Origin { request: None, rights }, command).await?;
+        let response = raft.propose_repeatable(origin.into(), command).await?;
         raft.reach(response.revision).await?;
         // The protocol has no status for a refused command, so every refusal ends the connection.
         match response.reply? {

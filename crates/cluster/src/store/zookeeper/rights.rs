@@ -6,6 +6,8 @@ use crate::state::zookeeper::{Acl, Code, Credentials, Op, Permission, path};
 
 pub struct Rights {
     token: Token,
+    /// See [`Authorizer::accessor`].
+    pub(super) accessor: Option<uuid::Uuid>,
 }
 
 enum Token {
@@ -23,11 +25,11 @@ impl Rights {
             Some(authorizer) => Token::Known(authorizer.rights().clone()),
             None => Token::Unknown,
         };
-        Rights { token }
+        Rights { token, accessor: authorizer.and_then(Authorizer::accessor) }
     }
 
     pub(super) fn without_tokens() -> Rights {
-        Rights { token: Token::Unneeded }
+        Rights { token: Token::Unneeded, accessor: None }
     }
 
     pub(super) fn is_unknown(&self) -> bool {

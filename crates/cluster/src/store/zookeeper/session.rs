@@ -14,7 +14,7 @@ use crate::acl::Access;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::zookeeper::{self, Batch, Change, Code, Credentials, Event, Failure, Op, Outcome, Request, Written};
-use crate::state::{Command, State, Subject};
+use crate::state::{Command, GuardedOrigin, State, Subject};
 use crate::store::{AccessError, Caller, ReadOptions};
 
 pub struct Session {
@@ -52,7 +52,7 @@ impl Session {
         resolve_access_lists(&mut requests, credentials);
         self.wait_for_token(caller).await?;
         let mut is_newest = false;
-        for _ in 0..=limits::RIGHTS_TRIES {
+        for _ in self.store.authorized.attempts() {
             let (rights, index) = store.here(|state| (self.rights(caller, state), state.index_of(Subject::Revoked)));
             let rights = match rights {
                 Err(_) if !is_newest => Rights::of(None),
@@ -77,7 +77,8 @@ impl Session {
             let batch =
                 Batch { timer: self.row.timer(), time: store.world().clock.wall().0, credentials, requests: permitted };
             let command = Command::ZooKeeper(Change::Write(batch).into());
-            match self.store.propose(access.may_be_on().then_some(index), &command).await? {
+            let origin = GuardedOrigin::new(None, rights.accessor, access.may_be_on().then_some(index));
+            match self.store.propose(origin, &command).await? {
                 Some(Outcome::Written(written)) => return Ok(written),
                 Some(_) => return Err(ended()),
                 None => is_newest = true,

@@ -27,7 +27,9 @@ impl Failure {
                 Failure::internal(phrase::name_taken("Role", name))
             }
             // The endpoint for transactions shows the operations itself, so a client has used a request id twice.
-            Refusal::RolledBack(_) => Failure::internal("bug: the answer to another kind of write"),
+            Refusal::RolledBack(_) => Failure::refused(&Refusal::RequestIdReused, invalid),
+            Refusal::RequestIdReused => Failure::new(StatusCode::UNPROCESSABLE_ENTITY, text),
+            Refusal::RequestIdOfAnotherToken => Failure::new(StatusCode::GATEWAY_TIMEOUT, text),
             _ if refusal.is_conflict() => Failure::new(StatusCode::CONFLICT, text),
             _ => invalid(text),
         }

@@ -34,7 +34,7 @@ use crate::state::acl::{
     ANONYMOUS, Change, Extension, Grants, NodeIdentity, Owner, Policy, Role, RoleRow, ServiceIdentity, Token, TokenRow,
 };
 use crate::state::refusal::TypedResponse;
-use crate::state::{Acl, Command, Reply, State, Subject};
+use crate::state::{Acl, Command, GuardedOrigin, Reply, State, Subject};
 use crate::store::{Found, ReadOptions, Scope};
 use crate::tokens;
 use crate::world::WallTime;
@@ -222,15 +222,18 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     let asked = if bytes.is_empty() { api::Bootstrap::default() } else { body::json(&call, &bytes, Unknown::Refused)? };
     let world = &call.edge.world;
     let secret = Some(asked.bootstrap_secret).filter(|secret| !secret.is_empty());
+    // Only a client that has chosen the secret can repeat the request. Otherwise a request id would be enough to get it.
+    let request = call.request_id()?.filter(|_| secret.is_some());
     let secret = secret.map_or_else(|| Ok(world.entropy.uuid().to_string()), |secret| new_secret(&secret))?;
-    let (accessor, dir) = (world.entropy.uuid(), &call.edge.config.data_dir);
+    let accessor = if request.is_some() { call.new_id()? } else { world.entropy.uuid() };
+    let dir = &call.edge.config.data_dir;
     let token = acl::manager(Secret(secret.clone()), "Bootstrap Token (Global Management)", world.clock.wall().0);
     let reset = tokens::reset(world, dir).await;
     let change = Change::Bootstrap { accessor, token: token.clone(), reset };
     // Nobody has a token yet, so no right is checked.
-    let request = call.request_id()?;
+    let origin = GuardedOrigin::new(request, None, None);
     let TypedResponse { revision, reply } =
-        call.store.unchecked().write_typed(request, Command::Acl(Box::new(change))).await?;
+        call.store.unchecked().write_typed(origin, Command::Acl(Box::new(change))).await?;
     match reply.map_err(|refusal| Failure::refused(&refusal, Failure::internal))? {
         Reply::Done(true) => {
             tokens::has_reset(world, dir).await;

@@ -17,7 +17,7 @@ use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::state::{Command, Key, Quota, State, Subject};
-use crate::store::{AccessError, Scope};
+use crate::store::{AccessError, Scope, WriteError};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -108,7 +108,7 @@ pub async fn create(call: ServerCall, body: Body) -> Outcome {
         quota = Some(Quota::remote(call.caller.datacenter(), quota));
     }
     let request = call.request_id()?;
-    let alive = call.store.create_session(&call.caller, request, new, quota).await.map_err(not_created)?;
+    let alive = call.store.create_session_typed(&call.caller, request, new, quota).await.map_err(not_created)?;
     let alive = alive.ok_or_else(|| {
         let text = "Too many sessions of this client (limits.sessions_per_client): destroy one, or wait until one ends";
         Failure::new(StatusCode::TOO_MANY_REQUESTS, text)
@@ -126,10 +126,10 @@ fn quota(call: &Call) -> Option<Quota> {
 }
 
 /// Consul answers 500 to an invalid session.
-fn not_created(error: AccessError) -> Failure {
+fn not_created(error: WriteError) -> Failure {
     match error {
-        AccessError::Failed(Error::Request(text)) => Failure::internal(text),
-        error => error.into(),
+        WriteError::Failed(AccessError::Failed(Error::Request(text))) => Failure::internal(text),
+        error => Failure::of_write(error, Failure::internal),
     }
 }
 

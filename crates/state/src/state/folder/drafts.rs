@@ -123,12 +123,21 @@ impl Uploads {
         keys.iter().filter_map(|key| self.parts.remove(key.as_bytes())).collect()
     }
 
+    /// Drops the parts that have a key with this prefix. The commits of their uploads fail, and drop the other parts.
+    pub fn drop_under(&mut self, prefix: &[u8]) {
+        self.drop_if(&|part| part.edits.iter().any(|edit| edit.key.as_bytes().starts_with(prefix)));
+    }
+
     pub fn next_end(&self) -> Option<LogTime> {
         self.parts.prefix(b"", None).map(|(_, part)| part.until).min()
     }
 
     pub fn drop_due(&mut self, now: LogTime) {
-        let due = self.parts.prefix(b"", None).filter(|(_, part)| part.until <= now);
+        self.drop_if(&|part| part.until <= now);
+    }
+
+    fn drop_if(&mut self, is_due: &dyn Fn(&Part) -> bool) {
+        let due = self.parts.prefix(b"", None).filter(|(_, part)| is_due(part));
         for key in Vec::from_iter(due.map(|(key, _)| key.clone())) {
             self.parts.remove(key.as_bytes());
         }

@@ -63,6 +63,24 @@ impl Command {
         }
     }
 
+    /// Whether a server's checks of this command depend on the rule with this prefix.
+    pub(in crate::state) fn depends_on_rule(&self, rule: &[u8]) -> bool {
+        let is_inside = |key: &Key| key.as_bytes().starts_with(rule);
+        let overlaps = |prefix: &Key| is_inside(prefix) || rule.starts_with(prefix.as_bytes());
+        let mut depends = match self.folder_change() {
+            Some(FolderChange::Commit(commit)) => commit.draft.is_some() && overlaps(&commit.prefix),
+            Some(FolderChange::Publish { prefix, .. }) => overlaps(prefix),
+            _ => false,
+        };
+        self.key_writes(&mut |write| {
+            depends |= match write {
+                KeyWrite::Set(key, _) | KeyWrite::Lock(key, _) | KeyWrite::Delete(key) => is_inside(key),
+                KeyWrite::DeleteTree(prefix) => overlaps(prefix),
+            }
+        });
+        depends
+    }
+
     /// Whether it names a key with a rule.
     pub fn has_rule(&self, rules: &Rules) -> bool {
         let mut found = false;

@@ -9,8 +9,9 @@ use super::row;
 use crate::limits::{MAX_RULES, MAX_SCHEMA, MAX_VERSION_GAPS, MAX_VERSIONS};
 use crate::state::kv::check_length;
 use crate::state::refusal::{Refusal, Result};
+use crate::state::revocations::rule_key;
 use crate::state::table::Table;
-use crate::state::{Key, State, Step, Subject};
+use crate::state::{ISOLATION_VERSION, Key, State, Step, Subject};
 
 /// The beginning of the refusal of a value that breaks its rule.
 pub const INVALID_VALUE: &str = "Invalid value";
@@ -183,8 +184,11 @@ impl State {
         }
         self.adapt_versions(prefix, before, step)?;
         // What was validated under the old rules must not be written under the new ones.
-        self.folders_mut().uploads = Default::default();
-        step.touch(Subject::Revoked, Key::from(""));
+        if self.cluster_version() < ISOLATION_VERSION {
+            self.folders_mut().uploads = Default::default();
+        }
+        self.folders_mut().uploads.drop_under(bytes);
+        step.touch(Subject::Revoked, rule_key(bytes));
         step.touch(Subject::Folder, prefix.clone());
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! Who wrote, when and why. An entry cannot grow, so a command that needs this is wrapped in another one.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,6 +57,14 @@ impl Annotated {
 }
 
 impl Command {
+    /// The command that the state executes for this one. It refuses an annotation that is unreadable or nested.
+    pub fn without_annotation(&self) -> Cow<'_, Command> {
+        match self {
+            Command::Annotated(annotated) if let Ok(command) = annotated.command() => Cow::Owned(command),
+            _ => Cow::Borrowed(self),
+        }
+    }
+
     /// This command with a stamp, and with the life of the key that it writes.
     ///
     /// # Errors

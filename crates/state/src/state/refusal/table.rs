@@ -30,6 +30,11 @@ refusals! {
     1 SequenceZero => "request id: sequences count from 1";
     2 IncarnationFromFuture => "request id: its incarnation was born in the future";
     3 TooManyOpenRequests => "request id: more than {OPEN_REQUESTS} requests are open";
+    142 RequestIdReused =>
+        "request id: it belongs to another request, so this request was not applied: give each write a new sequence";
+    143 RequestIdOfAnotherToken =>
+        "Unknown outcome: this request has already been executed with another token, which alone gets its result. This \
+         copy was not applied: read the data to learn the outcome";
     4 RevisionsExhausted => "the store has used up its indexes: {MAX_REVISION} is the last";
     5 QuotaExceeded { bytes: u64, quota: u64 } =>
         "{QUOTA_EXCEEDED}: the cluster stores {bytes} bytes, and its quota is {quota}. Delete data, or raise the \

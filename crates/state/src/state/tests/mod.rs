@@ -3,6 +3,7 @@
 
 mod folder;
 mod format;
+mod guards;
 mod lifecycle;
 mod model;
 mod past;

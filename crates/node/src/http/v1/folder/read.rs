@@ -42,7 +42,7 @@ async fn answer<T: Serialize>(
 async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(Seen, HeaderMap), Failure> {
     let options = call.query.read_options()?;
     let other = match also {
-        Also::RulesAndDrafts => Scope::Prefix(Subject::Folder, "".into()),
+        Also::RulesAndDrafts => Scope::Prefix(Subject::Folder, prefix.clone()),
         Also::Reports => Scope::Key(Subject::Report, prefix.clone()),
     };
     let found = |state: &State, sight: &Authorizer| {
@@ -158,9 +158,14 @@ impl Selection {
             Bearer::Token(accessor) => state.acl().changed_at(*accessor),
             _ => None,
         };
-        // A change of a rule raises both indexes. So other tokens can end, or drafts come, at no cost to this client.
-        let changed = rights.unwrap_or(u64::MAX).max(state.index_of(Subject::Folder));
-        self.since.filter(|since| changed.min(state.index_of(Subject::Revoked)) <= self.index.max(*since))
+        let since = self.since?;
+        let seen = self.index.max(since);
+        let folder = self.prefix.as_bytes();
+        let overlaps = |rule: &[u8]| rule.starts_with(folder) || folder.starts_with(rule);
+        // The indexes reach further back than the revocations, but do not tell one folder from another.
+        let is_current = rights.unwrap_or(u64::MAX).max(state.index_of(Subject::Folder)) <= seen
+            || !state.is_revoked_since(seen, sight.accessor(), &overlaps);
+        is_current.then_some(since)
     }
 
     /// Whether the answer has only a few small changes, which are found at once.

@@ -1,0 +1,86 @@
+//! The newest changes of permissions and of folder rules, and whom each one concerns (A1, C3).
+//!
+//! A server authorizes and validates a write in its own state, and the entry carries the index of that state's newest
+//! revocation. The entry is refused if a later revocation concerns its token or its keys. The server then checks the write
+//! again. Once an entry is refused, so is every later copy of it, also if the change is undone.
+//!
+//! Each row names the index before it. So a gap shows, whether it comes from the bound of the table, from a restore or from
+//! an upgrade. A gap concerns everybody.
+
+use std::cell::LazyCell;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::table::{self, Row};
+use super::{Entry, Guard, ISOLATION_VERSION, Key, State, Subject, Touched};
+use crate::codec::stored;
+use crate::limits::{MAX_REVOCATIONS, MAX_REVOKED_PREFIX};
+
+/// The beginning of a [`rule_key`].
+const RULE: &[u8] = b"rule:";
+
+/// Its key is the revision, and its number within the revision.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Revocation {
+    /// The revision of the revocation before this one.
+    previous: u64,
+    /// A key of [`Subject::Revoked`].
+    scope: Key,
+}
+
+stored!(Revocation, "revocation", version ISOLATION_VERSION);
+
+impl Row for Revocation {
+    const TABLE: u8 = table::id::REVOCATIONS;
+}
+
+/// The key of [`Subject::Revoked`] for the rule of a folder. A shortened prefix only concerns more keys.
+pub(super) fn rule_key(prefix: &[u8]) -> Key {
+    Key::from(&[RULE, &prefix[..prefix.len().min(MAX_REVOKED_PREFIX)]].concat()[..])
+}
+
+impl State {
+    /// Records the revocations among the changes of one command. `previous` is their index before the command.
+    pub(super) fn record_revocations(&mut self, mut previous: u64, changes: &[Touched]) {
+        if self.indexes.of(Subject::Revoked) == previous || self.cluster_version() < ISOLATION_VERSION {
+            return;
+        }
+        for (number, change) in (0_u64..).zip(changes.iter().filter(|change| change.subject == Subject::Revoked)) {
+            let key = Key::from([change.revision, number].map(u64::to_be_bytes).as_flattened());
+            self.revocations.insert(key, Revocation { previous, scope: change.key.clone() });
+            previous = change.revision;
+            let oldest = self.revocations.prefix(b"", None).next().map(|(key, _)| key.clone());
+            if let Some(oldest) = oldest.filter(|_| self.revocations.len() > MAX_REVOCATIONS) {
+                self.revocations.remove(oldest.as_bytes());
+            }
+        }
+    }
+
+    /// Whether an entry was checked against permissions or rules that have changed since. Every revocation concerns an
+    /// entry without a guard.
+    pub(super) fn is_outdated(&self, entry: &Entry, guard: Option<Guard>) -> bool {
+        let Some(seen) = entry.rights.filter(|seen| *seen < self.indexes.of(Subject::Revoked)) else { return false };
+        let command = LazyCell::new(|| entry.command.without_annotation());
+        guard.is_none_or(|guard| self.is_revoked_since(seen, guard.token, &|rule| command.depends_on_rule(rule)))
+    }
+
+    /// Whether the permissions of a token can have changed after a revision, or a rule whose prefix matters. The cost
+    /// depends on the number of revocations since then.
+    pub fn is_revoked_since(&self, revision: u64, token: Option<Uuid>, matters: &dyn Fn(&[u8]) -> bool) -> bool {
+        if revision >= self.indexes.of(Subject::Revoked) {
+            return false;
+        }
+        let mut later = self.revocations.starting_at(&(revision + 1).to_be_bytes()).map(|(_, row)| row).peekable();
+        if later.peek().is_none_or(|first| first.previous > revision) {
+            return true;
+        }
+        // Today's links are enough: a token or a role that had other links then has been revoked itself.
+        let sources = token.map(|accessor| self.acl.sources_of(accessor)).unwrap_or_default();
+        later.map(|row| row.scope.as_bytes()).any(|scope| {
+            scope.is_empty()
+                || Uuid::from_slice(scope).is_ok_and(|id| sources.contains(&id))
+                || scope.strip_prefix(RULE).is_some_and(matters)
+        })
+    }
+}

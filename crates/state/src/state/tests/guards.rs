@@ -1,0 +1,158 @@
+//! A write depends only on its own token and on the rules of its own keys, and its request id on its own request.
+
+use super::*;
+use crate::codec;
+use crate::limits::MAX_REVOCATIONS;
+use crate::secret::Secret;
+use crate::state::acl::{Change, Grants, Policy, Role, Token};
+use crate::state::folder::{Commit, Edit, FolderChange, Rule};
+
+const TOKEN: Uuid = Uuid::from_u128(10);
+const POLICY: Uuid = Uuid::from_u128(11);
+const ROLE: Uuid = Uuid::from_u128(12);
+const POLICY_OF_ROLE: Uuid = Uuid::from_u128(13);
+/// A token, a policy and a role that have nothing to do with [`TOKEN`].
+const OTHER: Uuid = Uuid::from_u128(20);
+const GUARD: Guard = Guard { token: Some(TOKEN), fingerprint: Some(1) };
+
+fn acl(change: Change) -> Command {
+    Command::Acl(change.into())
+}
+
+fn policy(id: Uuid, new: bool) -> Command {
+    acl(Change::SetPolicy { id, new, policy: Policy { name: id.to_string(), ..Policy::default() } })
+}
+
+fn role(id: Uuid, new: bool, policies: &[Uuid]) -> Command {
+    let grants = Grants { policies: policies.into(), ..Grants::default() };
+    acl(Change::SetRole { id, new, role: Role { name: id.to_string(), grants, ..Role::default() } })
+}
+
+fn token(accessor: Uuid, new: bool, grants: Grants) -> Command {
+    let token = Token { secret: Secret(format!("of {accessor}")), grants, ..Token::default() };
+    acl(Change::SetToken { accessor, new, token, life: None })
+}
+
+fn rule(prefix: &str, exists: bool) -> Command {
+    FolderChange::SetRule { prefix: prefix.into(), rule: exists.then(Rule::default) }.into()
+}
+
+fn apply_all(state: &mut State, commands: impl IntoIterator<Item = Command>) {
+    for command in commands {
+        state.apply_typed(1, &entry(command), &mut Vec::new()).reply.unwrap();
+    }
+}
+
+fn cluster(version: u8) -> State {
+    let mut state = State::default();
+    state.upgrade(version, true);
+    apply_all(&mut state, [POLICY, POLICY_OF_ROLE, OTHER].map(|id| policy(id, true)));
+    apply_all(&mut state, [role(ROLE, true, &[POLICY_OF_ROLE]), role(OTHER, true, &[POLICY])]);
+    let grants = Grants { policies: vec![POLICY], roles: vec![ROLE], ..Grants::default() };
+    apply_all(&mut state, [TOKEN, OTHER].map(|id| token(id, true, grants.clone())));
+    state
+}
+
+/// Whether a write of [`TOKEN`] is refused if these commands overtake it.
+fn is_outdated(mut state: State, write: Command, overtaking: impl IntoIterator<Item = Command>) -> bool {
+    let write = Entry { rights: Some(state.index_of(Subject::Revoked)), ..entry(write) };
+    apply_all(&mut state, overtaking);
+    load(rows(&state)).unwrap().apply_guarded(1, &write, Some(GUARD), &mut Vec::new()).reply == Ok(Reply::RightsChanged)
+}
+
+#[test]
+fn a_revocation_refuses_only_the_writes_that_it_concerns() {
+    let unrelated =
+        [acl(Change::DropToken(OTHER)), policy(OTHER, false), acl(Change::DropRole(OTHER)), rule("b/", true)];
+    assert!(!is_outdated(cluster(STATE_FORMAT), set("a/k", ""), unrelated.clone()));
+    for own in [
+        acl(Change::DropToken(TOKEN)),
+        token(TOKEN, false, Grants::default()),
+        policy(POLICY, false),
+        acl(Change::DropPolicy(POLICY)),
+        role(ROLE, false, &[]),
+        acl(Change::DropRole(ROLE)),
+        policy(POLICY_OF_ROLE, false),
+        acl(Change::DropPolicy(POLICY_OF_ROLE)),
+        rule("a/", true),
+        rule("", true),
+        Command::Cluster(ClusterChange::RaiseAcl(AclMode::Deny)),
+        Command::Restore { id: OTHER, stage: restore::Stage::Again },
+    ] {
+        for position in [0, 2, 4] {
+            let mut overtaking = unrelated.to_vec();
+            overtaking.insert(position, own.clone());
+            assert!(is_outdated(cluster(STATE_FORMAT), set("a/k", ""), overtaking), "{own:?} at {position}");
+        }
+    }
+}
+
+#[test]
+fn a_rule_concerns_the_commands_that_can_change_its_keys_also_after_it_is_removed() {
+    let tree = |prefix: &str| Command::KvDeleteTree { prefix: prefix.into() };
+    let publish = |prefix: &str| FolderChange::Publish { prefix: prefix.into(), name: "d".into(), revision: 1 }.into();
+    let concerned = [set("a/b/k", ""), tree("a/"), tree("a/b/c/"), publish("a/"), publish("a/b/c/")];
+    let others = [set("a/", ""), tree("a/c/"), publish("b/"), register("a/b/"), rule("a/b/", true)];
+    for (commands, expected) in [(concerned, true), (others, false)] {
+        for command in commands {
+            for write in [command.clone().annotated(Default::default(), None).unwrap(), command.clone()] {
+                let overtaking = [rule("a/b/", true), rule("a/b/", false)];
+                assert_eq!(is_outdated(cluster(STATE_FORMAT), write, overtaking), expected, "{command:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_revocation_that_is_not_remembered_concerns_everybody() {
+    let unrelated = |count| vec![policy(OTHER, false); count];
+    assert!(!is_outdated(cluster(STATE_FORMAT), set("k", ""), unrelated(MAX_REVOCATIONS)));
+    assert!(is_outdated(cluster(STATE_FORMAT), set("k", ""), unrelated(MAX_REVOCATIONS + 1)));
+    let upgrade = Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: false });
+    assert!(is_outdated(cluster(FACTS_VERSION), set("k", ""), [policy(POLICY, false), upgrade, policy(OTHER, false)]));
+}
+
+#[test]
+fn a_rule_drops_only_the_uploads_with_its_keys() {
+    for (version, prefix, is_lost) in
+        [(STATE_FORMAT, "b/", false), (STATE_FORMAT, "a/", true), (FACTS_VERSION, "b/", true)]
+    {
+        let mut state = cluster(version);
+        let edits = vec![Edit { key: "a/k".into(), value: None }];
+        apply_all(&mut state, [FolderChange::Stage { upload: OTHER, part: 0, edits }.into(), rule(prefix, true)]);
+        let commit = Commit { prefix: "".into(), base: None, upload: Some((OTHER, 1)), edits: Vec::new(), draft: None };
+        let reply = state.apply_typed(1, &entry(FolderChange::Commit(commit).into()), &mut Vec::new()).reply;
+        assert_eq!(reply.err(), is_lost.then_some(Refusal::UploadLost), "{version} {prefix}");
+    }
+}
+
+#[test]
+fn a_request_id_belongs_to_one_request_and_one_token() {
+    let request = Some(RequestId { incarnation: OTHER, born: 0, sequence: 1, acknowledged_below: 1 });
+    let mut state = cluster(STATE_FORMAT);
+    let first = state.apply_guarded(1, &Entry { request, ..entry(set("a", "")) }, Some(GUARD), &mut Vec::new());
+    let mut state = load(rows(&state)).unwrap();
+    for (guard, reply) in [
+        (Some(Guard { fingerprint: Some(2), ..GUARD }), Err(Refusal::RequestIdReused)),
+        (Some(Guard { token: Some(OTHER), ..GUARD }), Err(Refusal::RequestIdOfAnotherToken)),
+        (Some(Guard { token: None, ..GUARD }), first.reply.clone()),
+        (Some(GUARD), first.reply.clone()),
+        (None, first.reply.clone()),
+    ] {
+        let second = state.apply_guarded(1, &Entry { request, ..entry(set("b", "")) }, guard, &mut Vec::new());
+        assert_eq!(second, TypedResponse { revision: first.revision, reply }, "{guard:?}");
+    }
+    assert!(state.kv().get(b"b").is_none());
+}
+
+#[test]
+fn a_guard_follows_the_bytes_of_its_entry() {
+    let plain = codec::seal(&entry(set("a", "1"))).unwrap();
+    let pinned = "0101100000000000000000000000000000000a0101";
+    for (guard, version, tail) in [(None, 4, ""), (Some(GUARD), 10, pinned)] {
+        let guarded = GuardedEntry { entry: entry(set("a", "1")), guard };
+        let bytes = codec::seal(&guarded).unwrap();
+        assert_eq!((bytes[0], codec::hex(&bytes[5..])), (version, codec::hex(&plain[5..]) + tail));
+        assert_eq!(codec::open(&bytes), Ok(guarded));
+    }
+}
