@@ -570,6 +570,13 @@ pub(crate) const WATCH_BYTES: usize = 1024 * MIB;
 /// What a watch takes beside its path, and the steps in which a connection is charged.
 pub(crate) const ZOOKEEPER_WATCH_OVERHEAD: usize = 400;
 pub(crate) const ZOOKEEPER_WATCH_STEP: usize = 16 * KIB;
+/// The handshakes of one address that have presented no token. ZooKeeper allows an address 60 connections.
+pub(crate) const ZOOKEEPER_ANONYMOUS_HANDSHAKES: usize = 64;
+/// Beyond that, a session can still be resumed while it has fewer than this.
+pub(crate) const ZOOKEEPER_ANONYMOUS_RESUMES: usize = 2;
+/// Such a handshake counts at least this long, and for so many addresses.
+pub(crate) const ZOOKEEPER_ANONYMOUS_WINDOW: Duration = Duration::from_secs(10);
+pub(crate) const ZOOKEEPER_ANONYMOUS_ADDRESSES: usize = 4096;
 /// Events that a connection takes before it looks whether its client reads them.
 pub(crate) const ZOOKEEPER_EVENTS_AT_ONCE: usize = 64;
 /// Renewals in one question to the leader, and how long an open question holds up the next.

@@ -132,6 +132,8 @@ pub(crate) const MAX_VERSION_GAPS: usize = 16;
 pub(crate) const MAX_VERSIONS: u32 = 10_000;
 /// Versions that the change of a rule makes or drops. It is one entry, and the servers apply no other meanwhile.
 pub(crate) const VERSIONS_AT_ONCE: usize = 50_000;
+/// If it drops more, each of the following entries visits this many.
+pub(crate) const DUE_VERSIONS: usize = 2_000;
 /// Longest JSON Schema of a rule, in bytes.
 pub const MAX_SCHEMA: usize = MIB;
 /// Longest message of a write, in bytes. The long message of a commit in git fits.
@@ -247,6 +249,12 @@ pub(crate) const IMPORT_NOTES: usize = 100;
 pub(crate) const IMPORT_EXAMPLES: usize = 5;
 /// The storage quota of a new cluster. A backup of this much data can still be restored.
 pub const DEFAULT_QUOTA: u64 = 2048 * MIB as u64;
+/// At the quota, a table may still grow by this fraction of it, and at least by so many bytes.
+pub(crate) const QUOTA_MARGIN_DIVISOR: u64 = 4;
+pub(crate) const MIN_QUOTA_MARGIN: u64 = 64 * MIB as u64;
+/// The bytes of tombstones, and those of waiters or reports from which on only short rows are added. With keys of 250
+/// bytes, the limits on their numbers come first.
+pub(crate) const TRANSIENT_TABLE_BYTES: u64 = 32 * MIB as u64;
 /// The largest value with which a lock can be taken or released when the quota is reached.
 pub const LOCK_VALUE_ABOVE_QUOTA: usize = 4 * KIB;
 /// The list of a semaphore may be larger by this much for each holder.

@@ -1,7 +1,7 @@
 //! Replays the log on the model, and judges each answer.
 //!
 //! - A write in the log was requested, is executed once, and was allowed at some moment after it was sent.
-//! - The answer to a write is that of its entry. Without an entry, it is a refusal that the model gives, too.
+//! - The answer to a write is that of its entry. Without an entry, the model refuses it too, or it does nothing.
 //! - No write fails because the permissions of other tokens change.
 //! - An invalid write is refused, and takes no revision.
 //! - A read equals the model at some moment that its mode and its time allow, with the rights of that moment.
@@ -211,7 +211,7 @@ impl<'a> Checker<'a> {
             return Err(format!("R3: a write has changed the state, and its answer is not {:?}", expected.last()));
         }
         let window = self.models(exchange.sent.entries..=received.entries);
-        expected.extend(window.filter_map(|(model, _)| model.admit(request).err()));
+        expected.extend(window.filter_map(|(model, _)| model.answer_without_entry(request)));
         if may_fail || expected.iter().any(|expected| expected.explains(answer)) {
             return Ok(());
         }

@@ -75,6 +75,8 @@ pub struct Write {
     /// Whether it is a push that came in parts, and whether the state has refused it as out of date.
     pub is_staged: bool,
     pub is_conflict: bool,
+    /// Whether it is a transaction without the reads of what its token may not see, as from cluster version 10 on.
+    pub is_restricted: bool,
     /// See [`Entry::history_floor`].
     pub history_floor: u64,
 }
@@ -186,6 +188,9 @@ fn write(tag: String, entry: &state::Entry) -> Write {
         }
         Command::Folder(change) if let FolderChange::Commit(commit) = &**change => {
             write.is_staged = commit.upload.is_some()
+        }
+        Command::Txn(operations) => {
+            write.is_restricted = operations.iter().any(|it| matches!(it, state::txn::Operation::GetRanges(_)));
         }
         Command::Register(registration) => write.resolved = registration.skip_node.into(),
         Command::Acl(change) => match &**change {

@@ -16,7 +16,7 @@ use super::integrity::unreadable::Unreadable;
 use super::types::{LogId, Membership, Proposal, SnapshotMeta, StoredMembership, TypeConfig};
 use super::view::{Published, View};
 use crate::codec;
-use crate::state::refusal::TypedResponse;
+use crate::state::refusal::{Refusal, TypedResponse};
 use crate::state::{GuardedEntry, Reply, State, Touched};
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Arc<State>>;
@@ -70,6 +70,12 @@ impl StateMachine {
                 self.unchanged()
             }
         };
+        if matches!(response.reply, Err(Refusal::PartlyApplied)) {
+            tracing::error!(
+                index = log_id.index,
+                "bug: an entry was refused after it had changed the state; report this"
+            );
+        }
         self.view.state.check_version().map_err(|e| self.unreadable.note(&log_id, e))?;
         self.digests.applied(&self.view);
         Ok(response)

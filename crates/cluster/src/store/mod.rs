@@ -15,6 +15,7 @@ mod query;
 mod restore;
 mod sessions;
 mod stream;
+mod unlogged;
 mod watch;
 mod write_error;
 pub mod zookeeper;

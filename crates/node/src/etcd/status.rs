@@ -135,6 +135,7 @@ impl From<WriteError<EtcdError>> for Status {
         tracing::debug!(%refusal, "a call of etcd's API is refused");
         match refusal {
             refusal::Refusal::QuotaExceeded { .. } => NO_SPACE,
+            refusal::Refusal::PartlyApplied => TIMED_OUT,
             _ => Status::new(Code::FailedPrecondition, refusal.to_string()),
         }
     }

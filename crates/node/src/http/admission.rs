@@ -157,7 +157,8 @@ fn could_use(authorizer: &Authorizer, needs: &[Right]) -> Result<(), Denied> {
         // A check can belong to the node, and the kind of a config entry decides its resource.
         Some(Right::Service(access)) => (&[Service, Node, Intention, Mesh], *access),
         Some(Right::EachOperation) => (&[Key, Node, Service, Session], Access::Read),
-        // A prepared query without a name needs no right, and the others are checked before the handler runs.
+        Some(Right::Query(access)) => (&[Resource::Query, Session, Service], *access),
+        // The others are checked before the handler runs.
         _ => return Ok(()),
     };
     let demand = |resource: &Resource| authorizer.rights().demand_any(*resource, access);

@@ -5,6 +5,7 @@
 
 use uuid::Uuid;
 
+use super::permission::Demands;
 use crate::acl::Access::{Read, Write};
 use crate::acl::{Denied, Resource, Rights};
 use crate::api::catalog::Mesh;
@@ -30,6 +31,10 @@ pub fn guarding(kind: &str) -> Resource {
 /// # Errors
 /// A right is missing.
 pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), Denied> {
+    on_command(state, &Demands::new(rights), command)
+}
+
+pub(super) fn on_command(state: &State, rights: &Demands<'_>, command: &Command) -> Result<(), Denied> {
     let catalog = state.catalog();
     match command {
         Command::KvSet { key, .. }
@@ -41,16 +46,14 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
         | Command::LockRelease { lock: key, .. } => rights.demand(Resource::Key, key.as_bytes(), Write),
         Command::KvDeleteTree { prefix } => rights.demand_all(Resource::Key, prefix.as_bytes(), Write),
         Command::KvFenced { key, verb, .. } => on_key(rights, key.as_bytes(), verb),
-        Command::SessionCreateWithin { session, .. } => {
-            permit_on_node(catalog, rights, Resource::Session, &session.node)
-        }
-        Command::SessionCreate { session, .. } => permit_on_node(catalog, rights, Resource::Session, &session.node),
+        Command::SessionCreateWithin { session, .. } => on_node_name(catalog, rights, Resource::Session, &session.node),
+        Command::SessionCreate { session, .. } => on_node_name(catalog, rights, Resource::Session, &session.node),
         Command::SessionDestroy { id } => on_session(state, rights, *id),
-        Command::Txn(operations) => (0..operations.len()).try_for_each(|at| permit_part(state, rights, operations, at)),
+        Command::Txn(operations) => on_txn(state, rights, operations),
         Command::Register(registration) => register(state, rights, registration),
         // Whoever may remove a node may remove its parts. Agents deregister with this right.
         Command::Deregister { node, service, check } => {
-            permit_on_node(catalog, rights, Resource::Node, node).or_else(|denied| match (service, check) {
+            on_node_name(catalog, rights, Resource::Node, node).or_else(|denied| match (service, check) {
                 (_, Some(id)) => on_old_check(catalog, rights, node, id),
                 (Some(id), None) => {
                     let row = catalog.service(node, id).ok_or(denied)?;
@@ -95,18 +98,23 @@ pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), D
 /// client may not see.
 pub fn refused_parts(state: &State, rights: &Rights, operations: &[Operation]) -> Vec<Failure> {
     let refused = |at: usize| {
-        let denied = permit_part(state, rights, operations, at).err()?;
+        let denied = permit_part(state, &Demands::new(rights), operations, at).err()?;
         Some(Failure { operation: at as u32, why: denied.to_string() })
     };
     (0..operations.len()).filter_map(refused).collect()
 }
 
-fn permit_part(state: &State, rights: &Rights, operations: &[Operation], at: usize) -> Result<(), Denied> {
+pub(super) fn on_txn(state: &State, rights: &Demands<'_>, operations: &[Operation]) -> Result<(), Denied> {
+    (0..operations.len()).try_for_each(|at| permit_part(state, rights, operations, at))
+}
+
+fn permit_part(state: &State, rights: &Demands<'_>, operations: &[Operation], at: usize) -> Result<(), Denied> {
     let catalog = state.catalog();
     match &operations[at] {
         Operation::Kv { key, verb } => on_key(rights, key.as_bytes(), verb),
         Operation::SessionDelete(id) => on_session(state, rights, *id),
-        Operation::Node { verb: CatalogVerb::Get, .. }
+        Operation::GetRanges(_)
+        | Operation::Node { verb: CatalogVerb::Get, .. }
         | Operation::Service { verb: CatalogVerb::Get, .. }
         | Operation::Check { verb: CatalogVerb::Get, .. } => Ok(()),
         Operation::Node { node, .. } => on_node(catalog, rights, node),
@@ -116,6 +124,7 @@ fn permit_part(state: &State, rights: &Rights, operations: &[Operation], at: usi
             on_service(catalog, rights, node, service)
         }
         Operation::Service { node, service, .. } => {
+            rights.offer(Resource::Service);
             let there = catalog.service(node, &service.id).map(|row| &row.service.name);
             there.map_or(Ok(()), |name| rights.demand(Resource::Service, name, Write))?;
             let name = if service.name.is_empty() { there } else { Some(&service.name) };
@@ -139,7 +148,7 @@ fn permit_part(state: &State, rights: &Rights, operations: &[Operation], at: usi
     }
 }
 
-fn on_key(rights: &Rights, key: &[u8], verb: &KvVerb) -> Result<(), Denied> {
+fn on_key(rights: &Demands<'_>, key: &[u8], verb: &KvVerb) -> Result<(), Denied> {
     match verb {
         KvVerb::Get | KvVerb::GetOrEmpty | KvVerb::GetTree => Ok(()),
         KvVerb::CheckSession(_) | KvVerb::CheckIndex(_) | KvVerb::CheckFence(_) => {
@@ -151,13 +160,13 @@ fn on_key(rights: &Rights, key: &[u8], verb: &KvVerb) -> Result<(), Denied> {
         | KvVerb::Lock { .. }
         | KvVerb::Unlock { .. }
         | KvVerb::Delete
-        | KvVerb::DeleteCas(_)
-        // As in Consul.
-        | KvVerb::CheckNotExists => rights.demand(Resource::Key, key, Write),
+        | KvVerb::DeleteCas(_) => rights.demand(Resource::Key, key, Write),
+        // As in Consul. It only reads, so it permits no entry.
+        KvVerb::CheckNotExists => rights.rights.demand(Resource::Key, key, Write),
     }
 }
 
-fn on_folder(state: &State, rights: &Rights, change: &FolderChange) -> Result<(), Denied> {
+fn on_folder(state: &State, rights: &Demands<'_>, change: &FolderChange) -> Result<(), Denied> {
     let on_edit = |edit: &Edit| rights.demand(Resource::Key, edit.key.as_bytes(), Write);
     // A draft belongs to those who may write all its keys.
     let on_draft = |prefix: &Key, name: &str| {
@@ -192,34 +201,41 @@ fn on_folder(state: &State, rights: &Rights, change: &FolderChange) -> Result<()
             replaced.map_or(Ok(()), |new| on_draft(prefix, &new.name))
         }
         FolderChange::Publish { prefix, name, .. } | FolderChange::Discard { prefix, name } => on_draft(prefix, name),
-        FolderChange::Report { prefix, .. } => rights.demand(Resource::Key, prefix.as_bytes(), Read),
+        // Hosts must not be able to change the folder that they follow, so `read` is the permission to report.
+        FolderChange::Report { prefix, .. } => {
+            rights.exercise(|rights| rights.demand(Resource::Key, prefix.as_bytes(), Read))
+        }
         // Only the server that has staged the parts proposes this.
         FolderChange::Abandon { .. } => rights.demand(Resource::Acl, "", Write),
     }
 }
 
 /// Ending a session that does not exist needs no right.
-fn on_session(state: &State, rights: &Rights, id: Uuid) -> Result<(), Denied> {
+fn on_session(state: &State, rights: &Demands<'_>, id: Uuid) -> Result<(), Denied> {
     let node = state.sessions().get(id).map(|row| &row.session.node);
-    node.map_or(Ok(()), |node| permit_on_node(state.catalog(), rights, Resource::Session, node))
+    node.map_or(Ok(()), |node| on_node_name(state.catalog(), rights, Resource::Session, node))
 }
 
 /// Checks the right to write a node or its sessions, under the given name and under the registered one.
 pub fn permit_on_node(catalog: &Catalog, rights: &Rights, resource: Resource, node: &str) -> Result<(), Denied> {
+    on_node_name(catalog, &Demands::new(rights), resource, node)
+}
+
+fn on_node_name(catalog: &Catalog, rights: &Demands<'_>, resource: Resource, node: &str) -> Result<(), Denied> {
     rights.demand(resource, node, Write)?;
     catalog.node(node).map_or(Ok(()), |row| rights.demand(resource, &row.node.name, Write))
 }
 
 /// Writing an instance needs the right for its service, for the instance that it replaces, and for the service whose
 /// traffic it gets as a proxy.
-fn on_service(catalog: &Catalog, rights: &Rights, node: &str, service: &Service) -> Result<(), Denied> {
+fn on_service(catalog: &Catalog, rights: &Demands<'_>, node: &str, service: &Service) -> Result<(), Denied> {
     on_service_name(catalog, rights, &service.name)?;
     if let Some(row) = catalog.service(node, &service.id) {
         rights.demand(Resource::Service, &row.service.name, Write)?;
     }
     // This marks a server, and the leader removes the node of a server that raft does not know.
     if service.id == "consul" && service.meta.contains_key("raft_version") {
-        permit_on_node(catalog, rights, Resource::Node, node)?;
+        on_node_name(catalog, rights, Resource::Node, node)?;
     }
     if service.kind == PROXY {
         let mesh: Mesh = serde_json::from_str(&service.mesh).unwrap_or_default();
@@ -229,7 +245,7 @@ fn on_service(catalog: &Catalog, rights: &Rights, node: &str, service: &Service)
 }
 
 /// An instance of `DB` is found by those who look for `db`. So a new spelling needs the right for the existing ones.
-fn on_service_name(catalog: &Catalog, rights: &Rights, name: &str) -> Result<(), Denied> {
+fn on_service_name(catalog: &Catalog, rights: &Demands<'_>, name: &str) -> Result<(), Denied> {
     rights.demand(Resource::Service, name, Write)?;
     if catalog.instances(name).any(|row| row.service.name == name) {
         return Ok(());
@@ -249,8 +265,8 @@ pub fn reserved_for(check: &str) -> Option<&str> {
 
 /// If a node is registered with the id of another node, the other node is removed with everything on it. So this needs
 /// the right for both.
-fn on_node(catalog: &Catalog, rights: &Rights, node: &Node) -> Result<(), Denied> {
-    permit_on_node(catalog, rights, Resource::Node, &node.name)?;
+fn on_node(catalog: &Catalog, rights: &Demands<'_>, node: &Node) -> Result<(), Denied> {
+    on_node_name(catalog, rights, Resource::Node, &node.name)?;
     let before = node.id.and_then(|id| catalog.node_by_id(id));
     before.map_or(Ok(()), |row| rights.demand(Resource::Node, &row.node.name, Write))
 }
@@ -259,7 +275,7 @@ fn on_node(catalog: &Catalog, rights: &Rights, node: &Node) -> Result<(), Denied
 /// before. `beside` is a service that the same request registers.
 fn on_check(
     catalog: &Catalog,
-    rights: &Rights,
+    rights: &Demands<'_>,
     node: &str,
     check: &Check,
     beside: Option<&Service>,
@@ -275,23 +291,26 @@ fn on_check(
 }
 
 /// Removing a check needs the right for its service or node. Without a check, the right for the node is enough.
-fn on_old_check(catalog: &Catalog, rights: &Rights, node: &str, id: &str) -> Result<(), Denied> {
+fn on_old_check(catalog: &Catalog, rights: &Demands<'_>, node: &str, id: &str) -> Result<(), Denied> {
     // The name in the check is an old one if the service was renamed.
     let service = catalog.check(node, id).and_then(|row| catalog.service(node, &row.check.service_id));
     on_part(catalog, rights, node, service.map_or("", |row| &row.service.name))
 }
 
 /// The check of a service needs a right for the service, all others a right for the node.
-fn on_part(catalog: &Catalog, rights: &Rights, node: &str, service: &str) -> Result<(), Denied> {
+fn on_part(catalog: &Catalog, rights: &Demands<'_>, node: &str, service: &str) -> Result<(), Denied> {
     match service {
-        "" => permit_on_node(catalog, rights, Resource::Node, node),
+        "" => on_node_name(catalog, rights, Resource::Node, node),
         service => rights.demand(Resource::Service, service, Write),
     }
 }
 
-fn register(state: &State, rights: &Rights, registration: &Registration) -> Result<(), Denied> {
+fn register(state: &State, rights: &Demands<'_>, registration: &Registration) -> Result<(), Denied> {
     let Registration { node, skip_node, service, checks } = registration;
     let catalog = state.catalog();
+    if service.is_none() && checks.is_empty() {
+        rights.offer(Resource::Node);
+    }
     // A registration that does not change the node needs no right for it.
     let known = |row: &Node| {
         let same_id = node.id.is_none() || node.id == row.id;
@@ -311,14 +330,18 @@ fn register(state: &State, rights: &Rights, registration: &Registration) -> Resu
 }
 
 /// Checks the right for the existing query, if there is one.
-fn on_query(state: &State, rights: &Rights, id: Uuid) -> Result<(), Denied> {
+fn on_query(state: &State, rights: &Demands<'_>, id: Uuid) -> Result<(), Denied> {
     let there = state.queries().get(id).map(|row| &row.query);
     there.map_or(Ok(()), |query| by_name(rights, &query.name, query.template))
 }
 
-/// A query without a name needs no right, because only those who have its id know it.
-fn by_name(rights: &Rights, name: &str, template: bool) -> Result<(), Denied> {
-    if name.is_empty() && !template { Ok(()) } else { rights.demand(Resource::Query, name, Write) }
+/// No rule applies to a query without a name. It is open to whoever may write any query, session or service.
+fn by_name(rights: &Demands<'_>, name: &str, template: bool) -> Result<(), Denied> {
+    if !name.is_empty() || template {
+        return rights.demand(Resource::Query, name, Write);
+    }
+    let any = |resource| rights.exercise(|rights| rights.demand_any(resource, Write));
+    any(Resource::Session).or_else(|_| any(Resource::Service)).or_else(|_| any(Resource::Query))
 }
 
 #[cfg(test)]

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::{Access, Bearer, Denied, Resource, Rights};
-use crate::state::SessionRow;
 use crate::state::acl::ANONYMOUS;
 use crate::state::catalog::{CheckRow, ServiceRow};
-use crate::state::txn::Given;
+use crate::state::txn::{Given, Operation};
+use crate::state::{SessionRow, State};
 
 /// A right, by its kind. The name of the key or the node is in the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -203,6 +203,11 @@ impl Authorizer {
             Given::Service(row) => self.instance(row),
             Given::Check(row) => self.check(row),
         }
+    }
+
+    /// [`State::returned_bytes`] without the rows of the catalog that the client may not see.
+    pub fn returned_bytes(&self, state: &State, operations: &[Operation], most: usize) -> usize {
+        state.visible_bytes(operations, most, &|given| self.given(given))
     }
 
     /// Checks a right.

@@ -11,16 +11,24 @@ use uuid::Uuid;
 use super::{Access, Resource, Rules};
 use crate::limits;
 use crate::state::Acl;
-use crate::state::acl::{Grants, MANAGEMENT, Owner, TemplatedPolicy};
+use crate::state::acl::{Grants, MANAGEMENT, Owner, READ_ONLY, TemplatedPolicy};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// One thing that gives rules.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Source {
-    Policy { id: Uuid, modify_index: u64 },
+    Policy {
+        id: Uuid,
+        modify_index: u64,
+    },
     Service(String),
     Node(String),
-    Template { template: String, name: String },
+    Template {
+        template: String,
+        name: String,
+    },
+    /// What the stored text of the built-in policy for readers lacks, because not all releases can parse it. It sorts last.
+    ReadOtherProtocols,
 }
 
 /// The memory of an entry besides its policies, roughly.
@@ -59,6 +67,8 @@ impl Compiled {
         for source in sources {
             let (part, bytes) = match source {
                 Source::Policy { .. } if sources.len() > 1 => self.of(acl, std::slice::from_ref(source)),
+                // A manager may write where no rule matches, and these rules would match everywhere.
+                Source::ReadOtherProtocols if rules.about(Resource::Acl, b"") == Some(Access::Write) => continue,
                 _ => compile(acl, source),
             };
             rules.join(&part);
@@ -89,6 +99,7 @@ fn gather(acl: &Acl, owner: Owner, grants: &Grants, datacenter: &str, sources: &
     let here = |datacenters: &[String]| datacenters.is_empty() || datacenters.iter().any(|own| own == datacenter);
     for (id, row) in grants.policies.iter().filter_map(|id| Some((*id, acl.policy(*id)?))) {
         sources.extend(here(&row.policy.datacenters).then_some(Source::Policy { id, modify_index: row.modify_index }));
+        sources.extend((id == READ_ONLY && here(&row.policy.datacenters)).then_some(Source::ReadOtherProtocols));
     }
     let services = grants.services.iter().filter(|service| here(&service.datacenters));
     sources.extend(services.map(|service| Source::Service(service.name.clone())));
@@ -115,6 +126,10 @@ fn compile(acl: &Acl, source: &Source) -> (Arc<Rules>, usize) {
                 rules.join(&Rules::beginning(Resource::Intention, "", Access::Write));
             }
             return (rules.into(), text.len());
+        }
+        Source::ReadOtherProtocols => {
+            rules.join(&Rules::beginning(Resource::EtcdKey, "", Access::Read));
+            rules.join(&Rules::beginning(Resource::Znode, "", Access::Read));
         }
         Source::Service(name) => {
             rules.join(&Rules::one(Resource::Service, name, Access::Write));

@@ -377,6 +377,20 @@ mod tests {
     }
 
     #[test]
+    fn the_policy_for_readers_covers_all_protocols_and_takes_nothing_from_a_manager() {
+        let control = AccessControl::new(Access::Deny, false, "dc1");
+        for (policies, expected) in [(vec![READ_ONLY], Access::Read), (vec![READ_ONLY, MANAGEMENT], Access::Write)] {
+            let mut state = State::default();
+            apply(&mut state, 0, founded(None, 0));
+            apply(&mut state, 0, token("s", Grants { policies, ..Grants::default() }));
+            let rights = control.rights(&state, "s").unwrap();
+            for resource in [Resource::EtcdKey, Resource::Znode, Resource::Intention, Resource::Mesh] {
+                assert_eq!(rights.access(resource, "/x"), expected, "{resource:?}");
+            }
+        }
+    }
+
+    #[test]
     fn what_is_built_in_reads_and_allows_everything_or_to_read_everything() {
         let [manage, read] = [Access::Write, Access::Read]
             .map(|access| Rights::new(Bearer::Anonymous, Rules::parse(&everything(access)).unwrap(), Access::Deny));

@@ -3,10 +3,18 @@
 use std::collections::BTreeSet;
 
 use super::Access::{self, Read, Write};
+use super::permission::Demands;
 use super::{Denied, Resource, Rights};
 use crate::state::etcd::{Change, KeyRange, KeySpace, Op, Txn};
 
-pub(super) fn permit(keys: &KeySpace, rights: &Rights, change: &Change) -> Result<(), Denied> {
+pub(super) fn permit(keys: &KeySpace, demands: &Demands<'_>, change: &Change) -> Result<(), Denied> {
+    match change {
+        Change::Txn(txn) if txn.only_reads() => permit_txn(keys, demands.rights, txn),
+        _ => demands.exercise(|rights| permit_write(keys, rights, change)),
+    }
+}
+
+fn permit_write(keys: &KeySpace, rights: &Rights, change: &Change) -> Result<(), Denied> {
     match change {
         Change::Txn(txn) => permit_txn(keys, rights, txn),
         Change::Compact(_) | Change::Import(_) => rights.demand_range(&KeyRange::prefix(b""), Write),

@@ -3,15 +3,17 @@
 //! A read checks the rights in the same state that answers it. A write carries the index of the rights that allowed it
 //! ([`Entry::rights`](crate::state::Entry::rights)). So a right that was taken away earlier never counts.
 //!
-//! Start with [`AccessControl::rights`], then read [`Authorizer`] for reads and [`permit`] for writes.
+//! Start with [`AccessControl::rights`], then read [`Authorizer`] for reads and [`Permission`] for writes.
 
 mod authorize;
 mod authorizer;
 mod compiled;
 mod control;
 pub mod etcd;
+mod permission;
 mod policy;
 mod purpose;
+mod restrict;
 mod rights;
 mod rules;
 mod secondary;
@@ -23,6 +25,7 @@ mod tests;
 pub use authorize::{PROXY, guarding, permit, permit_on_node, refused_parts, reserved_for};
 pub use authorizer::{Authorizer, Filtered, Right};
 pub use control::{AccessControl, ClusterView, DownPolicy, UnknownToken, founded, manager};
+pub use permission::Permission;
 pub use purpose::{Named, Purpose};
 pub use rights::{Access, Bearer, Denied, Resource, Rights};
 pub use rules::Rules;

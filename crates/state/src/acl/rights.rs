@@ -256,6 +256,11 @@ impl Rights {
         if is_allowed { Ok(()) } else { self.demand(resource, "", wanted) }
     }
 
+    /// See [`Rules::boundaries`].
+    pub(super) fn boundaries(&self, resource: Resource) -> impl Iterator<Item = Vec<u8>> {
+        self.0.rules.boundaries(resource)
+    }
+
     fn denied(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Denied {
         let name = resource.has_names().then(|| String::from_utf8_lossy(name.as_ref()).into_owned());
         Denied { bearer: self.0.bearer.clone(), resource, name, wanted }

@@ -259,6 +259,9 @@ impl Command {
     /// The cluster version from which on the command may be proposed. The encoding names the version of its fields.
     pub fn first_version(&self) -> u8 {
         match self {
+            Command::Txn(operations) if operations.iter().any(|it| matches!(it, Operation::GetRanges(_))) => {
+                super::ISOLATION_VERSION
+            }
             Command::KvSet { .. }
             | Command::KvDelete { .. }
             | Command::KvDeleteTree { .. }

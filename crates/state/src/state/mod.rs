@@ -11,6 +11,7 @@
 pub mod acl;
 mod authority;
 mod autopilot;
+mod bounds;
 mod builder;
 mod capacity;
 pub mod catalog;
@@ -261,8 +262,8 @@ impl State {
         let (before, previous) = (touched.len(), self.revision);
         let mut step = Step::new(revision, term, self.log_time, touched);
         let dispatched = self.dispatch_reviewed(command, &mut step);
-        let reply = dispatched.and_then(|reply| self.hand_over_freed(&mut step).map(|()| reply));
-        assert!(reply.is_ok() || !step.changed, "a refused command must change nothing");
+        debug_assert!(dispatched.is_ok() || !step.changed, "a refused command must change nothing");
+        let reply = self.conclude(dispatched, &mut step);
         if step.changed {
             self.revision = step.revision;
             let revoked = self.indexes.of(Subject::Revoked);
@@ -273,6 +274,15 @@ impl State {
             self.assert_invariants(previous, &touched[before..]);
         }
         TypedResponse { revision: self.revision, reply }
+    }
+
+    /// Does what follows every command. Nothing here can fail, because only a clone from before could undo the command,
+    /// and that would make every write copy its paths.
+    fn conclude(&mut self, dispatched: Result<Reply>, step: &mut Step<'_>) -> Result<Reply> {
+        self.hand_over_or_defer(step);
+        self.bound_tombstones();
+        // A refusal after a change is a bug, but the same on all servers. A panic would stop them all, at every start.
+        dispatched.map_err(|refusal| if step.changed { Refusal::PartlyApplied } else { refusal })
     }
 
     fn dispatch(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {

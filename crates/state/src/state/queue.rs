@@ -166,7 +166,7 @@ impl State {
             None if self.queues.len() >= MAX_WAITERS => {
                 return Err(Refusal::TooManyWaiters);
             }
-            None => step.revision,
+            None => self.check_name_fits(&self.queues.rows, lock).map(|()| step.revision)?,
         };
         self.queues.put(row_key(lock, place), Waiter { session, until: step.time + wait, asked: step.revision });
         step.touch(Subject::Lock, lock.clone());
@@ -234,6 +234,18 @@ impl State {
             self.hand_over(&lock, step)?;
         }
         Ok(())
+    }
+
+    /// The same after a command that can no longer be refused. A lock that this revision has granted already gets the
+    /// shortest delay, so that a later entry passes it on with a higher fence (G2).
+    pub(super) fn hand_over_or_defer(&mut self, step: &mut Step<'_>) {
+        while let Some(lock) = step.freed.pop_first() {
+            if self.hand_over(&lock, step).is_err() {
+                let until = step.time + Duration::from_millis(1);
+                self.delays.set(lock.clone(), until);
+                self.queues.parked.insert((until, lock));
+            }
+        }
     }
 
     /// Gives a free lock to the first waiter, now or when its delay ends. All waits end if that would create a key against

@@ -90,6 +90,8 @@ pub(super) mod id {
     /// One row with the counter of ZooKeeper's key space.
     pub const ZXID: u8 = 46;
     pub const REVOCATIONS: u8 = 47;
+    /// The prefixes whose versions are being trimmed.
+    pub const TRIMS: u8 = 50;
 }
 
 pub(super) trait Row: Stored + Eq {

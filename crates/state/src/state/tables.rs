@@ -586,6 +586,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
             quota: AtQuota::Accepted,
         },
     },
+    &folder::TRIMS,
 ];
 
 /// A backup from before access control must not shut everybody out.

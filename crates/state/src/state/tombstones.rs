@@ -1,7 +1,7 @@
 //! Tombstones: deleted keys, and when they were deleted. Because of them, the index of a list does not go back when its
 //! newest key is deleted (R4).
 //!
-//! A tombstone lives for [`TOMBSTONE_TTL`] of log time, or until there are more than [`MAX_TOMBSTONES`]. When a
+//! A tombstone lives for [`TOMBSTONE_TTL`] of log time, or until they are too many or too large. When a
 //! tombstone is removed, the floor rises to its revision. No list answers an index below the floor. So indexes do not
 //! go back even when tombstones are gone.
 
@@ -89,7 +89,7 @@ impl Tombstones {
         }
     }
 
-    fn reap_oldest(&mut self) {
+    pub fn reap_oldest(&mut self) {
         if let Some((revision, key)) = self.by_age.remove_min() {
             self.rows.remove(key.as_bytes());
             self.floor = self.floor.max(revision);

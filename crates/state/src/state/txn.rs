@@ -4,14 +4,18 @@
 //! learns of all errors. To undo everything, the state goes back to its clone from before. A transaction that only
 //! reads needs no log entry: [`State::read_transaction`].
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::catalog::{Check, CheckRow, Node, NodeRow, Service, ServiceRow};
+use super::etcd::KeyRange;
 use super::kv::KvRow;
 use super::refusal::{Entity, FailedOperation, Refusal, Result};
 use super::{FACTS_VERSION, Key, Reply, State, Step};
+use crate::codec;
 use crate::limits::{MAX_TXN_OPERATIONS, MAX_TXN_RESULTS};
 
 /// Begins the refusal of a transaction that writes, and whose results are too large.
@@ -44,6 +48,8 @@ pub enum Operation {
         check: Check,
         verb: CatalogVerb,
     },
+    /// Reads the keys of these ranges. A server puts it in the place of a read of which its caller may see only this part.
+    GetRanges(Vec<KeyRange>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -130,6 +136,7 @@ impl Operation {
                     | KvVerb::DeleteCas(_)
                     | KvVerb::DeleteTree
             ),
+            Operation::GetRanges(_) => true,
             Operation::SessionDelete(_) => false,
             Operation::Node { verb, .. } | Operation::Service { verb, .. } | Operation::Check { verb, .. } => {
                 *verb == CatalogVerb::Get
@@ -140,6 +147,7 @@ impl Operation {
     pub(super) fn deletes(&self) -> bool {
         match self {
             Operation::Kv { verb, .. } => verb.deletes(),
+            Operation::GetRanges(_) => false,
             Operation::SessionDelete(_) => true,
             Operation::Node { verb, .. } | Operation::Service { verb, .. } | Operation::Check { verb, .. } => {
                 matches!(verb, CatalogVerb::Delete | CatalogVerb::DeleteCas(_) | CatalogVerb::DeleteAt(_))
@@ -198,19 +206,59 @@ impl State {
             .map_err(|failed| failed.iter().map(Failure::from).collect())
     }
 
-    /// The size of the keys and values that the operations on whole prefixes return. Stops counting above `most`.
+    /// The size of the stored rows that the operations return. Stops counting above `most`.
     pub fn returned_bytes(&self, operations: &[Operation], most: usize) -> usize {
+        self.visible_bytes(operations, most, &|_| true)
+    }
+
+    /// The same with a filter for the rows of the catalog.
+    pub(crate) fn visible_bytes(&self, operations: &[Operation], most: usize, shows: &dyn Fn(&Given) -> bool) -> usize {
         let mut bytes = 0;
-        for operation in operations {
-            let Operation::Kv { key, verb: KvVerb::GetTree } = operation else { continue };
-            for (key, row) in self.kv.prefix(key.as_bytes()) {
-                bytes += key.as_bytes().len() + row.value.len() + size_of::<KvRow>();
-                if bytes > most {
-                    return bytes;
-                }
+        for size in operations.iter().flat_map(|operation| self.result_sizes(operation, shows)) {
+            bytes += size;
+            if bytes > most {
+                break;
             }
         }
         bytes
+    }
+
+    fn result_sizes<'a>(
+        &'a self,
+        operation: &'a Operation,
+        shows: &dyn Fn(&Given) -> bool,
+    ) -> Box<dyn Iterator<Item = usize> + 'a> {
+        let size = |(key, row): (&Key, &Arc<KvRow>)| key.as_bytes().len() + row.value.len() + size_of::<KvRow>();
+        let catalog = &self.catalog;
+        let encoded = match operation {
+            Operation::Kv { key, verb: KvVerb::GetTree } => return Box::new(self.kv.prefix(key.as_bytes()).map(size)),
+            Operation::Kv { key, verb: KvVerb::Get | KvVerb::GetOrEmpty } => {
+                return Box::new(self.kv.get(key.as_bytes()).map(|row| size((key, row))).into_iter());
+            }
+            Operation::GetRanges(ranges) => return Box::new(self.keys_in(ranges).map(size)),
+            // These return at most the key of the request.
+            Operation::Kv { .. } | Operation::SessionDelete(_) => None,
+            _ if operation.deletes() => None,
+            Operation::Node { node, .. } => {
+                let row = node.id.and_then(|id| catalog.node_by_id(id)).or_else(|| catalog.node(&node.name));
+                row.filter(|row| shows(&Given::Node(NodeRow::clone(row)))).map(|row| codec::seal(&**row))
+            }
+            Operation::Service { node, service, .. } => {
+                let row = catalog.service(node, &service.id);
+                row.filter(|row| shows(&Given::Service(ServiceRow::clone(row)))).map(|row| codec::seal(&**row))
+            }
+            Operation::Check { node, check, .. } => {
+                let row = catalog.check(node, &check.id);
+                row.filter(|row| shows(&Given::Check(CheckRow::clone(row)))).map(|row| codec::seal(&**row))
+            }
+        };
+        Box::new(encoded.into_iter().flatten().map(|row| row.len()))
+    }
+
+    fn keys_in<'a>(&'a self, ranges: &'a [KeyRange]) -> impl Iterator<Item = (&'a Key, &'a Arc<KvRow>)> {
+        ranges.iter().flat_map(|range| {
+            self.kv.rows.starting_at(range.from.as_bytes()).take_while(|(key, _)| range.contains(key.as_bytes()))
+        })
     }
 
     fn attempt(&mut self, operations: &[Operation], step: &mut Step<'_>) -> Result<Vec<Given>, Vec<FailedOperation>> {
@@ -234,6 +282,10 @@ impl State {
     fn operate(&mut self, operation: &Operation, given: &mut Vec<Given>, step: &mut Step<'_>) -> Result<()> {
         match operation {
             Operation::Kv { key, verb } => self.operate_key(key, verb, given, step),
+            Operation::GetRanges(ranges) => {
+                given.extend(self.keys_in(ranges).map(|(key, row)| Given::Kv(key.clone(), KvRow::clone(row))));
+                Ok(())
+            }
             Operation::SessionDelete(id) => self.destroy_session(*id, step).map(drop),
             Operation::Node { node, verb } => {
                 let name = match node.id.and_then(|id| self.catalog.node_by_id(id)) {

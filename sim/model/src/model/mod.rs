@@ -201,6 +201,22 @@ impl Model {
         self.validate_values(request).map(|()| Value::Null)
     }
 
+    /// The answer to a write that gets no entry: a refusal, or that of a write which needs no right and does nothing (A7).
+    pub fn answer_without_entry(&self, request: &Request) -> Option<Expected> {
+        let resolved = match self.admit(request) {
+            Ok(resolved) => resolved,
+            Err(refusal) => return Some(refusal),
+        };
+        let mut stranger = request.clone();
+        stranger.token = ANONYMOUS.into();
+        if !["session", "query", "catalog"].contains(&family(request)) || self.admit(&stranger).is_err() {
+            return None;
+        }
+        let mut after = self.clone();
+        let outcome = after.write(request, &Write { resolved, ..Write::default() });
+        outcome(self).filter(|_| after.tables == self.tables)
+    }
+
     /// Executes a write. One that is refused changes nothing.
     pub fn write(&mut self, request: &Request, write: &Write) -> Outcome {
         let before = self.clone();
@@ -227,7 +243,7 @@ impl Model {
             "kv" => keys::write(self, request).map(at_once),
             "folder" => folder::write(self, request, write).map(at_once),
             "lock" | "session" => locks::write(self, request, write),
-            "txn" => txn::write(self, request),
+            "txn" => txn::write(self, request, write),
             "catalog" => catalog::write(self, request, write).map(at_once),
             "acl" => acl::write(self, request, write),
             "query" => queries::write(self, request, write).map(at_once),

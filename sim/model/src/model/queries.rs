@@ -12,9 +12,11 @@ fn is_template(query: &Value) -> bool {
     query["Template"]["Type"] != ""
 }
 
-/// A query without a name needs no right, because only those who have its id know it.
+/// Whoever has the id of a query without a name may read it. Writing one needs any query, session or service.
 fn authorize(query: &Value, rights: &Rights, level: Level) -> Refusable<()> {
-    if query["Name"] == "" { Ok(()) } else { rights.demand("query", text(&query["Name"]), level) }
+    let is_open =
+        level == Level::Read || ["query", "session", "service"].iter().any(|it| rights.allows_some(it, "", level));
+    if query["Name"] == "" && is_open { Ok(()) } else { rights.demand("query", text(&query["Name"]), level) }
 }
 
 /// The query with this id or name, or else the template with the longest prefix of the name, filled in.

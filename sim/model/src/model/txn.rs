@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use super::rights::{Level, prefix_end};
 use super::{Model, Outcome, Rights, catalog, modify_index, under};
 use crate::expected::{Expected, Refusable, ok, require, status};
+use crate::log::Write;
 use crate::request::{Request, list, number, text};
 
 /// The kind of an operation, its verb, and all its fields.
@@ -64,11 +65,15 @@ fn authorize(model: &Model, request: &Request, rights: &Rights) -> Refusable<()>
 
 pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
     admit(model, request, rights)?;
-    Ok(shown(&execute(&mut model.clone(), request)?, Some(rights)))
+    Ok(shown(&execute(&mut model.clone(), request, Some(rights))?, Some(rights)))
 }
 
-pub fn write(model: &mut Model, request: &Request) -> Refusable<Outcome> {
-    let (results, request) = (execute(model, request)?, request.clone());
+pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Outcome> {
+    let rights = model
+        .rights(request)
+        .ok()
+        .filter(|_| write.is_restricted || (model.setup.alone && model.cluster_version >= 10));
+    let (results, request) = (execute(model, request, rights.as_ref())?, request.clone());
     Ok(Box::new(move |later| Some(shown(&results, later.rights(&request).ok().as_ref()))))
 }
 
@@ -89,15 +94,23 @@ fn shown(results: &[Given], rights: Option<&Rights>) -> Expected {
     ok(json!({"Results": results, "Errors": null}))
 }
 
-fn execute(model: &mut Model, request: &Request) -> Refusable<Vec<Given>> {
+/// With `rights`, a read of what they hide finds nothing, and does not fail.
+fn execute(model: &mut Model, request: &Request, rights: Option<&Rights>) -> Refusable<Vec<Given>> {
     let mut results = Vec::new();
     // Freed locks wait for the last deletion.
     let mut deletions = list(&request.body).iter().filter(|operation| parts(operation).1.starts_with("delete")).count();
     for_all(request, |operation| {
         let (kind, verb, fields) = parts(operation);
         deletions -= usize::from(verb.starts_with("delete"));
+        let hides = |row: &Value| {
+            rights.filter(|_| verb.starts_with("get")).is_some_and(|rights| match kind {
+                "KV" => !rights.allows("key", text(&row["Key"]), Level::Read),
+                _ => !rights.allows_some("node", "", Level::Read),
+            })
+        };
         let rows = match kind {
-            "KV" => on_key(model, verb, fields)?,
+            _ if verb == "get" && hides(fields) => Vec::new(),
+            "KV" => on_key(model, verb, fields)?.into_iter().filter(|row| !hides(row)).collect(),
             "Session" => {
                 model.end_session(text(&fields["Session"]["ID"]));
                 Vec::new()

@@ -19,6 +19,7 @@ mod restore;
 mod retention;
 mod secondary;
 mod settings;
+mod strangers;
 mod testbed;
 mod upgrade;
 mod writes;
@@ -116,6 +117,7 @@ cases! {
         rolling_promotion rebuilt_secondary logins_in_two_datacenters turning_access_control_on
         old_leader_after_a_promotion request_during_a_promotion agent_without_the_primary;
     settings: key_lists turning_access_control_off query_times ageing_root first_token least_rights waits_of_summaries;
+    strangers: requests_without_a_token handshakes_without_a_token hidden_keys_in_transactions writes_without_an_entry;
     upgrade: features_wait_for_their_version backups_of_releases;
     writes: transactions_of_one_verb writes_without_a_change;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore

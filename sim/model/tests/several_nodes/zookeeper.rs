@@ -23,15 +23,15 @@ const NO_WATCHER: i32 = -121;
 const EPHEMERAL: i32 = 1;
 const TIMEOUT: Duration = Duration::from_secs(6);
 
-struct Session<'a> {
+pub struct Session<'a> {
     testbed: &'a Testbed,
     client: Client,
-    hello: Hello,
+    pub hello: Hello,
     events: usize,
 }
 
 impl<'a> Session<'a> {
-    async fn open(testbed: &'a Testbed, server: &str, earlier: Option<&Hello>) -> Checked<Session<'a>> {
+    pub async fn open(testbed: &'a Testbed, server: &str, earlier: Option<&Hello>) -> Checked<Session<'a>> {
         let new = Hello { timeout: TIMEOUT.as_millis() as i32, password: vec![0; 16], ..Hello::default() };
         let stream =
             testbed.world.net.connect(SocketAddr::new(ip(server), 2181)).await.map_err(|error| error.to_string())?;
@@ -45,7 +45,7 @@ impl<'a> Session<'a> {
         self.testbed.world.timeout(TIMEOUT * 3, self.client.receive()).await.expect("a connection hangs").ok()
     }
 
-    async fn call(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) -> Option<Reply> {
+    pub async fn call(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) -> Option<Reply> {
         self.client.queue(1, opcode, fields);
         self.client.flush().await.ok()?;
         loop {
@@ -80,7 +80,7 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    async fn log_in(&mut self, token: &str) -> Checked {
+    pub async fn log_in(&mut self, token: &str) -> Checked {
         self.expect(0, opcode::AUTH, |out| out.int(0).bytes("digest").bytes(format!("quorate:{token}"))).await.map(drop)
     }
 

@@ -29,10 +29,11 @@ impl AuthorizedStore {
         }
         let upload = Uuid::from_u64_pair(world.entropy.below(u64::MAX), world.entropy.below(u64::MAX));
         commit.upload = Some((upload, u32::try_from(parts.len()).unwrap_or(u32::MAX)));
+        let mut has_staged = false;
         let written = async {
             for (part, edits) in (0..).zip(parts) {
                 match self.write_typed(caller, None, FolderChange::Stage { upload, part, edits }.into()).await? {
-                    Reply::Done(true) => {}
+                    Reply::Done(true) => has_staged = true,
                     other => return Ok(other),
                 }
             }
@@ -50,7 +51,7 @@ impl AuthorizedStore {
             // A repeated request gets the first result, and leaves its own parts.
             Ok(_) => request.is_some(),
         };
-        if has_parts_left {
+        if has_parts_left && has_staged {
             let _ = self.0.store.write_typed(None, Command::from(FolderChange::Abandon { upload })).await;
         }
         written

@@ -230,7 +230,8 @@ fn released_functions_give_the_sentence_of_a_refusal() {
         let caller = client(TOKEN);
         server.apply(Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: true })).await;
         let id = Some(RequestId { incarnation: Uuid::max(), born: 0, sequence: 1, acknowledged_below: 1 });
-        let txn = Command::Txn(vec![Operation::Kv { key: "app/a".into(), verb: KvVerb::Get }]);
+        let txn =
+            Command::Txn([KvVerb::Get, KvVerb::Delete].map(|verb| Operation::Kv { key: "app/a".into(), verb }).into());
         let rolled_back = Reply::RolledBack(vec![Failure { operation: 0, why: "key \"app/a\" doesn't exist".into() }]);
         assert_eq!(store.write(&caller, id, txn.clone()).await, Ok(rolled_back.clone()));
         server.apply(set("app/a")).await;

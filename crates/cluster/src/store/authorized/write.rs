@@ -5,15 +5,37 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::validate::Validated;
-use super::{AccessError, AuthorizedStore, Caller, WriteOptions, stopped};
-use crate::acl::{self, Authorizer};
+use super::{AccessError, AuthorizedStore, Caller, Confirm, WriteOptions, stopped};
+use crate::acl::{self, Authorizer, Permission};
 use crate::api::session::NewSession;
 use crate::error::Error;
 use crate::limits;
 use crate::state::folder::{Commit, FolderChange};
 use crate::state::txn::{self, Operation};
 use crate::state::{Command, GuardedOrigin, IdempotencyKey, Key, Quota, Reply, Session, State, Subject, etcd};
-use crate::store::{Alive, ReadOptions, WriteError};
+use crate::store::{Alive, ReadOptions, WriteError, unlogged};
+
+/// A command that its caller may send. The default is that of a cluster without access control.
+#[derive(Default)]
+pub(super) struct Permitted {
+    /// The accessor id of the token that allows it.
+    token: Option<Uuid>,
+    /// The index of the rights that allow it.
+    rights: Option<u64>,
+    /// See [`Permission::restricted`].
+    restricted: Option<Box<Command>>,
+    /// The state that answers the command, if it may not enter the log.
+    unlogged: Option<Box<State>>,
+}
+
+/// One attempt of a write, authorized and validated.
+struct Attempt {
+    origin: GuardedOrigin,
+    /// The restricted or annotated form that takes the place of the command.
+    rewritten: Option<Command>,
+    /// See [`Permitted::unlogged`]. Locks and new sessions always need a permission, so they never have one.
+    unlogged: Option<Box<State>>,
+}
 
 impl AuthorizedStore {
     /// Writes a command, if the caller has the right to.
@@ -50,8 +72,12 @@ impl AuthorizedStore {
             )
         );
         let command = &command;
-        let write = |origin, annotated: Option<Command>| async move {
-            let response = self.0.store.write_typed(origin, annotated.as_ref().unwrap_or(command)).await?;
+        let write = |Attempt { origin, rewritten, unlogged }| async move {
+            let command = rewritten.as_ref().unwrap_or(command);
+            let response = match unlogged {
+                Some(state) => unlogged::respond(&state, origin, command.clone())?,
+                None => self.0.store.write_typed(origin, command).await?,
+            };
             match response.reply.map_err(WriteError::Refused)? {
                 Reply::RightsChanged => Err(WriteError::RightsChanged(response.revision)),
                 reply => Ok(reply),
@@ -70,23 +96,36 @@ impl AuthorizedStore {
         })
     }
 
-    /// The token that allows a command, and the index of its rights. Both are `None` without access control.
+    /// Authorizes a command.
     pub(super) async fn permit(
         &self,
         caller: &Caller,
         command: &Command,
         newest: bool,
-    ) -> Result<(Option<Uuid>, Option<u64>), AccessError> {
+    ) -> Result<Permitted, AccessError> {
         if !self.0.access.may_be_on() {
-            return Ok((None, None));
+            return Ok(Permitted::default());
         }
         // The log does not check again what these commands replace or delete, so this server must not be behind.
         let newest = newest || !self.0.access.is_on() || self.0.store.here(|state| needs_newest(state, command));
         let permitted = |state: &State, authorizer: &Authorizer| {
-            acl::permit(state, authorizer.rights(), command)?;
-            Ok((authorizer.accessor(), Some(state.index_of(Subject::Revoked))))
+            let Permission { may_propose, restricted, .. } = Permission::of(state, authorizer.rights(), command)?;
+            let unlogged = (!may_propose).then(|| state.clone().into());
+            Ok::<_, AccessError>(Permitted {
+                token: authorizer.accessor(),
+                rights: Some(state.index_of(Subject::Revoked)),
+                restricted,
+                unlogged,
+            })
         };
-        self.decide(caller, newest, &permitted).await
+        let found = self.decide(caller, newest, &permitted).await?;
+        let is_linearizable = newest && caller.confirm == Confirm::Always;
+        if is_linearizable || (found.unlogged.is_none() && found.restricted.is_none()) {
+            return Ok(found);
+        }
+        // The response depends on this state, or on a right that another server may have just added.
+        let view = Box::pin(self.look(caller, &ReadOptions::default())).await?.view;
+        permitted(&view.state, &self.authorizer(caller, &view.state)?)
     }
 
     /// The operations of a transaction that the caller may not do. If it only reads, the rights are as fresh as
@@ -127,26 +166,29 @@ impl AuthorizedStore {
         wait: Option<Duration>,
     ) -> Result<Option<u64>, WriteError> {
         let command = Command::LockQueue { lock: lock.clone(), session, wait: Duration::ZERO };
-        let queue =
-            |origin, _| self.0.store.lock_typed(origin, lock.clone(), session, wait, stopped(self.0.stopping.clone()));
+        let queue = |Attempt { origin, .. }| {
+            self.0.store.lock_typed(origin, lock.clone(), session, wait, stopped(self.0.stopping.clone()))
+        };
         self.authorized((caller, request), (&command, &WriteOptions::default()), false, queue).await
     }
 
-    /// Authorizes and validates a command, and has `propose` write it, or its annotated form. All three steps are repeated
+    /// Authorizes and validates a command, and has `propose` write it. All three steps are repeated
     /// if the caller's permissions, or the rules of its keys, have changed in between.
     async fn authorized<T, F: Future<Output = Result<T, WriteError<Error>>>>(
         &self,
         (caller, request): (&Caller, Option<IdempotencyKey>),
         (command, options): (&Command, &WriteOptions),
         newest: bool,
-        propose: impl Fn(GuardedOrigin, Option<Command>) -> F,
+        propose: impl Fn(Attempt) -> F,
     ) -> Result<T, WriteError> {
         for _ in self.attempts() {
-            let (token, rights) = self.permit(caller, command, newest).await?;
+            let Permitted { token, rights, restricted, unlogged } = self.permit(caller, command, newest).await?;
+            let command = restricted.as_deref().unwrap_or(command);
             let Validated { annotated, index } = self.validate(caller, command, options, newest).await?;
+            let rewritten = annotated.or(restricted.map(|command| *command));
             let rights = rights.into_iter().chain(index).min();
             let origin = GuardedOrigin::new(request, token, rights);
-            let revision = match propose(origin, annotated).await {
+            let revision = match propose(Attempt { origin, rewritten, unlogged }).await {
                 Err(WriteError::RightsChanged(revision)) => revision,
                 done => return done.map_err(WriteError::widen),
             };
@@ -172,7 +214,7 @@ impl AuthorizedStore {
         }
         let session = Session { node: new.node.clone(), ..Session::default() };
         let command = Command::SessionCreate { id: Uuid::nil(), session };
-        let create = |origin, _| self.0.store.create_session_typed(origin, new.clone(), quota.clone());
+        let create = |Attempt { origin, .. }| self.0.store.create_session_typed(origin, new.clone(), quota.clone());
         self.authorized((caller, request), (&command, &WriteOptions::default()), false, create).await
     }
 
@@ -197,7 +239,7 @@ fn needs_newest(state: &State, command: &Command) -> bool {
         Command::SessionDestroy { id } => is_unknown(id),
         Command::Etcd(change) => matches!(**change, etcd::Change::Revoke(_)),
         Command::Txn(operations) => operations.iter().any(|operation| match operation {
-            Operation::Kv { .. } => false,
+            Operation::Kv { .. } | Operation::GetRanges(_) => false,
             Operation::SessionDelete(id) => is_unknown(id),
             Operation::Node { .. } | Operation::Service { .. } | Operation::Check { .. } => true,
         }),

@@ -3,6 +3,7 @@
 //! It knows no frames. Start with [`ZooKeeperStore::connect`], and then read `session.rs`. `lease.rs` says when a server
 //! may send anything to a client, and `watches.rs` finds the events for it.
 
+mod admission;
 mod lease;
 mod read;
 mod rights;
@@ -37,6 +38,7 @@ pub struct ZooKeeperStore {
     /// Connections take turns, so that workers seldom wait for the same lock.
     tables: Vec<Arc<WatchTable>>,
     connections: AtomicUsize,
+    debts: admission::Debts,
 }
 
 /// Who is at the other end of a connection.
@@ -54,7 +56,8 @@ impl ZooKeeperStore {
         let (renewals, renewing) = Renewals::new(store.clone());
         let tables = Vec::from_iter((0..workers.max(1)).map(|_| WatchTable::new(store.clone())));
         let following = join_all(tables.iter().cloned().map(WatchTable::follow));
-        let this = Arc::new(ZooKeeperStore { authorized, renewals, tables, connections: 0.into() });
+        let this =
+            Arc::new(ZooKeeperStore { authorized, renewals, tables, connections: 0.into(), debts: Default::default() });
         (this, async { drop(join(renewing, following).await) })
     }
 
@@ -84,7 +87,7 @@ impl ZooKeeperStore {
         // The leader begins a lease when it applies the entry, so the entry is the first renewal.
         let asked = self.store().world().clock.now();
         let change = quota.map_or(Change::Resume(handshake), |quota| Change::Open(handshake, quota));
-        let row = match self.propose(None, &Command::ZooKeeper(change.into())).await? {
+        let row = match self.propose_handshake(&client.caller, change).await? {
             Some(Outcome::Connected(row)) => row,
             Some(Outcome::Expired) => return Ok(None),
             Some(Outcome::Delayed) => {

@@ -13,8 +13,8 @@ use super::{Client, Found, Read, Resumed, Rights, Watches, ZooKeeperStore};
 use crate::acl::Access;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::zookeeper::{self, Batch, Change, Code, Credentials, Event, Failure, Op, Outcome, Request, Written};
-use crate::state::{Command, GuardedOrigin, State, Subject};
+use crate::state::zookeeper::{self, Batch, Code, Credentials, Event, Failure, Op, Outcome, Request, Written};
+use crate::state::{GuardedOrigin, State, Subject};
 use crate::store::{AccessError, Caller, ReadOptions};
 
 pub struct Session {
@@ -34,9 +34,9 @@ impl Session {
         Session { store, row, client, watcher }
     }
 
-    /// Whether the caller's token exists, or none is needed.
+    /// Whether the caller's token exists, or none is needed. One with a permission pays for the handshake.
     pub async fn knows_token(&self, caller: &Caller) -> Result<bool> {
-        Box::pin(self.store.authorized.knows_token(caller)).await
+        Box::pin(self.store.authorized.knows_token(caller)).await.inspect(|_| self.store.repay(caller, self.row.id))
     }
 
     /// Waits until this server has all writes that were acknowledged before the call. A write does the same.
@@ -76,9 +76,8 @@ impl Session {
             let credentials = Credentials { is_superuser: rights.is_superuser(), ..credentials.clone() };
             let batch =
                 Batch { timer: self.row.timer(), time: store.world().clock.wall().0, credentials, requests: permitted };
-            let command = Command::ZooKeeper(Change::Write(batch).into());
             let origin = GuardedOrigin::new(None, rights.accessor, access.may_be_on().then_some(index));
-            match self.store.propose(origin, &command).await? {
+            match self.store.propose_batch(origin, batch).await? {
                 Some(Outcome::Written(written)) => return Ok(written),
                 Some(_) => return Err(ended()),
                 None => is_newest = true,

@@ -15,6 +15,7 @@ impl Failure {
         let text = refusal.to_string();
         match refusal {
             Refusal::QuotaExceeded { .. } => Failure::internal(text),
+            Refusal::PartlyApplied => Failure::new(StatusCode::GATEWAY_TIMEOUT, text),
             // These are final. After a 500, the clients of locks would try again.
             Refusal::ReviewRequired { .. }
             | Refusal::LockWithoutValue { .. }

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
 use uuid::Uuid;
 
+use crate::acl::{Authorizer, Permission};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::kv::KvEntry;
@@ -42,7 +43,6 @@ pub static ROUTES: &[Route] = &[Route {
 /// `PUT /v1/txn`
 pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let style = call.style();
-    let store = call.store.unchecked();
     // Base64 makes a value larger by a third. The size of each value is checked later.
     let bytes = call.edge.config.max_body.max(call.edge.config.max_value);
     let limit = Limit::new("Request body", bytes, "limits.txn_max_req_len");
@@ -62,29 +62,26 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     if !refused.is_empty() {
         return Ok(answer(&call, HeaderMap::new(), Err(refused), style));
     }
-    // Checked before the transaction: many operations that each read a large tree would not fit into memory.
-    let size = |state: &State| state.returned_bytes(&operations, limits::MAX_TXN_ANSWER);
-    let newest = ReadOptions { consistency: Consistency::Stale, ..ReadOptions::default() };
-    let size = store.glance(&newest, size).await?.value.unwrap_or(0);
-    if size > limits::MAX_TXN_ANSWER {
-        let most = limits::MAX_TXN_ANSWER / limits::MIB;
-        let text = format!("The keys that this transaction reads have more than {most} MiB: read them in parts");
-        return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
-    }
     if only_reads {
-        let read = call.glance(&options, |state, sight| Ok((state.clone(), sight.clone()))).await?;
+        let plan = |state: &State, sight: &Authorizer| {
+            Ok((state.clone(), sight.clone(), plan(&call, state, sight, &operations)?))
+        };
+        let read = call.glance(&options, plan).await?;
         let mut headers = reply::indexed(&read);
         // Consul does not send this header here.
         headers.remove(reply::INDEX);
         let given = || {
-            let Some((state, sight)) = &read.value else { return Ok(Vec::new()) };
-            let mut given = state.read_transaction(&operations)?;
+            let Some((state, sight, plan)) = &read.value else { return Ok(Vec::new()) };
+            let mut given = state.read_transaction(&plan.operations)?;
             given.retain(|given| sight.given(given));
             Ok(given)
         };
         let shown = || answer(&call, headers.clone(), given(), style);
         return held::make(&call.account, shown).await;
     }
+    let here = ReadOptions { consistency: Consistency::Stale, ..ReadOptions::default() };
+    let size =
+        call.glance(&here, |state, sight| Ok(plan(&call, state, sight, &operations)?.size)).await?.value.unwrap_or(0);
     // The answer is owed once the transaction is done, so its room comes first.
     let _reserved = call.account.acquire(Resource::Answers, size.min(limits::MAX_TXN_RESULTS)).await?;
     let command = Command::Txn(operations.clone());
@@ -113,6 +110,27 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         Reply::RolledBack(failures) => Ok(answer(&call, HeaderMap::new(), Err(failures), style)),
         reply => super::kv::done(reply),
     }
+}
+
+/// What a transaction executes for its caller.
+struct Plan {
+    operations: Vec<Operation>,
+    /// The bytes that they return.
+    size: usize,
+}
+
+/// Comes before the transaction: many operations that each read a large tree would not fit into memory.
+fn plan(call: &Call, state: &State, authorizer: &Authorizer, operations: &[Operation]) -> Result<Plan, Failure> {
+    let restricted = Permission::restricted_reads(state, authorizer.rights(), operations);
+    call.caller.filtered().set(restricted.is_some());
+    let operations = restricted.unwrap_or_else(|| operations.to_vec());
+    let size = authorizer.returned_bytes(state, &operations, limits::MAX_TXN_ANSWER);
+    if size > limits::MAX_TXN_ANSWER {
+        let most = limits::MAX_TXN_ANSWER / limits::MIB;
+        let text = format!("The keys that this transaction reads have more than {most} MiB: read them in parts");
+        return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+    }
+    Ok(Plan { operations, size })
 }
 
 fn worded(failed: &FailedOperation) -> txn::Failure {

@@ -14,6 +14,7 @@ mod revision;
 mod rules;
 mod stamp;
 pub(super) mod tables;
+mod trims;
 mod versions;
 
 use std::sync::Arc;
@@ -98,6 +99,7 @@ pub(super) struct Tracking {
     pub rules: Rules,
     pub versions: Versions,
     expiries: expiry::Expiries,
+    trims: Table<trims::Trim>,
 }
 
 impl Tracking {
@@ -192,13 +194,14 @@ impl State {
     /// When [`State::pass_folders`] has something to do.
     pub(super) fn folders_due(&self) -> Option<LogTime> {
         let Folders { uploads, reports, .. } = &*self.folders;
-        [self.next_expiry(), uploads.next_end(), reports.next_end()].into_iter().flatten().min()
+        [self.next_expiry(), self.next_trim(), uploads.next_end(), reports.next_end()].into_iter().flatten().min()
     }
 
     /// Ends the keys, uploads and reports whose time is over.
     pub(super) fn pass_folders(&mut self, step: &mut Step<'_>) {
         if self.folders_due().is_some_and(|due| due <= step.time) {
             self.expire_keys(step);
+            self.continue_trim(step);
             let Folders { uploads, reports, .. } = self.folders_mut();
             uploads.drop_due(step.time);
             reports.drop_due(step);

@@ -21,6 +21,12 @@ pub struct Report {
     pub error: String,
 }
 
+impl Report {
+    fn shortened(&self) -> Report {
+        Report { error: self.error[..self.error.floor_char_boundary(MAX_NAME)].into(), ..self.clone() }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportRow {
     pub report: Report,
@@ -95,8 +101,13 @@ impl State {
             if *revision > newest {
                 return Err(Refusal::ReportFromFuture { revision: *revision, newest });
             }
+            self.check_name_fits(&self.folders.reports.rows, prefix)?;
             self.wake_at(until, step);
         }
+        // A refusal would hide that the host has failed.
+        let shortened =
+            report.filter(|_| self.takes_only_short_rows(&self.folders.reports.rows)).map(Report::shortened);
+        let report = shortened.as_ref().or(report);
         let reports = &mut self.folders_mut().reports;
         if reports.remove(&key).as_ref().map(|old| &old.report) != report {
             step.touch(Subject::Report, prefix.clone());

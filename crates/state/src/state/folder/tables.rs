@@ -3,6 +3,7 @@
 use super::drafts::Part;
 use super::expiry::Expiry;
 use super::rules::RuleRow;
+use super::trims::Trim;
 use super::{Draft, Edit, ReportRow, Stamp, Version};
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore};
@@ -128,6 +129,22 @@ pub(in crate::state) static REPORTS: Rows<ReportRow> = Rows {
         backup: Backup::Omitted(|state| state.folders_mut().reports = Default::default()),
         restore: Restore::Clear,
         rebuild: Rebuild::Agents,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Accepted,
+    },
+};
+
+pub(in crate::state) static TRIMS: Rows<Trim> = Rows {
+    name: "unfinished trims of versions",
+    kind: "Version",
+    of: |state| &state.kv.tracking.trims,
+    load: |state, key, row| drop(state.tracking_mut().trims.insert(key, row)),
+    lifecycle: Lifecycle {
+        backup: Backup::Saved,
+        restore: Restore::Replace(|row, _| Some(row.clone())),
+        rebuild: Rebuild::Nobody,
         import: Import::Skipped,
         replication: Replication::Local,
         promotion: Promotion::Unchanged,

@@ -14,7 +14,7 @@ use crate::limits::VERSIONS_AT_ONCE;
 use crate::state::digest::RowHash;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{self, Row, Table};
-use crate::state::{FACTS_VERSION, Key, KvRow, State, Step, Subject};
+use crate::state::{FACTS_VERSION, ISOLATION_VERSION, Key, KvRow, State, Step, Subject};
 
 /// What a client writes into a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,7 +141,7 @@ impl Versions {
     }
 
     /// The deletion of a key that does not exist is not counted, so that it can always be undone.
-    fn trim(&mut self, key: &Key, most: u32, exists: bool) -> Displaced {
+    pub(super) fn trim(&mut self, key: &Key, most: u32, exists: bool) -> Displaced {
         let most = most as usize + usize::from(!exists && most > 0);
         let excess = count(&self.rows, row_key(key.as_bytes(), b"").as_bytes()).saturating_sub(most);
         let stamped = |it: &Version| (it.clone(), self.stamps.get(&it.revision.to_be_bytes()).cloned());
@@ -168,12 +168,13 @@ impl State {
     /// without versions gets its value as the first.
     pub(super) fn adapt_versions(&mut self, prefix: &Key, before: u32, step: &mut Step<'_>) -> Result<()> {
         let (rows, bytes) = (&self.kv.rows, prefix.as_bytes());
-        let Tracking { rules, versions, .. } = Arc::make_mut(&mut self.kv.tracking);
+        let Tracking { rules, versions, trims, .. } = Arc::make_mut(&mut self.kv.tracking);
         let most = rules.versions_of(bytes);
         // The keys under a longer prefix with a rule stay as they are.
         let inner = |key: &Key| Some(rules.of(key.as_bytes())?.0.as_bytes()).filter(|own| own.len() > bytes.len());
         let (mut keys, mut work) = (Vec::new(), 0);
         if before == 0 && most > 0 {
+            super::trims::check_finished(trims, prefix)?;
             let mut all = rows.prefix(bytes, None);
             while let Some((key, _)) = all.next().filter(|_| keys.len() <= VERSIONS_AT_ONCE) {
                 match inner(key) {
@@ -199,7 +200,12 @@ impl State {
                 keys.push(key);
             }
             if work > VERSIONS_AT_ONCE {
-                return Err(Refusal::TooManyTrimmedVersions { prefix: prefix.clone() });
+                if self.cluster_version() < ISOLATION_VERSION {
+                    return Err(Refusal::TooManyTrimmedVersions { prefix: prefix.clone() });
+                }
+                self.begin_trim(prefix);
+                self.wake_timekeeper(step);
+                return Ok(());
             }
             keys.iter().for_each(|key| drop(versions.trim(key, most, rows.get(key.as_bytes()).is_some())));
         }

@@ -51,6 +51,11 @@ refusals! {
     13 LockedTwice { key: Key } => "key \"{key}\" cannot be locked twice in one transaction: its fence would not rise";
     14 LockWaitTooLong { wait: Duration } => "the wait of {wait:?} is above {MAX_LOCK_WAIT:?}";
     15 TooManyWaiters => "{MAX_WAITERS} sessions wait for locks already: try again later";
+    150 NoSpaceForLongName =>
+        "the waits for locks or the reports of hosts take too much memory: use a key of at most {MAX_NAME} bytes, or try \
+         again later";
+    151 PartlyApplied =>
+        "bug: the write has failed after a part of it was applied. Read what it has changed, and report this";
 
     // Sessions.
     16 SessionNotFound { session: Uuid } => "invalid session \"{session}\": it does not exist, or not any more";
@@ -190,6 +195,8 @@ refusals! {
     111 TooManyTrimmedVersions { prefix: Key } =>
         "more than {VERSIONS_AT_ONCE} keys or versions under \"{prefix}\" would be trimmed at once, which would stall \
          the servers. Lower the versions in steps, or first in rules on longer prefixes";
+    152 VersionsBeingTrimmed { prefix: Key } =>
+        "the versions of an earlier rule under \"{prefix}\" are still being removed: repeat this in a moment";
     112 LockWithoutValue { key: Key, prefix: Key } =>
         "{INVALID_VALUE}: the lock would create \"{key}\" without a value, against the rule of \"{prefix}\". Write \
          the key first";

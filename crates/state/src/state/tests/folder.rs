@@ -38,9 +38,40 @@ fn a_rule_on_a_huge_folder_is_refused_and_can_be_set_in_parts() {
     assert_eq!(change("a/", Some(5)), done(VERSIONS_AT_ONCE + 1));
     assert_eq!(change("a/1/", None), done(VERSIONS_AT_ONCE + 1));
     assert_eq!(change("a/", Some(9)), done(VERSIONS_AT_ONCE + 1));
-    assert!(matches!(change("a/", None), (why, left) if why.contains("in steps") && left > VERSIONS_AT_ONCE));
     assert_eq!(change("a/0/", Some(0)), done(VERSIONS_AT_ONCE / 2));
     assert_eq!(change("a/", None), done(0));
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn the_rule_of_a_huge_deleted_folder_can_be_lowered_and_removed() {
+    let mut state = upgraded();
+    for command in [rule("", Some(0)), rule("a/", Some(5)), rule("a/own/", Some(5)), set("a/own/k", "")] {
+        apply(&mut state, command);
+    }
+    for number in 0..=VERSIONS_AT_ONCE {
+        apply(&mut state, set(&format!("a/gone/{number}"), ""));
+    }
+    apply(&mut state, Command::KvDeleteTree { prefix: "a/gone/".into() });
+    for value in ["1", "2", "3"] {
+        apply(&mut state, set("a/stays", value));
+    }
+    let finish = |state: &mut State| {
+        while state.next_due().is_some() {
+            apply(state, Command::LockPass);
+        }
+        ["a/gone/", "a/own/", "a/stays"].map(|prefix| state.versions().under(prefix.as_bytes()).count())
+    };
+    assert_eq!(apply(&mut state, rule("a/", Some(2))), "done");
+    assert_eq!(finish(&mut state), [2 * (VERSIONS_AT_ONCE + 1), 1, 2]);
+    assert_eq!(apply(&mut state, rule("a/", None)), "done");
+    apply(&mut state, Command::LockPass);
+    for prefix in ["", "a/", "a/gone/"] {
+        assert!(apply(&mut state, rule(prefix, Some(5))).contains("still being removed"), "{prefix}");
+    }
+    assert_eq!(apply(&mut state, rule("b/", Some(5))), "done");
+    assert_eq!(finish(&mut state), [0, 1, 0]);
+    assert_eq!(apply(&mut state, rule("a/", Some(5))), "done");
 }
 
 #[test]

@@ -189,6 +189,7 @@ fn commands(mark: &str) -> Vec<(u8, Command)> {
 fn filled(mark: &str) -> State {
     let mut state = empty();
     commands(mark).into_iter().for_each(|(_, command)| must(&mut state, command));
+    state.begin_trim(&mark.into());
     copy(&mut state, &Dataset::Prefix(format!("{mark}/copy/").as_str().into()), mark, Vec::new());
     let request = Some(RequestId { incarnation: uuid(mark, 0), born: 0, sequence: 1, acknowledged_below: 0 });
     state.apply(1, &Entry { request, ..entry(set(mark, "again")) }, &mut Vec::new());
@@ -333,6 +334,52 @@ fn the_quota_refuses_what_each_table_declares() {
             AtQuota::Accepted => [false, false],
         };
         assert_eq!(refused.each_ref().map(|refused| refused.contains(&table.id())), expected, "{name}");
+    }
+}
+
+/// The tables that have another bound in bytes than a ceiling. Each of their rows has a largest size.
+const OTHER_BOUNDS: &[(u8, &str)] = &[
+    (id::TOMBSTONES, "TRANSIENT_TABLE_BYTES"),
+    (id::WAITERS, "TRANSIENT_TABLE_BYTES, and MAX_WAITERS short rows"),
+    (id::REPORTS, "TRANSIENT_TABLE_BYTES, and MAX_REPORTS short rows"),
+    (id::INCARNATIONS, "MAX_INCARNATIONS rows"),
+    (id::ANSWERS, "the limits in requests.rs"),
+    (id::HISTORY, "history.bytes"),
+    (id::ETCD_HISTORY, "etcd.history_bytes"),
+    (id::PARTS, "MAX_RESTORE"),
+    (id::UPLOADS, "MAX_UPLOADS"),
+    (id::REPLICAS, "MAX_REPLICAS rows"),
+    (id::LINEAGES, "MAX_LINEAGES rows"),
+    (id::REPLICA_PARTS, "one batch for each replica, which the bounds of its source limit"),
+    (id::ETCD_ENDPOINTS, "a row for each server"),
+    (id::OWNERS, "a row for each session"),
+    (id::EXPIRIES, "a row for each key"),
+    (id::STAMPS, "a row for each version"),
+    (id::TRIMS, "a row for each prefix with more than VERSIONS_AT_ONCE versions"),
+];
+
+#[test]
+fn every_table_has_a_bound_in_bytes() {
+    let mut state = empty();
+    let mut stopped = BTreeSet::new();
+    for (_, command) in commands(OWN) {
+        for (table, _) in tables().filter(|(table, _)| crate::state::bounds::ceiling(*table, 1).is_some()) {
+            let mut full = state.clone();
+            let mut touched = Vec::new();
+            let mut step = Step::new(state.revision + 2, 1, LogTime(0), &mut touched);
+            if let Err(refusal) = full.dispatch_without_growth(&[table], &command, &mut step) {
+                assert!(matches!(refusal, Refusal::QuotaExceeded { .. }) && full == state, "{command:?}");
+                stopped.insert(table.id());
+            }
+        }
+        must(&mut state, command);
+    }
+    for (table, Decisions { name, .. }) in tables() {
+        let is_listed = OTHER_BOUNDS.iter().any(|(id, _)| *id == table.id());
+        assert!(
+            is_listed != stopped.contains(&table.id()),
+            "the {name} need either a ceiling or a line in OTHER_BOUNDS"
+        );
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests of the whole state machine: scripts for single behaviours, random commands against a simple model, and the
 //! bytes of the stored formats.
 
+mod bounds;
 mod folder;
 mod format;
 mod guards;

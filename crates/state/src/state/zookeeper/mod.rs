@@ -246,7 +246,10 @@ impl State {
 
     pub(super) fn change_zookeeper(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply> {
         let is_delayed = self.delays_zookeeper();
-        let space = self.storage_quota().map_or(Space::Free, |quota| Space::of(self.stored_bytes(), quota));
+        let space = match self.storage_quota().map_or(Space::Free, |quota| Space::of(self.stored_bytes(), quota)) {
+            Space::Full if self.tables_at_ceiling().iter().any(|table| table.id() == id::ZNODES) => Space::Exhausted,
+            space => space,
+        };
         let namespace = self.zookeeper_mut();
         Ok(Reply::ZooKeeper(match change {
             Change::Open(..) if is_delayed => Outcome::Delayed,

@@ -127,6 +127,8 @@ pub(super) enum Space {
     /// Only empty containers still fit, because the recipes for locks need them.
     Reserve,
     Full,
+    /// The nodes have reached their ceiling, so not even an ephemeral one fits.
+    Exhausted,
 }
 
 impl Space {
@@ -143,7 +145,9 @@ impl Space {
         let is_small = || node.data_length() + node.acl.bytes() <= LOCK_VALUE_ABOVE_QUOTA;
         match (self, node.kind) {
             (Space::Free, _) => Ok(()),
-            (_, Kind::Ephemeral(_)) | (Space::Reserve, Kind::Container) if is_small() => Ok(()),
+            (Space::Reserve | Space::Full, Kind::Ephemeral(_)) | (Space::Reserve, Kind::Container) if is_small() => {
+                Ok(())
+            }
             _ => Err(Code::QuotaExceeded),
         }
     }

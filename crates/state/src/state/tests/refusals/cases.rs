@@ -51,6 +51,7 @@ pub static CASES: LazyLock<Vec<Case>> = LazyLock::new(|| {
         annotations,
         etcd_keys,
         znodes,
+        bounds,
     ];
     let mut script = Script::default();
     for area in areas {
@@ -482,6 +483,17 @@ fn versions(script: &mut Script) {
     script.given(rule("p/", |it| it.versions = 1));
     script.given(set("p/k", ""));
     script.refuses(rule("p/", |_| {}));
+}
+
+fn bounds(script: &mut Script) {
+    script.state.upgrade(crate::state::ISOLATION_VERSION, false);
+    script.state.begin_trim(&"p/".into());
+    script.refuses(rule("p/", |it| it.versions = 1));
+    script.given(session(B, |_| {}));
+    script.given(queue(&above(MAX_NAME), A, Duration::ZERO));
+    let filler = Key::from(&*above(TRANSIENT_TABLE_BYTES as usize));
+    script.state.queues.rows.insert(filler, Waiter { session: A, until: LogTime(1), asked: 1 });
+    script.refuses(queue(&above(MAX_NAME), B, MAX_LOCK_WAIT));
 }
 
 fn pushes(script: &mut Script) {

@@ -32,7 +32,11 @@ fn up_to_format_9_sentences_and_digests_are_those_of_the_release() {
         };
         format!("{:08x} {text}", state.digest().0 as u32)
     };
-    assert_pinned(include_str!("sentences.txt"), &Vec::from_iter(CASES.iter().map(line)));
+    assert_pinned(include_str!("sentences.txt"), &Vec::from_iter(released().map(line)));
+}
+
+fn released() -> impl Iterator<Item = &'static Case> {
+    CASES.iter().filter(|case| case.state.cluster_version() <= FACTS_VERSION)
 }
 
 /// The cases of cluster version 9, at version 10.
@@ -68,7 +72,11 @@ fn from_format_10_on_each_refusal_has_pinned_bytes() {
     assert_pinned(include_str!("codes.txt"), &lines);
     let covered = BTreeSet::from_iter(lines.iter().flat_map(|line| line.split(' ')));
     let without_case = Vec::from_iter(Refusal::NAMES.iter().copied().filter(|name| !covered.contains(name)));
-    assert_eq!(without_case, ["SessionEnded"], "only the end of a wait for a lock is the response to no entry");
+    assert_eq!(
+        without_case,
+        ["PartlyApplied", "SessionEnded"],
+        "no entry causes a bug, or the end of a wait for a lock"
+    );
 }
 
 #[test]
@@ -91,7 +99,7 @@ fn from_format_10_on_the_row_has_the_code_and_a_repeat_gets_the_same_refusal() {
 
 #[test]
 fn a_sentence_is_sent_as_by_the_release_and_survives_the_upgrade() {
-    for Case { state, entry } in CASES.iter() {
+    for Case { state, entry } in released() {
         let mut state = state.clone();
         let first = state.apply_typed(1, entry, &mut Vec::new());
         let released = Response::from(first.clone());

@@ -1,0 +1,23 @@
+//! Answers a command that has no permission to enter the log (A7).
+//!
+//! The state machine itself runs it, on a copy that is then dropped. So the response is the one that the log would give,
+//! also to the repeat of a write that the state remembers (R3).
+
+use crate::error::{Error, Result};
+use crate::state::refusal::TypedResponse;
+use crate::state::{Command, Entry, GuardedOrigin, State};
+
+/// The response that a command would get as the next entry.
+pub(super) fn simulate(state: &State, origin: GuardedOrigin, command: Command) -> TypedResponse {
+    let GuardedOrigin { request, rights, guard } = origin;
+    state.clone().apply_guarded(0, &Entry { time: state.log_time(), request, command, rights }, guard, &mut Vec::new())
+}
+
+/// The same for a command that must change nothing. `state` must come from a linearizable read.
+pub(super) fn respond(state: &State, origin: GuardedOrigin, command: Command) -> Result<TypedResponse> {
+    let response = simulate(state, origin, command);
+    if response.revision > state.revision() {
+        return Err(Error::Request("Nothing was written: use a token that may write what this request changes".into()));
+    }
+    Ok(response)
+}

@@ -1,0 +1,141 @@
+//! Decides which requests of ZooKeeper's protocol may enter the log (A7).
+//!
+//! A client presents its token only after the handshake. The session must be in the log by then: otherwise a client that
+//! moves on to another server could neither resume it, nor fence off the writes that it has sent (Z1). So a handshake is
+//! proposed on credit. Each address has a small credit, and gets it back when the connection presents a token.
+
+use std::net::IpAddr;
+
+use uuid::Uuid;
+
+use super::ZooKeeperStore;
+use crate::acl::{Access, Resource};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::lru::Lru;
+use crate::state::zookeeper::{Batch, Change, Credentials, Op, Outcome, Request, Session};
+use crate::state::{Command, GuardedOrigin, Reply, State};
+use crate::store::{Caller, unlogged};
+use crate::sync::{Mutex, MutexExt};
+use crate::world::Instant;
+
+/// The handshakes of each address that no token has paid for.
+pub(super) struct Debts(Mutex<Lru<Option<IpAddr>, Vec<Debt>>>);
+
+struct Debt {
+    session: i64,
+    timer: Uuid,
+    /// After this, it counts only while the session belongs to its connection.
+    until: Instant,
+}
+
+impl Default for Debts {
+    fn default() -> Self {
+        Debts(Mutex::new(Lru::counting(limits::ZOOKEEPER_ANONYMOUS_ADDRESSES)))
+    }
+}
+
+impl Debts {
+    /// Charges a handshake that would give this row, unless the address has used up its credit.
+    fn try_add(&self, address: Option<IpAddr>, row: &Session, is_new: bool, state: &State, now: Instant) -> bool {
+        let mut all = self.0.locked();
+        let mut debts = all.remove(&address).unwrap_or_default();
+        debts.retain(|debt| now < debt.until || state.zookeeper().session(debt.timer).is_some());
+        // A stranger at the same address must not make the sessions of others expire.
+        let may_resume =
+            || debts.iter().filter(|debt| debt.session == row.id).count() < limits::ZOOKEEPER_ANONYMOUS_RESUMES;
+        let fits = debts.len() < limits::ZOOKEEPER_ANONYMOUS_HANDSHAKES || (!is_new && may_resume());
+        if fits {
+            debts.push(Debt { session: row.id, timer: row.timer(), until: now + limits::ZOOKEEPER_ANONYMOUS_WINDOW });
+        }
+        all.insert(address, debts, 0);
+        fits
+    }
+}
+
+impl ZooKeeperStore {
+    /// Proposes a handshake. That of a caller without a permission gets no entry if it would fail.
+    pub(super) async fn propose_handshake(&self, caller: &Caller, change: Change) -> Result<Option<Outcome>> {
+        let is_new = matches!(change, Change::Open(..));
+        let command = Command::ZooKeeper(change.into());
+        if !self.has_permission(caller) {
+            let simulate =
+                |state: &State| outcome(unlogged::simulate(state, GuardedOrigin::default(), command.clone()).reply?);
+            let predicted = match self.store().here(simulate)? {
+                connected @ Outcome::Connected(_) => connected,
+                _ => simulate(&self.store().inner.raft.linearizable().await?.state)?,
+            };
+            let Outcome::Connected(row) = predicted else { return Ok(Some(predicted)) };
+            self.wait_for_credit(caller, &row, is_new).await?;
+        }
+        self.propose(None, &command).await
+    }
+
+    /// When many clients of one host connect at once, the first ones soon give their credit back.
+    async fn wait_for_credit(&self, caller: &Caller, row: &Session, is_new: bool) -> Result<()> {
+        let world = self.store().world();
+        let deadline = world.clock.now() + row.timeout / 6;
+        while !self.store().here(|state| self.debts.try_add(caller.address(), row, is_new, state, world.clock.now())) {
+            if world.clock.now() >= deadline {
+                let why = "this address has too many sessions without a token: present one that may read a znode";
+                return Err(Error::Busy(why.into()));
+            }
+            world.sleep(limits::FORWARD_RETRY).await;
+        }
+        Ok(())
+    }
+
+    /// Gives back the credit for the handshakes of a session, if its new caller has a permission.
+    pub(super) fn repay(&self, caller: &Caller, session: i64) {
+        if self.has_permission(caller)
+            && let Some(debts) = self.debts.0.locked().get(&caller.address())
+        {
+            debts.retain(|debt| debt.session != session);
+        }
+    }
+
+    /// Nobody can read without a session, so `read` for any node is the permission to have one.
+    fn has_permission(&self, caller: &Caller) -> bool {
+        self.authorized
+            .authorizer_here(caller)
+            .is_ok_and(|it| it.rights().allows_some(Resource::Znode, "", Access::Read))
+    }
+
+    /// Proposes a batch whose operations are authorized. If none of them writes, a read answers them, and only the end of
+    /// the session can get an entry.
+    pub(super) async fn propose_batch(&self, origin: GuardedOrigin, mut batch: Batch) -> Result<Option<Outcome>> {
+        let command = |batch| Command::ZooKeeper(Change::Write(batch).into());
+        if batch.requests.iter().any(writes) {
+            return self.propose(origin, &command(batch)).await;
+        }
+        let close = batch.requests.pop_if(|request| *request == Request::Close);
+        let close = close.map(|close| Batch { credentials: Credentials::default(), requests: vec![close], ..batch });
+        let mut written = Vec::new();
+        if !batch.requests.is_empty() {
+            let view = Box::pin(self.store().inner.raft.linearizable()).await?;
+            match unlogged::respond(&view.state, origin, command(batch))?.reply? {
+                Reply::ZooKeeper(Outcome::Written(results)) => written = results,
+                Reply::RightsChanged => return Ok(None),
+                ended => return outcome(ended).map(Some),
+            }
+        }
+        if let Some(close) = close {
+            match self.propose(None, &command(close)).await? {
+                Some(Outcome::Written(closed)) => written.extend(closed),
+                ended => return Ok(ended),
+            }
+        }
+        Ok(Some(Outcome::Written(written)))
+    }
+}
+
+fn writes(request: &Request) -> bool {
+    matches!(request, Request::Ops(ops) if ops.iter().any(|op| !matches!(op, Op::Check { .. } | Op::Refused(_))))
+}
+
+fn outcome(reply: Reply) -> Result<Outcome> {
+    match reply {
+        Reply::ZooKeeper(outcome) => Ok(outcome),
+        other => Err(Error::Bug(format!("{other:?} answers a request of ZooKeeper's protocol"))),
+    }
+}

@@ -1,0 +1,86 @@
+//! Rewrites the reads of a transaction, so that they visit only the keys that the caller may read (A7).
+//!
+//! Filtering the results afterwards would not do: the errors, the size and the cost of the transaction would still depend
+//! on hidden keys. The rewritten operations depend on the caller's rules alone, and keep their numbers.
+
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
+use std::ops::Bound::{Excluded, Unbounded};
+
+use super::Access::Read;
+use super::{Resource, Rights};
+use crate::state::Key;
+use crate::state::etcd::{End, KeyRange};
+use crate::state::txn::{CatalogVerb, KvVerb, Operation};
+
+/// The operations without the reads of what is hidden. `None` if they have no such read.
+pub(super) fn reads(rights: &Rights, operations: &[Operation]) -> Option<Vec<Operation>> {
+    let boundaries = LazyCell::new(|| rights.boundaries(Resource::Key).map(|key| Key::from(&key[..])).collect());
+    let mut restricted = None;
+    for (number, operation) in operations.iter().enumerate() {
+        let ranges = match operation {
+            Operation::Kv { key, verb: KvVerb::GetTree } if !rights.allows_all(Resource::Key, key.as_bytes(), Read) => {
+                readable_ranges(rights, &boundaries, key)
+            }
+            Operation::Kv { key, verb: KvVerb::Get | KvVerb::GetOrEmpty }
+                if !rights.allows(Resource::Key, key.as_bytes(), Read) =>
+            {
+                Vec::new()
+            }
+            // Only a row has the names that rules apply to, but no row is visible without its node.
+            Operation::Node { verb, .. } | Operation::Service { verb, .. } | Operation::Check { verb, .. }
+                if *verb == CatalogVerb::Get && !rights.allows_some(Resource::Node, "", Read) =>
+            {
+                Vec::new()
+            }
+            _ => continue,
+        };
+        restricted.get_or_insert_with(|| operations.to_vec())[number] = Operation::GetRanges(ranges);
+    }
+    restricted
+}
+
+/// All keys between two neighbouring boundaries have the access of the first.
+fn readable_ranges(rights: &Rights, boundaries: &BTreeSet<Key>, prefix: &Key) -> Vec<KeyRange> {
+    let whole = KeyRange::prefix(prefix.as_bytes());
+    let inner =
+        boundaries.range::<Key, _>((Excluded(prefix), Unbounded)).take_while(|key| whole.contains(key.as_bytes()));
+    let ends = inner.clone().cloned().map(End::Before).chain([whole.end.clone()]);
+    let ranges = [prefix].into_iter().chain(inner).zip(ends).map(|(from, end)| KeyRange { from: from.clone(), end });
+    ranges.filter(|range| rights.allows(Resource::Key, range.from.as_bytes(), Read)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::acl::{Access, Bearer, Rules};
+    use crate::state::txn::Given;
+    use crate::state::{Command, Entry, LogTime, State};
+
+    proptest! {
+        #[test]
+        fn a_restricted_tree_has_exactly_the_readable_keys(
+            policy in prop::collection::vec(("[ab]{0,3}", any::<bool>(), any::<bool>()), 0..6),
+            keys in prop::collection::vec("[abc\\x00]{1,4}", 0..20),
+            prefix in "[ab]{0,2}",
+        ) {
+            let mut rules = Rules::default();
+            for (name, is_prefix, is_readable) in policy {
+                let rule = if is_prefix { Rules::beginning } else { Rules::one };
+                rules.join(&rule(Resource::Key, &name, if is_readable { Read } else { Access::Deny }));
+            }
+            let rights = Rights::new(Bearer::Anonymous, rules, Access::Deny);
+            let mut state = State::default();
+            for key in keys {
+                let command = Command::KvSet { key: key.as_str().into(), value: "v".into(), flags: 0, cas: None };
+                state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+            }
+            let tree = vec![Operation::Kv { key: prefix.as_str().into(), verb: KvVerb::GetTree }];
+            let mut expected = state.read_transaction(&tree).unwrap();
+            expected.retain(|it| matches!(it, Given::Kv(key, _) if rights.allows(Resource::Key, key.as_bytes(), Read)));
+            prop_assert_eq!(state.read_transaction(&reads(&rights, &tree).unwrap_or(tree)), Ok(expected));
+        }
+    }
+}

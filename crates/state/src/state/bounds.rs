@@ -1,0 +1,109 @@
+//! The bounds in bytes for what the quota does not refuse or does not count. They begin with [`ISOLATION_VERSION`].
+//!
+//! A full cluster still takes locks, sessions, tokens and more (`capacity.rs`). So each table that the quota counts has a
+//! *ceiling*, at which no command may enlarge it. The ceilings are separate, so that a flood of locks stops no login.
+//!
+//! The other tables have bounds of their own. `tests/lifecycle.rs` lists them, and fails for a table without any.
+
+use super::declared::{Decisions, Declared};
+use super::folder::FolderChange;
+use super::lifecycle::{AtQuota, Backup};
+use super::refusal::{Refusal, Result};
+use super::table::{Row, Table, id};
+use super::tables::TABLES;
+use super::{Command, ISOLATION_VERSION, Key, Reply, State, Step, zookeeper};
+use crate::limits::{MAX_NAME, MIN_QUOTA_MARGIN, QUOTA_MARGIN_DIVISOR, TRANSIENT_TABLE_BYTES};
+
+/// `None` if the quota does not count the table.
+pub(super) fn ceiling(table: &dyn Declared, quota: u64) -> Option<u64> {
+    let margin = (quota / QUOTA_MARGIN_DIVISOR).max(MIN_QUOTA_MARGIN);
+    match table.decisions() {
+        Decisions { backup: Backup::Omitted(_), .. } => None,
+        Decisions { quota: AtQuota::Accepted, .. } => Some(margin),
+        Decisions { quota: AtQuota::Refused | AtQuota::Reserved, .. } => Some(quota.saturating_add(margin)),
+    }
+}
+
+impl State {
+    /// [`State::dispatch`], unless the command enlarges a table at its ceiling.
+    pub(super) fn dispatch_within_ceilings(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {
+        self.dispatch_without_growth(&self.tables_at_ceiling(), command, step)
+    }
+
+    /// Below the quota there are none.
+    pub(super) fn tables_at_ceiling(&self) -> Vec<&'static dyn Declared> {
+        let quota = self.storage_quota().filter(|_| self.cluster_version() >= ISOLATION_VERSION);
+        let Some(quota) = quota.filter(|quota| self.stored_bytes() >= *quota) else { return Vec::new() };
+        TABLES
+            .iter()
+            .copied()
+            .filter(|table| ceiling(*table, quota).is_some_and(|most| table.bytes(self) >= most))
+            .collect()
+    }
+
+    pub(super) fn dispatch_without_growth(
+        &mut self,
+        tables: &[&dyn Declared],
+        command: &Command,
+        step: &mut Step<'_>,
+    ) -> Result<Reply> {
+        if tables.is_empty() || self.ignores_ceilings(command) {
+            return self.dispatch(command, step);
+        }
+        let before = self.clone();
+        self.all_or_nothing(step, |state, step| {
+            let reply = state.dispatch(command, step)?;
+            let has_grown = |table: &&dyn Declared| match table.id() {
+                // A delay must begin whenever a session ends, so the lock counts that can cause one.
+                id::DELAYS => !step.granted.is_empty(),
+                _ => table.bytes(state) > table.bytes(&before),
+            };
+            if tables.iter().any(has_grown) {
+                let quota = before.storage_quota().unwrap_or_default();
+                return Err(Refusal::QuotaExceeded { bytes: before.stored_bytes(), quota });
+            }
+            Ok(reply)
+        })
+    }
+
+    fn ignores_ceilings(&self, command: &Command) -> bool {
+        match command {
+            // What ends a row can add a version, or grant a lock to a waiter, but only once for that row.
+            Command::KvDelete { .. }
+            | Command::KvDeleteTree { .. }
+            | Command::SessionDestroy { .. }
+            | Command::SessionExpire { .. }
+            | Command::Deregister { .. }
+            | Command::LockRelease { .. }
+            | Command::LockPass => true,
+            Command::KvFenced { verb, .. } => verb.deletes(),
+            Command::Txn(operations) => operations.iter().all(|it| it.deletes() || it.only_reads()),
+            Command::Folder(change) if matches!(&**change, FolderChange::Commit(it) if it.draft.is_some()) => false,
+            Command::Folder(change) => !self.folder_may_grow(change),
+            // The capacity of a restore bounds the one, and the quota of the source the other.
+            Command::Restore { .. } | Command::Replica { .. } => true,
+            // The inner command meets the ceilings, and so does each write of a batch.
+            Command::Annotated(_) => true,
+            Command::ZooKeeper(change) => matches!(**change, zookeeper::Change::Write(_)),
+            _ => false,
+        }
+    }
+
+    /// For a table whose rows are bounded in number. Short rows always fit, so long ones cannot crowd them out.
+    pub(super) fn takes_only_short_rows<R: Row>(&self, table: &Table<R>) -> bool {
+        table.bytes() > TRANSIENT_TABLE_BYTES && self.cluster_version() >= ISOLATION_VERSION
+    }
+
+    pub(super) fn check_name_fits<R: Row>(&self, table: &Table<R>, name: &Key) -> Result<()> {
+        if name.as_bytes().len() > MAX_NAME && self.takes_only_short_rows(table) {
+            return Err(Refusal::NoSpaceForLongName);
+        }
+        Ok(())
+    }
+
+    pub(super) fn bound_tombstones(&mut self) {
+        while self.kv.tombstones.rows.bytes() > TRANSIENT_TABLE_BYTES && self.cluster_version() >= ISOLATION_VERSION {
+            self.kv.tombstones.reap_oldest();
+        }
+    }
+}
