@@ -242,6 +242,9 @@ pub(crate) const ETCD_LOCK_TTL: u64 = 60;
 /// last resort.
 pub(crate) const ETCD_WITHDRAWALS: u32 = 8;
 pub(crate) const ETCD_WITHDRAWAL_PAUSE: Duration = Duration::from_secs(1);
+/// How often a call tries to get a lock that a restore delays, and the time between two attempts.
+pub(crate) const ETCD_DELAYED_ATTEMPTS: u32 = 600;
+pub(crate) const ETCD_DELAYED_PAUSE: Duration = Duration::from_secs(1);
 /// A longer `grpc-timeout` counts as this one, so that no clock overflows.
 pub(crate) const ETCD_LONGEST_TIMEOUT: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 /// Bytes of a backup in one message.

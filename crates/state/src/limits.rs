@@ -180,6 +180,8 @@ pub const MAX_ETCD_NESTED_OPERATIONS: usize = 4096;
 pub(crate) const MAX_ETCD_DEPTH: usize = 128;
 /// Longest TTL of a lease, in seconds. etcd's number.
 pub const MAX_ETCD_TTL: u64 = 9_000_000_000;
+/// A lease with a longer TTL delays only the locks beside its own keys. Kubernetes' events have leases of an hour.
+pub(crate) const ETCD_LOCK_LIFE: Duration = Duration::from_secs(600);
 /// Longest URL of a server.
 pub const MAX_ETCD_URL: usize = 512;
 /// Bytes of the history, counted like [`HISTORY_BYTES`]. `etcd.history_bytes` changes it. Kubernetes compacts every

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_node::state::acl::{Change, Grants};
 use quorate_node::state::folder::{FolderChange, Outcome};
+use quorate_node::state::refusal::Refusal;
 use quorate_node::state::restore::{Stage, unpack};
 use quorate_node::state::{self, Command, QUOTA_EXCEEDED, Reply, Response, State, etcd};
 use serde_json::{Value, json};
@@ -57,6 +58,7 @@ pub enum Event {
         entries: usize,
         time: u64,
         has_tokens: bool,
+        is_foreign: bool,
     },
 }
 
@@ -87,6 +89,8 @@ pub struct Reader {
     /// The parts of the backup that is being restored, with the id of their restore.
     parts: Vec<(String, bytes::Bytes)>,
     epoch: u64,
+    /// Whether the last restore that has begun is from another cluster.
+    is_foreign: bool,
 }
 
 impl Reader {
@@ -104,9 +108,15 @@ impl Reader {
                 self.parts.push((id.to_string(), rows.clone()));
                 Event::Other
             }
+            (Command::Restore { stage: Stage::Begin { foreign }, .. }, _) => {
+                self.is_foreign = *foreign;
+                Event::Other
+            }
             (Command::Restore { id, .. }, _) if is_restored => self.restored(&id.to_string()),
             (_, Reply::Forgotten | Reply::RightsChanged) => Event::Other,
             (_, Reply::Refused(why)) if why.starts_with(QUOTA_EXCEEDED) => Event::Other,
+            // The server proposes it again.
+            (_, Reply::Refused(why)) if *why == Refusal::EtcdClaimDelayed.to_string() => Event::Other,
             (Command::SessionCreateWithin { .. }, Reply::Done(false)) => Event::Other,
             (Command::SessionExpire { id, term }, _) => Event::SessionExpired { id: id.to_string(), term: *term },
             (Command::LockCallOff { lock, session, asked }, _) => {
@@ -128,7 +138,12 @@ impl Reader {
         let backup = parts.into_iter().try_for_each(|(_, part)| unpack(&part, &mut loader));
         let backup = backup.and_then(|()| loader.finish()).expect("a restored backup can be read");
         let has_tokens = backup.acl().all_tokens().next().is_some();
-        Event::Restored { entries: backup.entries() as usize, time: backup.log_time().0, has_tokens }
+        Event::Restored {
+            entries: backup.entries() as usize,
+            time: backup.log_time().0,
+            has_tokens,
+            is_foreign: self.is_foreign,
+        }
     }
 }
 

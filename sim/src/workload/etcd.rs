@@ -164,6 +164,7 @@ async fn hold_lease(client: &mut Client) -> Result<(), String> {
     while client.shared.storms() {
         client.pause(200, 1_200).await;
         let sent = trace::now();
+        let is_renewal = renewals > 0;
         let is_alive = match renewals.checked_sub(1) {
             Some(left) => {
                 renewals = left;
@@ -178,6 +179,8 @@ async fn hold_lease(client: &mut Client) -> Result<(), String> {
         };
         match is_alive {
             Ok((true, since)) => renewed = since,
+            // A restore can condemn the lease. Its key must still live for the whole TTL.
+            Ok((false, _)) if is_renewal && client.shared.restored_since(began) => renewals = 0,
             Ok((false, _)) if trace::now() < renewed + life && !client.shared.restore_explains(began, lacks_key) => {
                 let sentence = format!("lease {id} with a TTL of {ttl} s is gone, and was renewed at {renewed:?}");
                 client.shared.contradict("E4", sentence);

@@ -2,7 +2,15 @@
 //! sessions. [`leases`](super::leases) has the decisions and their reasons.
 //!
 //! One task and one timer serve all sessions. A renewal costs a shared read-index round and two lookups in ordered
-//! maps. The leases of etcd's API and the sessions of ZooKeeper's have a [`Lessor`] each, and the same rules.
+//! maps.
+//!
+//! Consul's sessions, etcd's leases and ZooKeeper's sessions have a [`Lessor`] each, and one policy (G1):
+//!
+//! - A lease ends no earlier than its whole time after the last acknowledged sign of life, and soon after that.
+//!   [`Leased::standing`] gives that time, and nothing but a request of the client causes a renewal.
+//! - A renewal needs a token that exists and has the permission. The server of the client checks that before it asks here.
+//! - After a restore or a recovery, no rival gets what a holder may still rely on. From the seal on, nothing is renewed.
+//!   The state then ends or condemns the leases that have lost something, and delays their locks by their whole time.
 
 use std::marker::PhantomData;
 use std::pin::pin;
@@ -66,7 +74,7 @@ impl Leased for etcd::Lease {
     }
 
     fn standing(state: &State, timer: Uuid) -> Standing {
-        Self::find(state, timer).map_or(Standing::Gone, |lease| Standing::Renewable(lease.life()))
+        state.etcd_standing(timer)
     }
 
     fn renewable(state: &State) -> impl Iterator<Item = (Uuid, Duration)> {
@@ -86,11 +94,11 @@ impl Leased for zookeeper::Session {
     }
 
     fn standing(state: &State, timer: Uuid) -> Standing {
-        state.zookeeper().session(timer).map_or(Standing::Gone, |session| Standing::Renewable(session.timeout))
+        state.zookeeper().session(timer).map_or(Standing::Gone, |session| Standing::Renewable(session.life()))
     }
 
     fn renewable(state: &State) -> impl Iterator<Item = (Uuid, Duration)> {
-        state.zookeeper().sessions().map(|session| (session.timer(), session.timeout))
+        state.zookeeper().sessions().map(|session| (session.timer(), session.life()))
     }
 
     fn expire(timer: Uuid, term: u64) -> Command {

@@ -4,13 +4,13 @@ use std::vec;
 
 use bytes::Bytes;
 
-use super::Call;
 use super::messages::{
     self, CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderOnly, KeyValue, PutRequest, PutResponse,
     RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 use super::status::{self, Code, Status};
 use super::transport::Answer;
+use super::{Call, delay};
 use crate::budget::Permit;
 use crate::limits;
 use crate::state::Key;
@@ -50,9 +50,13 @@ async fn one(
 }
 
 pub(super) async fn txn(call: &Call, request: TxnRequest) -> Result<Answer<TxnResponse>, Status> {
+    delay::retry(call, || transact(call, &request)).await
+}
+
+async fn transact(call: &Call, request: &TxnRequest) -> Result<Answer<TxnResponse>, Status> {
     let mut txn = Txn::default();
-    add_block(&mut txn, &request, call.service.keys.max_operations())?;
-    let consistency = consistency(&request);
+    add_block(&mut txn, request, call.service.keys.max_operations())?;
+    let consistency = consistency(request);
     let is_keys_only = |own: &RequestOp| own.request_range.as_ref().is_some_and(|range| range.keys_only);
     let has_values = !request.success.iter().chain(&request.failure).all(is_keys_only);
     let size = |results: &[OpResult]| results.iter().map(|result| answer_size(result, has_values)).sum();
@@ -60,7 +64,7 @@ pub(super) async fn txn(call: &Call, request: TxnRequest) -> Result<Answer<TxnRe
         call.service.keys.transact_charged_typed((&call.caller, &call.account), txn, consistency, &size).await?;
     let mut results = results.into_iter();
     let done =
-        results.next().and_then(|own| response(&RequestOp::default(), Some(&request), own, &mut results).response_txn);
+        results.next().and_then(|own| response(&RequestOp::default(), Some(request), own, &mut results).response_txn);
     Ok(Answer(TxnResponse { header: call.service.header(revision), ..done.unwrap_or_default() }, Some(permit)))
 }
 

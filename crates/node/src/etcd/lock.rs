@@ -6,7 +6,7 @@ use tokio::sync::oneshot;
 
 use super::messages::{DeleteRangeRequest, HeaderOnly, LockRequest, LockResponse, UnlockRequest};
 use super::status::{self, Status};
-use super::{Call, Service, kv};
+use super::{Call, Service, delay, kv};
 use crate::budget::Resource;
 use crate::limits;
 use crate::state::etcd::Refusal;
@@ -34,15 +34,18 @@ pub(super) async fn unlock(call: &Call, UnlockRequest { key }: UnlockRequest) ->
 
 /// Waits until the key of a lease is the first below a name. `None` if the lease ends before, or a restore takes
 /// the key away.
-///
-/// A task does that, because this future is dropped when the client leaves, even in the middle of a write. The task then
-/// still takes the key out of the queue.
 pub(super) async fn acquire(
     call: &Call,
     name: Bytes,
     lease: i64,
     value: Option<Bytes>,
 ) -> Result<Option<Grant>, Status> {
+    delay::retry(call, || contend(call, name.clone(), lease, value.clone())).await
+}
+
+/// A task does the waiting, because this future is dropped when the client leaves, even in the middle of a write. The task
+/// then still takes the key out of the queue.
+async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> Result<Option<Grant>, Status> {
     // A waiter waits for two keys, and keeps its value. The permits stay with the task, so clients that leave cannot
     // pile tasks up.
     let kept = 2 * name.len() + value.as_ref().map_or(0, Bytes::len);

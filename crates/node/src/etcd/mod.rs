@@ -7,6 +7,7 @@
 
 pub mod client;
 mod cluster;
+mod delay;
 mod election;
 mod health;
 mod json;

@@ -74,6 +74,13 @@ pub(super) const NOT_ELECTED: Status = Status::fixed(Code::Unknown, "election: n
 pub(super) const NOBODY_ELECTED: Status = Status::fixed(Code::Unknown, "election: no leader");
 pub(super) const NO_LEADER_KEY: Status = Status::fixed(Code::Unknown, "\"leader\" field must be provided");
 
+/// etcd has no such error.
+pub(super) const LOCK_DELAYED: Status = Status::fixed(
+    Code::Unavailable,
+    "the lock is delayed after a restore or a recovery: wait, or stop its old holder and run \
+     quorate operator cluster set -lock-delay=0s",
+);
+
 impl Status {
     pub const fn fixed(code: Code, message: &'static str) -> Status {
         Status { code, message: Cow::Borrowed(message) }
@@ -136,6 +143,7 @@ impl From<WriteError<EtcdError>> for Status {
         match refusal {
             refusal::Refusal::QuotaExceeded { .. } => NO_SPACE,
             refusal::Refusal::PartlyApplied => TIMED_OUT,
+            refusal::Refusal::EtcdClaimDelayed => LOCK_DELAYED,
             _ => Status::new(Code::FailedPrecondition, refusal.to_string()),
         }
     }

@@ -69,15 +69,31 @@ pub(super) struct Output<'a> {
     lease: &'a Lease,
     pub frames: Writer,
     permits: Vec<Permit>,
+    /// Whether the client has closed its end.
+    is_closed: bool,
 }
 
 impl<'a> Output<'a> {
     pub fn new(world: &'a World, socket: WriteHalf<BoxStream>, lease: &'a Lease) -> Output<'a> {
-        Output { world, socket, lease, frames: Writer::default(), permits: Vec::new() }
+        Output { world, socket, lease, frames: Writer::default(), permits: Vec::new(), is_closed: false }
+    }
+
+    /// Drops the frames for a client that has left. Its remaining requests, such as closeSession, are still executed.
+    async fn flush(&mut self) -> Result<(), Closed> {
+        if !self.is_closed {
+            match self.send().await {
+                Err(Closed::ByClient) => self.is_closed = true,
+                sent => sent?,
+            }
+        }
+        self.frames.0.clear();
+        self.frames.0.shrink_to(limits::ZOOKEEPER_READ);
+        self.permits.clear();
+        Ok(())
     }
 
     /// Hands no byte to the socket without a valid lease (Z4).
-    async fn flush(&mut self) -> Result<(), Closed> {
+    async fn send(&mut self) -> Result<(), Closed> {
         let mut unsent = &self.frames.0[..];
         while !unsent.is_empty() {
             self.lease.valid().await;
@@ -93,9 +109,6 @@ impl<'a> Output<'a> {
         if !self.frames.0.is_empty() {
             self.world.timeout(limits::IDLE_TIMEOUT, self.socket.flush()).await.ok_or(Closed::Silent)??;
         }
-        self.frames.0.clear();
-        self.frames.0.shrink_to(limits::ZOOKEEPER_READ);
-        self.permits.clear();
         Ok(())
     }
 
@@ -171,7 +184,11 @@ impl<'a> Pipeline<'a> {
                 self.queue.extend(piece);
             }
             self.refresh_token().await?;
-            match self.queue.front().map(|queued| &queued.request.body) {
+            let next = self.queue.front().map(|queued| &queued.request.body);
+            if !matches!(next, None | Some(Body::Auth { .. } | Body::ResumeWatches(_))) {
+                self.session.settle_watches()?;
+            }
+            match next {
                 Some(Body::Write(_)) => self.write().await?,
                 Some(body) if self.confirmed == 0 && self.needs_round(body) => {
                     self.output.flush().await?;
@@ -211,6 +228,7 @@ impl<'a> Pipeline<'a> {
     fn set_caller(&mut self, caller: Caller) {
         let client = &mut self.session.client;
         client.account = self.budget.clone().account(self.service.context.client(&caller));
+        self.output.lease.set_caller(caller.clone());
         client.caller = caller;
         self.account.send_replace(client.account.clone());
     }
@@ -379,6 +397,8 @@ impl<'a> Pipeline<'a> {
         if user == TOKEN_USER {
             let caller = self.service.context.caller(Secret(password.into()), self.session.client.caller.address());
             if !self.session.knows_token(&caller).await? {
+                // The connection ends before a renewal can be refused.
+                self.output.lease.authorize_or_condemn().await?;
                 return Ok(Err(Code::AuthFailed));
             }
             self.set_caller(caller);
@@ -386,9 +406,13 @@ impl<'a> Pipeline<'a> {
         }
         let identities = &mut self.session.client.credentials.identities;
         if !identities.contains(&identity) {
+            if identities.len() == limits::ZOOKEEPER_IDENTITIES {
+                return Ok(Err(Code::AuthFailed));
+            }
             identities.push(identity);
+            self.session.retry_watches()?;
         }
-        Ok(if identities.len() > limits::ZOOKEEPER_IDENTITIES { Err(Code::AuthFailed) } else { Ok(()) })
+        Ok(Ok(()))
     }
 }
 

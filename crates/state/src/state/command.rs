@@ -291,7 +291,8 @@ impl Command {
             Command::Replica { change, .. } => change.first_version(),
             Command::Etcd(change) => change.first_version(),
             Command::InstallRoot { .. } | Command::Authority(_) | Command::Config(_) => SETTINGS_VERSION,
-            Command::Folder(_) | Command::Annotated(_) | Command::ZooKeeper(_) => FACTS_VERSION,
+            Command::ZooKeeper(change) => change.first_version(),
+            Command::Folder(_) | Command::Annotated(_) => FACTS_VERSION,
         }
     }
 }

@@ -81,6 +81,13 @@ impl Delays {
         }
     }
 
+    /// The delays of some keys.
+    pub fn filtered(&self, is_wanted: impl Fn(&Key) -> bool) -> Delays {
+        let mut delays = Delays::default();
+        self.iter().filter(|(key, _)| is_wanted(key)).for_each(|(key, until)| delays.set(key.clone(), until));
+        delays
+    }
+
     /// Removes the own delay of one key, if it is over.
     pub fn end(&mut self, key: &Key, now: LogTime) {
         if let Some(until) = self.rows.get(key.as_bytes()).map(|delay| delay.until).filter(|until| *until <= now) {

@@ -320,7 +320,7 @@ impl State {
             Command::Config(change) => {
                 return self.all_or_nothing(step, |state, step| state.config.change(change, step).map(Reply::Done));
             }
-            Command::Etcd(change) => return self.etcd.change(change, self.cluster_version(), step).map(Reply::Etcd),
+            Command::Etcd(change) => return self.change_etcd(change, step),
             Command::ZooKeeper(change) => return self.change_zookeeper(change, step),
             Command::Folder(change) => return self.change_folder(change, step),
             Command::Annotated(annotated) => return self.dispatch_annotated(annotated, step),

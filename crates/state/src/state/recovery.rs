@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::cluster::SETTINGS_VERSION;
+use super::cluster::{ISOLATION_VERSION, SETTINGS_VERSION};
 use super::facts::RestoreOrigin;
 use super::{Key, LogTime, State, Step, Subject};
 use crate::error::Result;
@@ -18,8 +18,12 @@ impl State {
     /// How long a recovery delays all locks: as long as the holder of any known session or lock may rely on it.
     pub fn recovery_delay(&self) -> Duration {
         let sessions = self.sessions.iter().map(|(_, row)| row.session.life() + row.session.lock_delay);
-        let delays = self.delays.iter().map(|(_, until)| remaining(until, self.log_time));
-        sessions.chain(delays).chain([self.zookeeper.reliance(self.log_time)]).fold(MIN_RECOVERY_DELAY, Duration::max)
+        let delays = self.delays.iter().filter(|(key, _)| !self.is_claim_delay(key));
+        let delays = delays.map(|(_, until)| remaining(until, self.log_time));
+        let version = self.cluster_version();
+        let etcd = (version >= ISOLATION_VERSION).then(|| self.etcd.reliance());
+        let zookeeper = self.zookeeper.reliance(self.log_time, version);
+        sessions.chain(delays).chain(etcd).chain([zookeeper]).fold(MIN_RECOVERY_DELAY, Duration::max)
     }
 
     /// Makes this state the first one of a recovered cluster.
@@ -40,7 +44,8 @@ impl State {
         let origin = RestoreOrigin { id: Uuid::nil(), time, cluster: None };
         self.replace(&self.backup(), true, Some(origin), &mut step)?;
         self.revision = step.revision;
-        self.delays = Default::default();
+        // The delay of all locks covers the others.
+        self.delays = self.delays.filtered(|key| self.is_claim_delay(key));
         // An older server would not know the delay.
         self.upgrade(SETTINGS_VERSION, false);
         self.delay_all_locks(delay, &mut step);
@@ -52,8 +57,11 @@ impl State {
         self.delays.all().map_or(Duration::ZERO, |until| remaining(until, self.log_time))
     }
 
-    /// Grants no lock for this long. Holders keep theirs.
+    /// Grants no lock for this long. Holders keep theirs. Zero also ends the delays of etcd's locks, which can be long.
     pub(super) fn delay_all_locks(&mut self, delay: Duration, step: &mut Step<'_>) {
+        if delay.is_zero() {
+            self.delays = self.delays.filtered(|key| !self.is_claim_delay(key));
+        }
         self.delays.set_all(step.time + delay);
         self.park_loaded();
         step.touch(Subject::Lock, Key::from(""));

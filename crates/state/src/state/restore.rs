@@ -317,6 +317,7 @@ impl State {
         };
         let at = Restoring { own: self, backup, revision, now: step.time, jump, origin };
         TABLES.iter().for_each(|table| table.restore(&mut restored, &at));
+        restored.protect_etcd_holders(&at, foreign);
         restored.record_unrestored(backup, step);
         restored.restore_settings(backup);
         // Servers of an earlier release do not know these subjects, and must get the same digest.

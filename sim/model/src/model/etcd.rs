@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::rights::Level;
 use super::{Model, Past, Rights, Table};
-use crate::expected::{Expected, Refusable, ok};
+use crate::expected::{Expected, Refusable, ok, status};
 use crate::request::{Request, list, number, text};
 
 const INVALID_ARGUMENT: u64 = 3;
@@ -149,10 +149,45 @@ pub fn write(model: &mut Model, request: &Request) -> Refusable<Expected> {
             _ => return Err(error(OUT_OF_RANGE)),
         },
         "/v3/lease/revoke" => model.revoke(id).then(|| json!({})).ok_or(error(NOT_FOUND))?,
-        _ => execute(model, &before, &operation(request))?,
+        _ => {
+            check_claims(model, &operation(request))?;
+            execute(model, &before, &operation(request))?
+        }
     };
     answer["header"] = json!({"revision": model.etcd_revision - u64::from(model.tables.etcd_keys == before)});
     Ok(ok(answer))
+}
+
+/// An operation, and all that are nested in it.
+fn flattened(operation: &Value) -> Vec<(&str, &Value)> {
+    let (kind, fields) = parts(operation);
+    let nested = list(&fields["success"]).iter().chain(list(&fields["failure"]));
+    [(kind, fields)].into_iter().chain(nested.flat_map(flattened)).collect()
+}
+
+/// The name under which the directory of a key is delayed.
+fn delay_name(key: &str) -> String {
+    format!("etcd:{}", key.rfind('/').map_or(key, |slash| &key[..=slash]))
+}
+
+/// After a restore, a condemned lease claims no key, and no claim is executed during its delay (G1.8).
+fn check_claims(model: &Model, operation: &Value) -> Refusable<()> {
+    let operations = flattened(operation);
+    if operations.iter().flat_map(|(_, fields)| list(&fields["compare"])).all(|compare| compare["target"] == "MOD") {
+        return Ok(());
+    }
+    for (_, put) in operations.iter().filter(|(kind, _)| *kind == "put") {
+        let key = decoded(&put["key"]);
+        let holder = model.tables.etcd_keys.get(&key).map_or(0, |row| number(&row["lease"]));
+        let lease = if put["ignore_lease"] == true { holder } else { number(&put["lease"]) };
+        if model.tables.condemned.contains(&lease) {
+            return Err(error(NOT_FOUND));
+        }
+        if lease != holder && model.tables.leases.contains_key(&lease) && model.is_delayed(&delay_name(&key)) {
+            return Err(status(503));
+        }
+    }
+    Ok(())
 }
 
 /// All comparisons see the keys `before` the transaction.
@@ -201,9 +236,30 @@ fn execute(model: &mut Model, before: &Table, operation: &Value) -> Refusable<Va
 }
 
 impl Model {
+    /// The keys of a lease, with their create revisions.
+    fn leased_keys(&self, id: u64) -> Vec<(&String, u64)> {
+        let rows = self.tables.etcd_keys.iter().filter(|(_, row)| row["lease"] == id);
+        rows.map(|(key, row)| (key, number(&row["create_revision"]))).collect()
+    }
+
+    /// Condemns the restored leases that differ from those `before` the restore, and delays what those had.
+    pub(super) fn restore_leases(&mut self, before: &Model, is_foreign: bool) {
+        self.tables.condemned = self.tables.leases.keys().copied().collect();
+        for (id, ttl) in &before.tables.leases {
+            let keys = before.leased_keys(*id);
+            let is_same = self.tables.leases.get(id) == Some(ttl) && self.leased_keys(*id) == keys;
+            if is_same && !is_foreign && !before.tables.condemned.contains(id) {
+                self.tables.condemned.remove(id);
+            } else {
+                keys.iter().for_each(|(key, _)| self.delay(&delay_name(key), ttl * 1_000));
+            }
+        }
+    }
+
     /// Ends a lease with its keys. Returns whether it existed.
     pub(super) fn revoke(&mut self, id: u64) -> bool {
         self.tables.etcd_keys.retain(|_, row| row["lease"] != id);
+        self.tables.condemned.remove(&id);
         self.tables.leases.remove(&id).is_some()
     }
 }

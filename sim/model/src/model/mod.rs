@@ -61,6 +61,8 @@ pub struct Tables {
     etcd_keys: Table,
     /// The TTL of each lease.
     leases: BTreeMap<u64, u64>,
+    /// The leases whose keys a restore may have changed.
+    condemned: BTreeSet<u64>,
     folders: folder::Folders,
     /// The revision of the last restore.
     epoch: u64,
@@ -264,9 +266,9 @@ impl Model {
             Event::LeaseExpired(id) => drop(self.revoke(*id)),
             Event::WaitCancelled { lock, session, asked } => self.cancel_wait(lock, session, *asked),
             Event::TimePassed => self.pass_time(),
-            Event::Restored { entries, time, has_tokens } => {
+            Event::Restored { entries, time, has_tokens, is_foreign } => {
                 self.revision = entry.revision;
-                self.restore(&past.0[*entries].model, *time, *has_tokens);
+                self.restore(&past.0[*entries].model, *time, *has_tokens, *is_foreign);
             }
             Event::SessionExpired { .. } | Event::Other | Event::Write(_) => {}
         }

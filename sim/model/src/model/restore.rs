@@ -7,7 +7,7 @@ use super::{Model, Tables};
 
 impl Model {
     /// `backup` is the model at the log time `then`. If it had no tokens, those of the cluster stay.
-    pub(super) fn restore(&mut self, backup: &Model, then: u64, has_tokens: bool) {
+    pub(super) fn restore(&mut self, backup: &Model, then: u64, has_tokens: bool, is_foreign: bool) {
         let (own, mut tables) = (self.clone(), backup.tables.clone());
         if !has_tokens {
             let Tables { tokens, policies, roles, methods, rules, .. } = own.tables.clone();
@@ -29,6 +29,7 @@ impl Model {
         }
         let (fences, sessions, queues, delays) = Default::default();
         self.tables = Tables { fences, sessions, queues, delays, epoch: self.revision, ..tables };
+        self.restore_leases(&own, is_foreign);
         self.restore_folders(backup, then);
         for (from, time) in [(&own, own.time), (backup, then)] {
             for (lock, until) in &from.tables.delays {

@@ -9,9 +9,11 @@ mod autopilot;
 mod cache;
 mod callers;
 mod client;
+mod contender;
 mod forward;
 mod health;
 mod lag;
+mod leases;
 mod locks;
 mod members;
 mod replicas;
@@ -104,6 +106,9 @@ cases! {
         streamed_bodies;
     health: alias_of_a_dead_host maintenance_in_a_new_catalog registrations_over_an_outage;
     lag: server_that_lags revocations_at_a_server_that_lags server_without_a_leader leases_at_a_server_that_lags;
+    leases: lease_at_a_server_that_dies lease_of_a_client_that_dies lease_under_a_new_leader lease_closed_behind_requests
+        lease_of_a_deleted_token lease_of_a_token_deleted_in_an_outage lease_without_its_permission lease_after_a_restore
+        lease_that_followed_the_backup lease_of_a_lost_cluster lease_after_a_recovery kubernetes_after_a_rebuild;
     locks: queue_of_a_lock many_leases leases_and_leaders remote_sessions;
     members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates pruned_members
         corrected_key server_behind_a_broken_link failed_server_and_a_new_leader failed_host_and_a_new_leader
@@ -121,5 +126,6 @@ cases! {
     upgrade: features_wait_for_their_version backups_of_releases;
     writes: transactions_of_one_verb writes_without_a_change;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore
+        events_between_pings watches_before_credentials
         watches_without_the_primary rights_of_open_connections default_token_at_a_server_that_lags;
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use quorate_model::ok;
+use quorate_node::state::{FACTS_VERSION, ISOLATION_VERSION};
 use quorate_node::zookeeper::client::{Client, Reply};
 use quorate_node::zookeeper::wire::{EVENT, Hello, Writer, opcode};
 use quorate_testkit::machine::Link;
@@ -20,12 +21,12 @@ const PORT: &str = "ports { zookeeper = 2181 }";
 const ZNODES: &str = r#"znode_prefix "/" { policy = "write" }"#;
 const NO_AUTH: i32 = -102;
 const NO_WATCHER: i32 = -121;
-const EPHEMERAL: i32 = 1;
-const TIMEOUT: Duration = Duration::from_secs(6);
+pub const EPHEMERAL: i32 = 1;
+pub const TIMEOUT: Duration = Duration::from_secs(6);
 
 pub struct Session<'a> {
     testbed: &'a Testbed,
-    client: Client,
+    pub client: Client,
     pub hello: Hello,
     events: usize,
 }
@@ -56,7 +57,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    async fn expect(
+    pub async fn expect(
         &mut self,
         code: i32,
         opcode: i32,
@@ -84,7 +85,7 @@ impl<'a> Session<'a> {
         self.expect(0, opcode::AUTH, |out| out.int(0).bytes("digest").bytes(format!("quorate:{token}"))).await.map(drop)
     }
 
-    async fn create(&mut self, code: i32, path: &str, flags: i32) -> Checked {
+    pub async fn create(&mut self, code: i32, path: &str, flags: i32) -> Checked {
         let open = |out: &mut Writer| _ = out.bytes(path).bytes("").int(1).int(31).bytes("world").bytes("anyone");
         self.expect(code, opcode::CREATE, |out| {
             open(out);
@@ -190,7 +191,7 @@ pub async fn renewals_of_zookeeper(t: &Testbed) -> Checked {
     silent.create(0, "/own", EPHEMERAL).await?;
     silent.expect(0, opcode::ADD_WATCH, |out| out.bytes("/").int(0)).await?;
     let since = t.now();
-    while t.now().since(since) < TIMEOUT * 2 {
+    while t.now().since(since) < TIMEOUT * 4 / 3 {
         writer.expect(0, opcode::SET_DATA, |out| out.bytes("/").bytes("").int(-1)).await?;
         t.sleep(0.25).await;
     }
@@ -205,6 +206,54 @@ pub async fn renewals_of_zookeeper(t: &Testbed) -> Checked {
         session.expect_no_renewal().await.map_err(|why| format!("without the others, {server} {why}"))?;
         t.heal();
         t.sleep(5.0).await;
+    }
+    Ok(())
+}
+
+/// An event does not wait for the next ping, also while the cluster has an older version.
+pub async fn events_between_pings(t: &Testbed) -> Checked {
+    for version in [FACTS_VERSION, ISOLATION_VERSION] {
+        t.set_version("s1", version);
+        t.found(&["s1"], &[PORT]).await?;
+        let mut watcher = Session::open(t, "s1", None).await?;
+        t.sleep(2.0).await;
+        watcher.expect(0, opcode::GET_DATA, |out| out.bytes("/").flag(true)).await?;
+        t.sleep(1.8).await;
+        Session::open(t, "s1", None).await?.expect(0, opcode::SET_DATA, |out| out.bytes("/").bytes("").int(-1)).await?;
+        let event = t.world.timeout(TIMEOUT / 60, watcher.next()).await.flatten();
+        ensure!(event.is_some(), "at version {version}, an event waits")?;
+        t.destroy("s1").await;
+    }
+    Ok(())
+}
+
+/// A client sets its watches again before its token and its digest. Their nodes change before, between and after these.
+pub async fn watches_before_credentials(t: &Testbed) -> Checked {
+    const PATHS: [&str; 3] = ["/before", "/between", "/after"];
+    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, PORT]).await?;
+    let (token, _) = t.at("s1").create_token(ZNODES).await?;
+    let mut writer = Session::open(t, "s1", None).await?;
+    writer.log_in(MANAGEMENT).await?;
+    for path in PATHS {
+        let digest = "u:Jq7wMyA/w2Vd5WIDAKdu4OIIFEQ=";
+        writer
+            .expect(0, opcode::CREATE, |out| {
+                out.bytes(path).bytes("").int(1).int(31).bytes("digest").bytes(digest).int(0)
+            })
+            .await?;
+    }
+    let mut change =
+        async |path: &str| writer.expect(0, opcode::SET_DATA, |out| out.bytes(path).bytes("").int(-1)).await;
+    for (secret, events) in [("u:p", 3), ("u:wrong", 0)] {
+        let seen = change(PATHS[0]).await?.zxid - 1;
+        let mut session = Session::open(t, "s1", None).await?;
+        session.expect(0, opcode::SET_WATCHES, |out| out.unsigned(seen).texts(&PATHS).int(0).int(0)).await?;
+        session.log_in(&token).await?;
+        change(PATHS[1]).await?;
+        session.expect(0, opcode::AUTH, |out| out.int(0).bytes("digest").bytes(secret)).await?;
+        change(PATHS[2]).await?;
+        session.expect(0, opcode::SYNC, |out| out.bytes("/")).await?;
+        ensure!(session.events == events, "with {secret}, three watches give {} events", session.events)?;
     }
     Ok(())
 }

@@ -2,9 +2,10 @@
 //!
 //! A contender repeats its call at any server, as a client does after a timeout. So calls that give up race with the one
 //! that is granted. Its key must be the first at the revision of the grant, and for as long as its lease cannot have ended.
+//! A restore can take the key away, but even then no rival gets the lock within that time (G1.8).
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -33,9 +34,12 @@ pub struct EtcdLocks {
     /// The first one only observes.
     clients: u32,
     grants: AtomicU64,
+    /// The lease of the last holder, until that gives the lock up.
+    holder: Mutex<Option<Arc<Lease>>>,
 }
 
 /// A lease, as its client knows it.
+#[derive(Debug)]
 struct Lease {
     id: Value,
     ttl: Duration,
@@ -105,11 +109,12 @@ impl Workload for EtcdLocks {
 impl EtcdLocks {
     /// Acquires the lock with a new lease, holds it for a while, and gives it up in one of four ways.
     async fn contend(&self, client: &mut Client) -> Option<()> {
-        let lease = Lease::grant(client).await.ok()?;
+        let lease = Arc::new(Lease::grant(client).await.ok()?);
         let renewer = client.beside("renewer", &client.nodes);
         let holding = async {
             let grant = acquire(client, &lease).await?;
             self.grants.fetch_add(1, Ordering::Relaxed);
+            self.record_holder(client, &lease);
             verify(client, &lease, &grant).await;
             Some(grant)
         };
@@ -124,7 +129,18 @@ impl EtcdLocks {
             1..6 if grant["leader"].is_object() => ("election/resign", json!({"leader": grant["leader"]})),
             _ => ("lease/revoke", json!({"ID": lease.id})),
         };
+        hold(&self.holder).take_if(|holder| Arc::ptr_eq(holder, &lease));
         call(client, path, request).await.ok().map(drop)
+    }
+
+    fn record_holder(&self, client: &Client, lease: &Arc<Lease>) {
+        if !lease.is_valid() {
+            return;
+        }
+        let previous = hold(&self.holder).replace(lease.clone());
+        if let Some(rival) = previous.filter(|rival| rival.is_valid()) {
+            report(client, "E5", Err(format!("the leases {} and {} both hold the lock", lease.id, rival.id)));
+        }
     }
 }
 

@@ -70,10 +70,10 @@ impl<'a> Session<'a> {
         Ok(Connected::Yes(Connection { socket, xid: 0, open: VecDeque::new() }))
     }
 
-    /// A client relies on its session for 2T/3 after a frame, on a clock that is 1 % slow. Z4 covers frames that take at
-    /// most T/7, so a later one counts as if it had come then.
+    /// A session lives for T after a request with a reply was sent, on clocks that can differ by 2 % (Z3). That covers the
+    /// 2T/3 for which a client relies on a reply that has taken up to T/7 (Z4).
     fn hear(&mut self, sent: Duration) {
-        self.safe_until = self.safe_until.max(trace::now().min(sent + TIMEOUT / 7) + (TIMEOUT * 2 / 3).mul_f64(1.01));
+        self.safe_until = self.safe_until.max(sent + TIMEOUT.mul_f64(0.98));
     }
 
     /// The next reply or event.

@@ -1,8 +1,11 @@
-//! When a server may send a frame to a client (Z4).
+//! When a server renews a session, and when it may send a frame to the client (Z3, Z4, G1.10).
 //!
-//! A client with the timeout T gives up 2T/3 after the last frame that it has received, whatever that was. So a server
-//! sends a frame only if a renewal was granted that it asked for less than T/6 ago. If the frame arrives within T/7, the
-//! client gives up before its session can expire, also on a clock that is 1 % slow.
+//! Only bytes from the client cause a renewal, after which a session with the timeout T [lives](Session::life) for 7T/6.
+//! A server sends a frame only if a renewal was granted that it asked for
+//!
+//! - less than T/6 before it last heard the client. So the whole T follows each request that gets a reply.
+//! - less than T/3 ago, which is the time between two pings. A client gives up 2T/3 after its last frame, whatever that
+//!   was. If the frame arrives within T/7, that is before its session can expire, also on a clock that is 1 % slow.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -15,18 +18,24 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use uuid::Uuid;
 
 use super::ZooKeeperStore;
+use crate::error::Result;
 use crate::leader::{Granted, requests};
 use crate::limits;
-use crate::state::zookeeper::Session;
-use crate::store::Store;
+use crate::state::zookeeper::{Change, Session};
+use crate::state::{Command, ISOLATION_VERSION, State};
 use crate::store::watch::Wait;
+use crate::store::{Caller, Store};
+use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
 
 /// The lease of one connection.
 pub struct Lease {
     store: Arc<ZooKeeperStore>,
+    session: i64,
     timer: Uuid,
     timeout: Duration,
+    /// Whose token must permit the renewals.
+    caller: Mutex<Caller>,
     /// When the newest granted renewal was asked for.
     granted: AtomicU64,
     /// When the client has last sent something.
@@ -41,7 +50,7 @@ pub struct Lease {
 /// Why a connection has lost its lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ended {
-    /// The session has ended, or has another connection.
+    /// The session has ended, has another connection, or may not be renewed any more.
     Session,
     /// The client has sent nothing for the whole timeout.
     Silent,
@@ -50,12 +59,20 @@ pub enum Ended {
 }
 
 impl Lease {
-    pub(super) fn new(store: Arc<ZooKeeperStore>, session: &Session, asked: Instant, end: Wait) -> Lease {
+    pub(super) fn new(
+        store: Arc<ZooKeeperStore>,
+        session: &Session,
+        caller: Caller,
+        asked: Instant,
+        end: Wait,
+    ) -> Lease {
         let (timer, timeout, (is_released, wanted, renewed)) = (session.timer(), session.timeout, Default::default());
         Lease {
             store,
+            session: session.id,
             timer,
             timeout,
+            caller: Mutex::new(caller),
             granted: asked.0.into(),
             heard: asked.0.into(),
             is_released,
@@ -79,16 +96,32 @@ impl Lease {
         self.wanted.notify_one();
     }
 
+    /// The connection has another token.
+    pub fn set_caller(&self, caller: Caller) {
+        *self.caller.locked() = caller;
+    }
+
     /// Whether a frame may be sent now.
     pub fn is_valid(&self) -> bool {
-        self.is_released.load(Relaxed) || self.age(&self.granted) < self.timeout / 6
+        self.is_released.load(Relaxed) || self.is_renewed()
+    }
+
+    fn is_renewed(&self) -> bool {
+        let age = self.age(&self.granted);
+        let grace = self.timeout / 6;
+        age < grace || (age < 2 * grace && age < self.age(&self.heard) + grace && self.is_cluster_upgraded())
+    }
+
+    /// An older leader lets a session live for only T, and cannot condemn it.
+    fn is_cluster_upgraded(&self) -> bool {
+        self.store.store().here(State::cluster_version) >= ISOLATION_VERSION
     }
 
     /// Waits until [`Lease::is_valid`].
     pub async fn valid(&self) {
         while !self.is_valid() {
-            // Events must not keep the session of a dead client alive.
-            if self.age(&self.heard) < self.timeout / 2 {
+            // The renewal of an older leader does not last until the next ping, so an event needs one of its own.
+            if !self.is_cluster_upgraded() && self.age(&self.heard) < self.timeout / 2 {
                 self.wanted.notify_one();
             }
             self.renewed.notified().await;
@@ -125,13 +158,83 @@ impl Lease {
 
     async fn renew(&self) -> Ended {
         let world = self.world();
+        // The first renewal is for the handshake, which precedes the token.
+        let mut needs_token = false;
         while world.timeout(self.timeout, self.wanted.notified()).await.is_some() {
             world.clock.sleep_until(Instant(self.granted.load(Relaxed)) + self.timeout / 12).await;
-            let Some(asked) = world.timeout(self.timeout / 3, self.obtain()).await else { return Ended::NoLeader };
-            self.granted.store(asked.0, Relaxed);
+            let renewal =
+                async { if !needs_token || self.authorize().await { Some(self.obtain().await) } else { None } };
+            match world.timeout(self.timeout / 3, renewal).await {
+                Some(Some(asked)) => self.granted.store(asked.0, Relaxed),
+                Some(None) => return Ended::Session,
+                None => return Ended::NoLeader,
+            }
+            needs_token = true;
             self.renewed.notify_one();
         }
         Ended::Silent
+    }
+
+    /// [`Lease::authorize_or_condemn`], repeated until it can decide.
+    async fn authorize(&self) -> bool {
+        loop {
+            let decision = match Box::pin(self.is_permitted()).await {
+                Ok(false) => {
+                    // A new token can be among the requests that have just arrived.
+                    self.world().sleep(self.timeout / 12).await;
+                    Box::pin(self.authorize_or_condemn()).await
+                }
+                decision => decision,
+            };
+            match decision {
+                Ok(is_permitted) => return is_permitted,
+                Err(error) => tracing::debug!(%error, "cannot authorize the renewal of a session; trying again"),
+            }
+            self.world().sleep(limits::FORWARD_RETRY).await;
+        }
+    }
+
+    /// Whether the token permits a renewal. If not, the connection must be closed. A session with nodes is also condemned,
+    /// because its client connects again and again, and each handshake would renew it.
+    ///
+    /// # Errors
+    /// There is no leader, or the primary datacenter does not confirm the token.
+    pub async fn authorize_or_condemn(&self) -> Result<bool> {
+        if self.is_permitted().await? {
+            return Ok(true);
+        }
+        let has_nodes = self.store.store().here(|state| state.zookeeper().ephemerals(self.session).next().is_some());
+        if has_nodes && self.is_cluster_upgraded() {
+            self.store.propose(None, &Command::ZooKeeper(Change::Condemn(self.timer).into())).await?;
+        }
+        let client = self.caller.locked().address();
+        tracing::warn!(
+            ?client,
+            "a ZooKeeper session is not renewed: its token is gone, or may not write its ephemeral nodes"
+        );
+        Ok(false)
+    }
+
+    /// Only the newest state can deny it.
+    async fn is_permitted(&self) -> Result<bool> {
+        let store = self.store.store();
+        let authorized = &self.store.authorized;
+        if !authorized.access().may_be_on() {
+            return Ok(true);
+        }
+        let caller = self.caller.locked().clone();
+        // While the primary datacenter is away, the down policy decides below.
+        let resolved = self.world().timeout(self.timeout / 12, authorized.wait_for_token(&caller)).await;
+        let permits = |state: &State| {
+            self.store.rights(&caller, state)?.permits_renewal(state.zookeeper().ephemerals(self.session))
+        };
+        if store.here(permits) == Ok(true) {
+            return Ok(true);
+        }
+        if resolved != Some(Ok(())) {
+            authorized.wait_for_token(&caller).await?;
+        }
+        permits(&store.inner.raft.linearizable().await?.state)
     }
 
     /// Asks until a renewal is granted in time, and returns when that one was asked for.

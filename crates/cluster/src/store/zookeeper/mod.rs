@@ -19,11 +19,11 @@ use futures_util::future::{join, join_all};
 
 use self::lease::Renewals;
 use self::watches::WatchTable;
-use super::{AuthorizedStore, Caller, Scope, Store};
+use super::{AccessError, AuthorizedStore, Caller, Scope, Store};
 use crate::budget::Account;
 use crate::error::{Error, Result};
 use crate::state::zookeeper::{Change, Credentials, Handshake, Outcome};
-use crate::state::{Command, GuardedOrigin, Key, Quota, Reply, Subject};
+use crate::state::{Command, GuardedOrigin, Key, Quota, Reply, State, Subject};
 
 pub use lease::{Ended, Lease};
 pub use read::{Found, Query, Read, Resumed};
@@ -69,6 +69,17 @@ impl ZooKeeperStore {
         self.authorized.unchecked()
     }
 
+    /// Fails before the first tokens exist. The client then connects again, and keeps its watches.
+    fn rights(&self, caller: &Caller, state: &State) -> Result<Rights> {
+        if !self.authorized.access().is_on_in(state) {
+            return Ok(Rights::without_tokens());
+        }
+        match self.authorized.authorizer(caller, state) {
+            Err(AccessError::Failed(error)) => Err(error),
+            found => Ok(Rights::of(found.ok().as_ref())),
+        }
+    }
+
     /// The number of paths that connections to this server watch.
     pub fn watches(&self) -> usize {
         self.tables.iter().map(|table| table.len()).sum()
@@ -101,7 +112,7 @@ impl ZooKeeperStore {
         let key = Key::from(&row.timer().as_bytes()[..]);
         let end = self.store().inner.watch.wait(Scope::Key(Subject::ZooKeeperSession, key))?;
         let table = &self.tables[self.connections.fetch_add(1, Relaxed) % self.tables.len()];
-        let lease = Lease::new(self.clone(), &row, asked, end);
+        let lease = Lease::new(self.clone(), &row, client.caller.clone(), asked, end);
         Ok(Some((Session::new(self.clone(), row, client, table.watcher()), lease)))
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::{Rights, Watches};
 use crate::acl::Access;
+use crate::limits;
 use crate::state::zookeeper::{Acl, Children, Code, Credentials, Event, EventKind, Namespace, Permission, Stat, Znode};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -105,6 +106,31 @@ impl Read {
 }
 
 impl Resumed {
+    /// Takes out the watches whose events a client would not get. No event uses up a persistent one, so for that only
+    /// the token counts.
+    pub(super) fn take_unreadable(&mut self, reader: &Reader<'_>) -> Resumed {
+        let is_denied = |path: &mut String| reader.rights.demand(path.as_bytes(), Access::Read).is_err();
+        let is_unreadable = |path: &mut String| {
+            is_denied(path)
+                || reader.namespace.get(path).is_some_and(|node| !reader.is_listed(&node.acl, Permission::Read))
+        };
+        Resumed {
+            zxid: self.zxid,
+            data: self.data.extract_if(.., is_unreadable).collect(),
+            missing: self.missing.extract_if(.., is_unreadable).collect(),
+            children: self.children.extract_if(.., is_unreadable).collect(),
+            persistent: self.persistent.extract_if(.., is_denied).collect(),
+            recursive: self.recursive.extract_if(.., is_denied).collect(),
+        }
+    }
+
+    /// The memory that its watches take.
+    pub(super) fn bytes(&self) -> usize {
+        let paths =
+            [&self.data, &self.missing, &self.children, &self.persistent, &self.recursive].into_iter().flatten();
+        paths.map(|path| limits::ZOOKEEPER_WATCH_OVERHEAD + path.len()).sum()
+    }
+
     /// Each watch with the event that it has missed, if it has. Persistent watches get no replay.
     pub(super) fn missed<'a>(
         &'a self,

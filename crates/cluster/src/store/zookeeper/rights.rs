@@ -46,6 +46,14 @@ impl Rights {
         }
     }
 
+    /// A renewal needs a token that exists, and that may write all ephemeral nodes of the session (G1.10).
+    pub(super) fn permits_renewal(&self, mut owned: impl Iterator<Item = String>) -> crate::error::Result<bool> {
+        let Token::Known(rights) = &self.token else { return Ok(!self.is_unknown()) };
+        let is_permitted = rights.allows_all(Resource::Znode, path::ROOT, Access::Write)
+            || owned.all(|path| rights.allows(Resource::Znode, path, Access::Write));
+        if is_permitted { Ok(true) } else { self.confirmed().map(|()| false) }
+    }
+
     /// Whoever can change tokens can also save a backup, so no access list applies to them.
     pub fn is_superuser(&self) -> bool {
         matches!(&self.token, Token::Known(rights) if rights.allows(Resource::Acl, "", Access::Write))

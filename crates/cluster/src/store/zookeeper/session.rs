@@ -11,17 +11,20 @@ use super::read::Reader;
 use super::watches::{Locked, Watcher};
 use super::{Client, Found, Read, Resumed, Rights, Watches, ZooKeeperStore};
 use crate::acl::Access;
+use crate::budget::{Permit, Resource};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::zookeeper::{self, Batch, Code, Credentials, Event, Failure, Op, Outcome, Request, Written};
 use crate::state::{GuardedOrigin, State, Subject};
-use crate::store::{AccessError, Caller, ReadOptions};
+use crate::store::{Caller, ReadOptions};
 
 pub struct Session {
     store: Arc<ZooKeeperStore>,
     row: zookeeper::Session,
     pub client: Client,
     watcher: Watcher,
+    /// Watches of an earlier connection that wait for the client's credentials, with their memory.
+    deferred: Vec<(Resumed, Permit)>,
 }
 
 impl Session {
@@ -31,7 +34,7 @@ impl Session {
         client: Client,
         watcher: Watcher,
     ) -> Session {
-        Session { store, row, client, watcher }
+        Session { store, row, client, watcher, deferred: Vec::new() }
     }
 
     /// Whether the caller's token exists, or none is needed. One with a permission pays for the handshake.
@@ -53,7 +56,8 @@ impl Session {
         self.wait_for_token(caller).await?;
         let mut is_newest = false;
         for _ in self.store.authorized.attempts() {
-            let (rights, index) = store.here(|state| (self.rights(caller, state), state.index_of(Subject::Revoked)));
+            let (rights, index) =
+                store.here(|state| (self.store.rights(caller, state), state.index_of(Subject::Revoked)));
             let rights = match rights {
                 Err(_) if !is_newest => Rights::of(None),
                 rights => rights?,
@@ -119,7 +123,32 @@ impl Session {
     }
 
     /// Sets the watches of an earlier connection again. Those that have missed an event fire at once.
+    ///
+    /// Some clients repeat their credentials only after their watches. So those that the client may not read yet are
+    /// deferred until [`Session::retry_watches`] or [`Session::settle_watches`].
     pub fn resume_watches(&mut self, resumed: &Resumed) -> Result<u64> {
+        let view = self.store.store().inner.raft.view();
+        let mut readable = resumed.clone();
+        let deferred = readable.take_unreadable(&self.reader(&view.state)?);
+        if let bytes @ 1.. = deferred.bytes() {
+            self.deferred.push((deferred, self.client.account.acquire_now(Resource::Watches, bytes)?));
+        }
+        self.set_watches(&readable)
+    }
+
+    /// Sets the deferred watches that new credentials allow.
+    pub fn retry_watches(&mut self) -> Result<()> {
+        let mut deferred = std::mem::take(&mut self.deferred).into_iter().map(|(resumed, _)| resumed);
+        deferred.try_for_each(|resumed| self.resume_watches(&resumed).map(drop))
+    }
+
+    /// Sets all deferred watches with the credentials that the client has. Call it before a reply has a newer zxid.
+    pub fn settle_watches(&mut self) -> Result<()> {
+        let mut deferred = std::mem::take(&mut self.deferred).into_iter().map(|(resumed, _)| resumed);
+        deferred.try_for_each(|resumed| self.set_watches(&resumed).map(drop))
+    }
+
+    fn set_watches(&self, resumed: &Resumed) -> Result<u64> {
         let (zxid, result) = self.watching(|reader, table| {
             reader.rights.confirmed()?;
             let has_token = !self.client.caller.token().is_empty() && !reader.rights.is_unknown();
@@ -172,19 +201,8 @@ impl Session {
 
     fn reader_after_end<'a>(&'a self, state: &'a State) -> Result<Reader<'a>> {
         let Client { caller, credentials, .. } = &self.client;
-        let rights = self.rights(caller, state)?;
+        let rights = self.store.rights(caller, state)?;
         Ok(Reader { namespace: state.zookeeper(), session: self.row.id, rights, credentials })
-    }
-
-    /// Fails before the first tokens exist. The client then connects again, and keeps its watches.
-    fn rights(&self, caller: &Caller, state: &State) -> Result<Rights> {
-        if !self.store.authorized.access().is_on_in(state) {
-            return Ok(Rights::without_tokens());
-        }
-        match self.store.authorized.authorizer(caller, state) {
-            Err(AccessError::Failed(error)) => Err(error),
-            found => Ok(Rights::of(found.ok().as_ref())),
-        }
     }
 
     async fn wait_for_token(&self, caller: &Caller) -> Result<()> {

@@ -5,6 +5,7 @@
 //!
 //! Start at [`Change`]. `txn.rs` has what a client can ask for, `execute.rs` does it, and `range.rs` reads.
 
+mod claims;
 mod execute;
 mod lease;
 mod range;

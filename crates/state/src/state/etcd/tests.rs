@@ -5,7 +5,9 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::state::restore::Stage;
-use crate::state::{ClusterChange, Command, Entry, LogTime, Reply, SETTINGS_VERSION, State};
+use crate::state::{
+    ClusterChange, Command, Entry, ISOLATION_VERSION, LogTime, Reply, SETTINGS_VERSION, Standing, State,
+};
 
 fn state() -> State {
     let mut state = State::default();
@@ -207,6 +209,80 @@ fn a_restore_keeps_keys_and_leases_and_no_watch_can_continue_across_it() {
     assert_eq!(read(&state, at(etcd.revision())), Ok(saved));
     apply(&mut state, Change::Revoke(7)).unwrap();
     assert_eq!(state.etcd().key_count(), 0);
+}
+
+/// Whether a lease may try for a key at a second of log time, or else why not.
+fn claim(state: &State, key: &str, lease: i64, second: u64) -> Result<bool> {
+    let compare = vec![Compare {
+        range: KeyRange::new(key.as_bytes(), b""),
+        relation: Relation::Equal,
+        target: Target::Version(0),
+    }];
+    let txn = Txn(vec![Block { compare, success: vec![put(key.as_bytes(), b"", lease)], failure: Vec::new() }]);
+    let entry = Entry {
+        time: LogTime(second * 1_000),
+        request: None,
+        command: Command::Etcd(Change::Txn(txn).into()),
+        rights: None,
+    };
+    state.clone().apply_typed(1, &entry, &mut Vec::new()).reply.map(|reply| matches!(reply, Reply::Etcd(Ok(_))))
+}
+
+const DELAYED: Result<bool> = Err(refusal::Refusal::EtcdClaimDelayed);
+
+/// Since the backup, lease 1 has kept the lock `a`, and the lock `b` has passed from lease 2 to lease 3.
+fn restored_locks(version: u8) -> State {
+    let mut state = state();
+    state.upgrade(version, false);
+    for (lease, ttl) in [(1, 90), (2, 5), (3, 3_600)] {
+        apply(&mut state, Change::Grant { lease, ttl }).unwrap();
+    }
+    write(&mut state, put(b"a/1", b"", 1));
+    write(&mut state, put(b"b/2", b"", 2));
+    let mut stages = vec![Stage::Begin { foreign: false }];
+    state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
+    write(&mut state, Op::Delete { range: KeyRange::prefix(b"b/"), returns_old: false });
+    write(&mut state, put(b"b/3", b"", 3));
+    for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
+        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Reply::Done(true));
+    }
+    reloaded(&state)
+}
+
+fn renewable(state: &State) -> Vec<i64> {
+    let leases =
+        state.etcd().leases().filter(|lease| matches!(state.etcd_standing(lease.timer()), Standing::Renewable(_)));
+    leases.map(|lease| lease.id).collect()
+}
+
+#[test]
+fn a_restore_condemns_only_the_leases_whose_keys_it_changes() {
+    let state = restored_locks(ISOLATION_VERSION);
+    assert_eq!(renewable(&state), [1]);
+    assert!(state.etcd().get(&"a/1".into()).is_some() && state.etcd().get(&"b/2".into()).is_none());
+    assert_eq!([claim(&state, "c/1", 1, 0), claim(&state, "c/2", 2, 0)], [Ok(true), Ok(false)]);
+    assert_eq!([3_599, 3_600].map(|second| claim(&state, "b/1", 1, second)), [DELAYED, Ok(true)]);
+    assert_eq!(serde_json::to_string(&refusal::Refusal::EtcdClaimDelayed).unwrap(), "[170]");
+}
+
+#[test]
+fn a_restore_at_version_9_condemns_and_delays_nothing() {
+    let state = restored_locks(FACTS_VERSION);
+    assert_eq!(renewable(&state), [1, 2, 3]);
+    assert_eq!((state.etcd().key_count(), state.delays.iter().count(), state.recovery_delay().as_secs()), (2, 0, 60));
+}
+
+#[test]
+fn a_long_lease_delays_only_its_own_locks_in_a_recovery_until_the_operator_ends_that() {
+    let mut state = restored_locks(ISOLATION_VERSION);
+    state.recover().unwrap();
+    apply(&mut state, Change::Grant { lease: 4, ttl: 5 }).unwrap();
+    assert_eq!(renewable(&state), [4]);
+    assert_eq!([89, 90].map(|second| claim(&state, "c/4", 4, second)), [DELAYED, Ok(true)]);
+    assert_eq!(claim(&state, "b/4", 4, 90), DELAYED);
+    let lock_delay = Some(std::time::Duration::ZERO);
+    run(&mut state, Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: None, lock_delay, quota: None }));
+    assert_eq!(claim(&state, "b/4", 4, 0), Ok(true));
 }
 
 #[test]

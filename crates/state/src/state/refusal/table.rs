@@ -240,6 +240,7 @@ refusals! {
     134 InvalidEtcdLease => "a lease has an id other than 0, and a TTL of 1 to {MAX_ETCD_TTL} s";
     135 EtcdRevisionTooHigh => "the revision must be below {MAX_REVISION}";
     136 EtcdImport { key: Key, why: InvalidEtcdKey } => "cannot import the key {key:?}: {why}";
+    170 EtcdClaimDelayed => "the lock is delayed after a restore or a recovery: try again later";
 
     // ZooKeeper's key space. What its clients meet in normal use is a `zookeeper::Code`.
     137 InvalidHandshake => "a session needs an id, and a timeout of up to {MAX_ZOOKEEPER_TIMEOUT:?}";

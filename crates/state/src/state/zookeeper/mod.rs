@@ -30,7 +30,7 @@ use self::write::{Space, Writer};
 use super::digest::RowHash;
 use super::lifecycle::Restoring;
 use super::table::{Row, Table, id};
-use super::{Key, LogTime, Quota, Reply, State, Step, Subject};
+use super::{FACTS_VERSION, ISOLATION_VERSION, Key, LogTime, Quota, Reply, State, Step, Subject};
 use crate::codec::stored;
 use crate::limits::{DUE_ZNODES, MAX_ZXID};
 use crate::state::refusal::Result;
@@ -59,6 +59,15 @@ pub enum Change {
     /// Deletes empty containers, and nodes whose TTL is over.
     Reap,
     Import(Import),
+    /// Lets nobody resume the session with this timer, so that its lease runs out (G1.10).
+    Condemn(Uuid),
+}
+
+impl Change {
+    /// See [`Command::first_version`](super::Command::first_version).
+    pub(super) fn first_version(&self) -> u8 {
+        if matches!(self, Change::Condemn(_)) { ISOLATION_VERSION } else { FACTS_VERSION }
+    }
 }
 
 /// The result of a [`Change`].
@@ -169,9 +178,10 @@ impl Namespace {
     }
 
     /// How long clients may rely on the sessions of this state, or on those that a restore has ended before.
-    pub(super) fn reliance(&self, now: LogTime) -> Duration {
+    pub(super) fn reliance(&self, now: LogTime, version: u8) -> Duration {
         let closed = Duration::from_millis(self.head().closed_until.0.saturating_sub(now.0));
-        self.sessions().map(|session| session.timeout).fold(closed, Duration::max)
+        let life = |session: &Arc<Session>| if version < ISOLATION_VERSION { session.timeout } else { session.life() };
+        self.sessions().map(life).fold(closed, Duration::max)
     }
 
     fn head(&self) -> Head {
@@ -205,7 +215,9 @@ impl Namespace {
     fn restore_head(&mut self, at: &Restoring<'_>) {
         let (own, backup) = (&at.own.zookeeper, &at.backup.zookeeper);
         let zxid = (at.jump.beyond(own.zxid(), backup.zxid()) + 1).min(MAX_ZXID);
-        let closed_until = at.now + own.reliance(at.own.log_time).max(backup.reliance(at.backup.log_time));
+        let version = at.own.cluster_version();
+        let closed_until =
+            at.now + own.reliance(at.own.log_time, version).max(backup.reliance(at.backup.log_time, version));
         let ephemeral = Vec::from_iter(self.nodes.ephemeral.iter().map(|(_, key)| path::of(key)));
         Writer::new(&mut self.nodes, &mut self.events, zxid - 1, at.now)
             .remove_all(ephemeral.iter().map(String::as_str));
@@ -260,6 +272,7 @@ impl State {
                 Some(session) => Outcome::Done { zxid: namespace.close(&session.clone(), step), has_more: false },
                 None => Outcome::Expired,
             },
+            Change::Condemn(timer) => namespace.condemn(*timer),
             Change::Reap => namespace.reap(step),
             Change::Import(import) => return self.all_or_nothing(step, |state, step| import.apply(state, step)),
         }))

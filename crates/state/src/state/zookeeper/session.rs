@@ -17,6 +17,9 @@ use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Row, Table, id};
 use crate::state::{Key, Quota, Step, Subject};
 
+/// The hash of no known password.
+const NO_PASSWORD: [u8; 32] = [0xff; 32];
+
 /// What a new connection says about its session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handshake {
@@ -49,6 +52,12 @@ impl Session {
     /// Names the session with its generation. Each has a lease of its own, because resuming can shorten the timeout.
     pub fn timer(&self) -> Uuid {
         Uuid::from_u64_pair(self.generation, self.id.cast_unsigned())
+    }
+
+    /// How long it lives after a renewal. A server answers requests for a sixth of the timeout without another one, and
+    /// the whole timeout must follow the last of them (Z3).
+    pub fn life(&self) -> Duration {
+        self.timeout + self.timeout / 6
     }
 
     fn touch(&self, step: &mut Step<'_>) {
@@ -124,6 +133,13 @@ impl Namespace {
         };
         old.touch(step);
         Ok(self.connect(Session { generation: old.generation + 1, timeout: handshake.timeout, ..(*old).clone() }, step))
+    }
+
+    pub(super) fn condemn(&mut self, timer: Uuid) -> Outcome {
+        let Some(session) = self.sessions.of_timer(timer) else { return Outcome::Expired };
+        let condemned = Session { password: NO_PASSWORD, ..Session::clone(session) };
+        self.sessions.load(condemned);
+        Outcome::Done { zxid: self.zxid(), has_more: false }
     }
 
     fn connect(&mut self, session: Session, step: &mut Step<'_>) -> Outcome {

@@ -390,16 +390,30 @@ fn a_restore_ends_all_sessions_and_opens_none_while_a_client_may_rely_on_one() {
     // A second restore does not shorten the delay.
     cluster.now = LogTime(2_000);
     cluster.restore(&Cluster::new().state);
-    cluster.now = LogTime(999) + TIMEOUT;
+    cluster.now = LogTime(999) + TIMEOUT * 7 / 6;
     assert_eq!(cluster.try_open(6), Outcome::Delayed);
     assert!(cluster.state.delays_zookeeper() && cluster.state.next_due().is_some(), "the leader lets that time pass");
-    cluster.now = LogTime(1_000) + TIMEOUT;
+    cluster.now = LogTime(1_000) + TIMEOUT * 7 / 6;
     let session = cluster.open(6);
     cluster.write(session, create("/a", Mode::Persistent)).unwrap();
 
     cluster.state.recover().unwrap();
     cluster.now = cluster.now + TIMEOUT * 2;
     assert_eq!(cluster.try_open(7), Outcome::Delayed, "the lost servers may have opened longer sessions");
+}
+
+#[test]
+fn a_condemned_session_keeps_its_nodes_and_cannot_be_resumed() {
+    let mut cluster = Cluster::new();
+    let old = cluster.open(5);
+    let resumed = timer(cluster.change(Change::Resume(handshake(5))));
+    assert_eq!(cluster.change(Change::Condemn(old)), Outcome::Expired, "another connection can have another token");
+    cluster.write(resumed, create("/a", Mode::Ephemeral)).unwrap();
+    cluster.change(Change::Condemn(resumed));
+    cluster.reload();
+    assert_eq!(cluster.change(Change::Resume(handshake(5))), Outcome::Expired);
+    assert_eq!(cluster.paths(), ["/a"]);
+    assert_eq!(Change::Condemn(resumed).first_version(), 10);
 }
 
 #[test]

@@ -46,7 +46,7 @@ impl Session {
 
     /// Whether it can have expired, so that its nodes are gone.
     pub fn is_in_doubt(&self, now: Instant) -> bool {
-        now.since(self.sent) > TIMEOUT / 2
+        now.since(self.sent) > TIMEOUT.mul_f64(0.95)
     }
 
     /// Returns whether the server knows the session.

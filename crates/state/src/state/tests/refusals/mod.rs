@@ -72,11 +72,9 @@ fn from_format_10_on_each_refusal_has_pinned_bytes() {
     assert_pinned(include_str!("codes.txt"), &lines);
     let covered = BTreeSet::from_iter(lines.iter().flat_map(|line| line.split(' ')));
     let without_case = Vec::from_iter(Refusal::NAMES.iter().copied().filter(|name| !covered.contains(name)));
-    assert_eq!(
-        without_case,
-        ["PartlyApplied", "SessionEnded"],
-        "no entry causes a bug, or the end of a wait for a lock"
-    );
+    // No entry of a cluster of version 9 gets these. The tests of their modules pin those that can be stored.
+    let later = ["RequestIdReused", "RequestIdOfAnotherToken", "PartlyApplied", "SessionEnded", "EtcdClaimDelayed"];
+    assert_eq!(without_case, later);
 }
 
 #[test]

@@ -1,0 +1,27 @@
+//! Lets a call wait while a restore or a recovery delays its lock (G1.8, G1.9). etcd's clients do not repeat a write that
+//! has failed, but they expect to wait for a lock.
+
+use super::Call;
+use super::status::{self, Status};
+use crate::budget::Resource;
+use crate::limits;
+
+/// Repeats an attempt until the state no longer refuses it as delayed. Only entries move log time, so it has to poll.
+pub(super) async fn retry<T, F>(call: &Call, mut attempt: impl FnMut() -> F) -> Result<T, Status>
+where
+    F: Future<Output = Result<T, Status>>,
+{
+    for _ in 0..limits::ETCD_DELAYED_ATTEMPTS {
+        match attempt().await {
+            Err(status) if status == status::LOCK_DELAYED => {}
+            result => return result,
+        }
+        Box::pin(pause(call)).await?;
+    }
+    Err(status::LOCK_DELAYED)
+}
+
+async fn pause(call: &Call) -> Result<(), Status> {
+    let _permit = call.account.acquire_now(Resource::Waits, 1)?;
+    call.service.world.timeout(limits::ETCD_DELAYED_PAUSE, call.interrupted()).await.map_or(Ok(()), Err)
+}
