@@ -203,7 +203,7 @@ pub(crate) const QUORUM_LOSS: Duration = Duration::from_millis(1_500);
 pub(crate) const QUORUM_LOSS_PAUSE: Duration = Duration::from_millis(2_500);
 /// A server lags if its state can be older than this and two leases of a leader.
 pub(crate) const LAG: Duration = Duration::from_secs(2);
-/// How often a server checks whether it is fit to lead.
+/// How often a server checks whether it is fit to lead, and whether it lags.
 pub(crate) const FITNESS_POLL: Duration = Duration::from_millis(250);
 /// A server is not fit to lead if a write of its log takes this long.
 pub(crate) const SLOW_SYNC: Duration = Duration::from_secs(2);

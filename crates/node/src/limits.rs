@@ -69,6 +69,8 @@ pub const DNS_ALIASES: usize = 8;
 pub const DNS_ALIAS_RECORDS: usize = 32;
 /// UDP questions that wait for another name server or for the leader. If there are more, they are dropped.
 pub const DNS_PENDING: usize = 1_024;
+/// How long a server that lags waits for the answer of another one, before it answers itself. Half of [`DNS_LOOK`].
+pub(crate) const DNS_RELAY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Questions that wait for a recursor. Further ones fail at once, so that those for our own zones keep their room.
 pub(crate) const DNS_RECURSIONS: usize = DNS_PENDING * 3 / 4;
 /// How long a thread answers datagrams before its other clients get a turn. About twenty usual answers, or one large one.
@@ -234,6 +236,8 @@ pub(crate) const ETCD_PROGRESS: Duration = Duration::from_secs(5);
 pub(crate) const ETCD_UPKEEP: Duration = Duration::from_millis(500);
 /// After this time without a leader, streams that require one end. An ordinary election takes less.
 pub(crate) const ETCD_LEADERLESS: Duration = Duration::from_secs(2);
+/// How long a watch or a wait for a lock lasts at least at a server that lags. Some clients repeat it without a pause.
+pub(crate) const ETCD_DIVERSION_PAUSE: Duration = Duration::from_millis(500);
 /// How often a server without the port looks whether it has still advertised one.
 pub(crate) const ETCD_WITHDRAW: Duration = Duration::from_secs(30);
 /// The TTL in seconds of the lease that a lock or a campaign gets if it names none. etcd's number.

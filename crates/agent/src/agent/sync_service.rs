@@ -19,6 +19,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::calls::{Cursor, NodePage, ReadNode, ReadNodeRequest, Response, Sender};
 use super::calls::{SyncCatalog, SyncRequest, UpdateCoordinate, UpdateCoordinateRequest};
 use super::cluster::node_scopes;
+use super::distant::Distant;
 use super::servers::{NodeView, Servers, SyncError};
 use crate::acl::Authorizer;
 use crate::codec::{self, Stored};
@@ -28,6 +29,7 @@ use crate::convert::to_state;
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::raft::Lag;
 use crate::rpc::Call;
 use crate::secret::Secret;
 use crate::state::{Catalog, Command, Reply, State};
@@ -231,29 +233,61 @@ impl SyncService {
         Sender { agent: self.store.unchecked().identity().name.clone(), token: token.clone() }
     }
 
+    /// The other servers, while the data of this one is stale.
+    fn remote(&self) -> Option<Distant> {
+        Some(Distant::new(self.context.diversion()?.clone(), &self.context.identity.datacenter))
+    }
+
     async fn read_whole(&self, node: &str, stale: bool, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
         let request = ReadNodeRequest { sender: self.own(token), node: node.into(), stale, index, after: None };
         Ok(self.read(request, None).await?.into_view())
     }
 }
 
-/// The agent of this server.
+/// The agent of this server. While the server lags, it syncs as a client agent of the others (R9).
 #[async_trait]
 impl Servers for SyncService {
+    /// A write that has begun here also ends here. A copy at another server would have another request id, so the first
+    /// one could overwrite a later change.
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError> {
-        self.write(SyncRequest { sender: self.own(token), id: None, command }).await
+        match self.remote() {
+            Some(remote) => remote.sync(command, token).await,
+            None => self.write(SyncRequest { sender: self.own(token), id: None, command }).await,
+        }
     }
 
     async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
-        self.read_whole(node, false, index, token).await
+        let raft = self.store.unchecked().raft();
+        loop {
+            match self.remote() {
+                Some(remote) => tokio::select! {
+                    biased;
+                    view = remote.watch_node(node, index, token) => return view,
+                    () = raft.wait_for_lag(|lag| !lag.is_some_and(Lag::is_stale)) => {}
+                },
+                None => tokio::select! {
+                    biased;
+                    view = self.read_whole(node, false, index, token) => return view,
+                    () = self.context.diverted() => {}
+                },
+            }
+        }
     }
 
     async fn read_node(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError> {
-        self.read_whole(node, true, 0, token).await
+        match self.remote() {
+            Some(remote) => remote.read_node(node, token).await,
+            None => self.read_whole(node, true, 0, token).await,
+        }
     }
 
     async fn update_coordinate(&self, node: &str, coordinate: Coordinate, token: &Secret) -> Result<(), SyncError> {
-        self.place(UpdateCoordinateRequest { sender: self.own(token), node: node.into(), coordinate }).await
+        match self.remote() {
+            Some(remote) => remote.update_coordinate(node, coordinate, token).await,
+            None => {
+                self.place(UpdateCoordinateRequest { sender: self.own(token), node: node.into(), coordinate }).await
+            }
+        }
     }
 }
 

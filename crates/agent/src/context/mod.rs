@@ -24,8 +24,9 @@ use self::token_cache::TokenCache;
 use crate::acl::{AccessControl, DownPolicy, Purpose};
 use crate::budget::Budgets;
 use crate::error::{Error, Result};
-use crate::forward::{Data, Forwarder};
+use crate::forward::{Data, Forwarder, Relay};
 use crate::identity::Identity;
+use crate::raft::Lag;
 use crate::secret::Secret;
 use crate::store::{AuthorizedStore, Caller, Store};
 use crate::telemetry::audit::Audit;
@@ -61,6 +62,8 @@ pub struct Context {
     pub machine: World,
     pub identity: Identity,
     pub backend: Backend,
+    /// The way to the other servers while this one lags. `None` on a client agent.
+    pub relay: Option<Relay>,
     pub access: Arc<AccessControl>,
     /// The tokens that the agent itself uses.
     pub tokens: Arc<Tokens>,
@@ -106,6 +109,7 @@ impl Context {
         };
         let context = Arc::new(Context {
             budgets: Budgets::new(&world),
+            relay: backend.store().map(|store| Relay::new(&world, store)),
             metrics: Registry::default(),
             names: (identity.name.as_str().into(), identity.datacenter.as_str().into()),
             token_cache: TokenCache::new(&world, (token_ttl, down_policy), access.async_cache),
@@ -140,6 +144,19 @@ impl Context {
             _ if self.is_stopping() => Err(not_serving()),
             Backend::Server(store) => Ok(store),
             Backend::Client(_) => Err(Error::Request("This agent is no server".into())),
+        }
+    }
+
+    /// The way to another server, if that is current while the data of this one is stale (R9).
+    pub fn diversion(&self) -> Option<&Forwarder> {
+        self.relay.as_ref()?.diversion(Lag::is_stale)
+    }
+
+    /// Waits until there is a [`Context::diversion`]. A protocol that cannot forward then sends its clients away.
+    pub async fn diverted(&self) {
+        match &self.relay {
+            Some(relay) => relay.diverted(Lag::is_stale).await,
+            None => std::future::pending().await,
         }
     }
 

@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::body::Body;
 use futures_util::StreamExt;
@@ -53,8 +52,6 @@ pub(super) struct Health {
     healthy: Mutex<Option<Instant>>,
     /// When a probe last found one after more than [`limits::SERVER_OUTAGE`] without any.
     recovered: watch::Sender<Instant>,
-    /// Whether the other servers were needed when the monitor or a request last looked.
-    was_needed: AtomicBool,
 }
 
 impl Health {
@@ -99,14 +96,6 @@ impl Health {
         }
     }
 
-    /// Wakes the waiting queries when this server begins to lag, also if no probe changes a status. Returns `is_needed`.
-    pub fn observe_need(&self, is_needed: bool) -> bool {
-        if !self.was_needed.swap(is_needed, Ordering::Relaxed) && is_needed {
-            self.statuses.send_modify(|_| ());
-        }
-        is_needed
-    }
-
     /// Has a server probed until the result is dropped, also when new requests go elsewhere.
     pub fn track(&self, server: Server) -> Arc<()> {
         self.used.locked().entry(server).or_default().clone()
@@ -145,14 +134,14 @@ impl Health {
 pub(super) async fn monitor(inner: Opaque<Inner>) {
     let (inner, mut members) = (&*inner, inner.members.clone());
     let (mut probes, mut probed) = (FuturesUnordered::new(), BTreeSet::new());
-    inner.health.observe_need(members.are_needed());
     loop {
         let changed = inner.health.changed();
         inner.generation.observe_cluster(inner.identity.cluster());
-        let needed = inner.health.observe_need(members.are_needed());
+        let needed = members.are_needed();
         if !needed {
             // Each connection ends after its last answer.
             inner.links.locked().clear();
+            inner.pool.clear();
         }
         let known = if needed { inner.known() } else { Vec::new() };
         for server in inner.health.select(known).into_iter().filter(|server| probed.insert(*server)) {
@@ -220,7 +209,7 @@ pub fn probe_response(store: &Store, request: &Request<Body>) -> Option<Response
         return None;
     }
     let raft = store.figures().raft;
-    let leader = store.leader().filter(|_| raft.knows_leader && !super::relay::is_needed(store)).unwrap_or_default();
+    let leader = store.leader().filter(|_| raft.knows_leader && store.raft().lag().is_none()).unwrap_or_default();
     let mut response = Response::new(Body::from(serde_json::Value::from(leader).to_string()));
     response.headers_mut().insert(EPOCH, store.here(|state| state.epoch()).into());
     if raft.last_contact.is_some_and(|age| age <= limits::ENTRIES_MAX_AGE) {

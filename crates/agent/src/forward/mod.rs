@@ -130,7 +130,7 @@ impl Servers {
     fn are_needed(&self) -> bool {
         match self {
             Servers::Gossip(_) => true,
-            Servers::Raft(store) => relay::is_needed(store),
+            Servers::Raft(store) => store.raft().lag().is_some(),
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! A server with a full disk, a slow link, or no link to the leader cannot serve its clients itself. So it acts
 //! as a client agent of the other servers until it has caught up. It probes them only while it lags. If none of them is
-//! better off, it answers itself.
+//! better off, it answers itself. All protocols of a node share one [`Relay`].
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderName};
@@ -10,6 +10,7 @@ use http::{HeaderMap, HeaderName};
 use super::health::Status;
 use super::shared_queries::shortened;
 use super::{Forwarder, Servers};
+use crate::raft::Lag;
 use crate::store::Store;
 use crate::world::{Instant, World};
 
@@ -21,11 +22,6 @@ pub struct Relay {
     forwarder: Forwarder,
 }
 
-/// Whether a server lags, or its writes hardly reach the leader.
-pub(super) fn is_needed(store: &Store) -> bool {
-    store.raft().lags() || store.raft().has_stalled_writes()
-}
-
 impl Relay {
     pub fn new(world: &World, store: &Store) -> Relay {
         let (identity, name) = (store.raft().rpc_identity(), &store.identity().name);
@@ -35,22 +31,36 @@ impl Relay {
         }
     }
 
+    /// The forwarder, if this server has a lag that `matters`, and another server is current.
+    pub(crate) fn diversion(&self, matters: fn(Lag) -> bool) -> Option<&Forwarder> {
+        let has_better = self.forwarder.inner.health.has(Status::Healthy);
+        (has_better && self.store.raft().lag().is_some_and(matters)).then_some(&self.forwarder)
+    }
+
+    /// Waits until there is a [`Relay::diversion`].
+    pub(crate) async fn diverted(&self, matters: fn(Lag) -> bool) {
+        loop {
+            self.store.raft().wait_for_lag(|lag| lag.is_some_and(matters)).await;
+            let changed = self.forwarder.inner.health.changed();
+            if self.forwarder.inner.health.has(Status::Healthy) {
+                return;
+            }
+            changed.await;
+        }
+    }
+
     /// The forwarder, if another server should answer a request with these headers.
     pub fn route(&self, headers: &HeaderMap) -> Option<&Forwarder> {
-        let health = &self.forwarder.inner.health;
-        let is_better = health.has(Status::Healthy) && health.observe_need(is_needed(&self.store));
-        (is_better && !headers.contains_key(RELAYED)).then_some(&self.forwarder)
+        self.diversion(|_| true).filter(|_| !headers.contains_key(RELAYED))
     }
 
     /// Waits until a blocking query must be relayed. Returns it with what is left of its wait, which ends at `until`.
     pub async fn take_over(&self, head: &Parts, until: Instant) -> Parts {
-        loop {
-            let changed = self.forwarder.inner.health.changed();
-            if self.route(&head.headers).is_some() {
-                return shortened(head, until, self.forwarder.now());
-            }
-            changed.await;
+        if head.headers.contains_key(RELAYED) {
+            return std::future::pending().await;
         }
+        self.diverted(|_| true).await;
+        shortened(head, until, self.forwarder.now())
     }
 
     /// The number of requests that were relayed.

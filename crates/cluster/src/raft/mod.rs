@@ -17,7 +17,7 @@
 //! `fitness.rs` keeps a server with a lasting fault from leading, and `retention.rs` a slow one from filling the log.
 //! `upgrade.rs` raises the cluster version, and `recovery` continues without a majority. `profiles.rs` compares
 //! the settings and the clocks of the servers. `failover.rs` replaces a dead leader at once, and `lease.rs` lets a leader
-//! read alone.
+//! read alone. `lag.rs` says whether this server is current.
 
 mod backlog;
 mod campaign;
@@ -30,6 +30,7 @@ mod figures;
 mod fitness;
 mod forward;
 mod integrity;
+mod lag;
 mod leadership;
 mod lease;
 mod links;
@@ -94,6 +95,7 @@ pub use checkpointer::Checkpoints;
 pub use duties::Duties;
 pub use figures::{Activity, Figures};
 pub use integrity::recall::{Records, records};
+pub use lag::Lag;
 pub use membership::Server;
 pub use membership::cluster::{Cluster, read_id, write_id};
 pub use membership::join::Discovery;
@@ -147,6 +149,7 @@ struct Inner {
     leadership: Leadership,
     activity: Arc<Activity>,
     fitness: fitness::Fitness,
+    lag: lag::Signal,
     failover: failover::Failover,
     grants: lease::Grants,
     profiles: profiles::Profiles,
@@ -243,6 +246,7 @@ impl Raft {
             leadership,
             activity,
             fitness: Default::default(),
+            lag: Default::default(),
             failover: Default::default(),
             profiles: Default::default(),
             installing: Arc::default(),
@@ -264,6 +268,7 @@ impl Raft {
         let tasks = vec![
             world.spawn(checkpointer::run(self.clone(), checkpoints)),
             world.spawn(fitness::run(self.clone())),
+            world.spawn(lag::run(self.clone())),
             world.spawn(failover::run(self.clone())),
             world.spawn(reads::run(self.clone(), waiting)),
             world.spawn(membership::addresses(self.clone())),
@@ -354,14 +359,6 @@ impl Raft {
             None => None,
         };
         silence.is_some_and(|silence| silence <= membership::patience(self.inner.multiplier))
-    }
-
-    /// Whether the state of this server has been out of date for seconds: it hears no leader with a majority, or cannot
-    /// keep up with one.
-    pub fn lags(&self) -> bool {
-        let inner = &*self.inner;
-        let age = self.last_contact().unwrap_or_else(|| inner.world.clock.now().since(inner.started));
-        age > limits::LAG + limits::ELECTION * 4 * inner.multiplier
     }
 
     /// The addresses and the ids of the other servers. A server whose log lacks them, or has old ones, knows those that

@@ -37,4 +37,9 @@ impl Pool {
         clients.insert((address, node), client.clone(), 0);
         client
     }
+
+    /// Drops all clients. Each connection closes after its running calls.
+    pub fn clear(&self) {
+        *hold(&self.clients) = Lru::counting(limits::RPC_POOL);
+    }
 }

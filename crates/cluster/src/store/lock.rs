@@ -22,7 +22,8 @@ impl Store {
     /// of a blocking query, and zero asks only once.
     ///
     /// A session has one place in the queue. If it asks again, on any server, it keeps its place. If this future is
-    /// dropped, the session leaves the queue. If `stopping` is ready first, the session stays in the queue.
+    /// dropped, the session leaves the queue. If `stopping` is ready first, or this server lags, the session
+    /// stays in the queue.
     ///
     /// # Errors
     /// As [`Store::write`]. It is refused if the session does not exist.
@@ -58,6 +59,11 @@ impl Store {
         let (turn, keeps) = tokio::select! {
             biased;
             turn = turn => (turn, false),
+            () = self.inner.raft.stale() => {
+                let why = "this server lags, and cannot see the lock pass on. The session stays in the queue, and may \
+                           get the lock: repeat the request";
+                (Err(Error::Unknown(why.into()).into()), true)
+            }
             () = stopping => {
                 (Err(Error::Retry("This server is shutting down; repeat the request at another one".into()).into()), true)
             }

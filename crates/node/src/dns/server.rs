@@ -289,6 +289,13 @@ impl Edge {
         let now = self.world.clock.wall().0 / 1000;
         let (client, agent) = (Some(client), (&*self.identity.name, &*self.identity.datacenter));
         let request = Request { message, question, settings, agent, client, token, seed, now, aliases, query: None };
+        // If the other server fails, stale data may still be good enough.
+        if let Some(forwarder) = self.diversion()
+            && let Some(Ok(reply)) =
+                self.world.timeout(limits::DNS_RELAY_TIMEOUT, Box::pin(distant::ask(forwarder, request))).await
+        {
+            return Some(reply);
+        }
         let found = match &self.backend {
             Backend::Server(store) => {
                 let caller = self.caller(Secret(token.into()), client);

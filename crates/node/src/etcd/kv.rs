@@ -21,6 +21,10 @@ use crate::store::Consistency;
 use crate::store::etcd::Transacted;
 
 pub(super) async fn range(call: &Call, request: RangeRequest) -> Result<Answer<RangeResponse>, Status> {
+    // It would wait until its client has no time left for another server.
+    if !request.serializable && call.service.context.diversion().is_some() {
+        return Err(status::LAGGING);
+    }
     let (header, done, permit) =
         one(call, RequestOp { request_range: Some(request.into()), ..RequestOp::default() }).await?;
     Ok(Answer(RangeResponse { header, ..done.response_range.unwrap_or_default() }, permit))

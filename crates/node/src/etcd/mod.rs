@@ -99,6 +99,8 @@ struct Call {
     account: Account,
     /// The metadata `hasleader`: the client would rather ask another server than wait for a leader.
     requires_leader: bool,
+    /// Whether it waits for changes of keys, which a server that lags does not see.
+    awaits_changes: bool,
     /// From the metadata `grpc-timeout`.
     deadline: Option<Instant>,
 }
@@ -226,16 +228,28 @@ impl Call {
         Ok(Box::pin(self.service.keys.authorized().authorize(&caller, &|_| Ok(()))).await.map(drop)?)
     }
 
-    /// Waits until a stream or a wait for a lock must end: the server stops, or it has no leader and the client requires
-    /// one.
+    /// Waits until a stream or a wait for a lock must end: the server stops, it has no leader and the client requires one,
+    /// or only another server sees the changes that the call awaits.
     fn interrupted(&self) -> impl Future<Output = Status> + use<> {
         let (mut health, requires_leader) = (self.service.health.subscribe(), self.requires_leader);
         let ends =
             move |health: &Health| *health == Health::Stopping || (*health == Health::Leaderless && requires_leader);
+        let context = self.service.context.clone();
+        let awaits_changes = self.awaits_changes;
         async move {
-            match health.wait_for(ends).await.as_deref() {
-                Ok(Health::Leaderless) => status::NO_LEADER,
-                _ => status::STOPPED,
+            let diverted = async {
+                if context.diversion().is_some() {
+                    context.world.sleep(limits::ETCD_DIVERSION_PAUSE).await;
+                }
+                context.diverted().await;
+            };
+            tokio::select! {
+                biased;
+                health = health.wait_for(ends) => match health.as_deref() {
+                    Ok(Health::Leaderless) => status::NO_LEADER,
+                    _ => status::STOPPED,
+                },
+                () = diverted, if awaits_changes => status::LAGGING,
             }
         }
     }

@@ -33,6 +33,10 @@ pub(super) struct Route {
 }
 
 impl Route {
+    fn awaits_changes(&self) -> bool {
+        matches!(self.name, "Watch/Watch" | "Lock/Lock" | "Election/Campaign" | "Election/Observe")
+    }
+
     fn package(&self) -> &'static str {
         match self.name.split_once('/') {
             Some(("Lock", _)) => "v3lockpb",
@@ -198,6 +202,7 @@ impl Answers for Router {
         let call = match requests::timeout(&head.headers) {
             Ok(timeout) => Call {
                 deadline: timeout.map(|timeout| service.world.clock.now() + timeout),
+                awaits_changes: ROUTES[place].awaits_changes(),
                 ..self.call(&head, client)
             },
             Err(status) => return format.refuse(&status),
@@ -237,7 +242,7 @@ impl Router {
         let requires_leader = requires_leader.is_some_and(|value| value == "true");
         let caller = service.context.caller(token, Some(client.address));
         let account = client.connection.account(service.context.client(&caller));
-        Call { caller, implicit_token, account, service, requires_leader, deadline: None }
+        Call { caller, implicit_token, account, service, requires_leader, awaits_changes: false, deadline: None }
     }
 
     /// Answers what is no call.

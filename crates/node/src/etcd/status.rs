@@ -80,6 +80,8 @@ pub(super) const LOCK_DELAYED: Status = Status::fixed(
     "the lock is delayed after a restore or a recovery: wait, or stop its old holder and run \
      quorate operator cluster set -lock-delay=0s",
 );
+/// Not [`NO_LEADER`], after which etcd's client ends a watch instead of resuming it at another server.
+pub(super) const LAGGING: Status = Status::fixed(Code::Unavailable, "this server lags behind its cluster: ask another");
 
 impl Status {
     pub const fn fixed(code: Code, message: &'static str) -> Status {

@@ -109,8 +109,6 @@ pub(crate) struct Edge {
     log_level: ArcSwap<&'static str>,
     /// That of the port, whose shutdown so waits for the requests that other agents have sent here.
     stopping: watch::Receiver<bool>,
-    /// Only a server has one.
-    relay: Option<crate::forward::Relay>,
     autopilot: v1::metrics::Autopilot,
     traffic: Traffic,
     activity: Activity,

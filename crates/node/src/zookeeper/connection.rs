@@ -86,6 +86,7 @@ async fn run(
         result = receive(service, (input, frames), &lease, accounts, sender) => result,
         result = pipeline.run(inbox, stopping) => result,
         ended = lease.keep() => Err(ended.into()),
+        () = service.context.diverted() => Err(Closed::NoLeader),
     }
 }
 

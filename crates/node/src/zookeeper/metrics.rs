@@ -109,7 +109,7 @@ impl Counters {
             Closed::ByClient => (0, None),
             Closed::SessionEnded => (1, None),
             Closed::Silent => (2, None),
-            Closed::NoLeader => (3, Some("this server has no leader".into())),
+            Closed::NoLeader => (3, Some("this server has no leader, or lags behind it".into())),
             Closed::Malformed => {
                 (4, Some("a frame is malformed, or above zookeeper.max_request_bytes; is TLS on at both ends?".into()))
             }

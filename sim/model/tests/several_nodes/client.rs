@@ -159,6 +159,11 @@ impl<'a> Client<'a> {
         Ok((text(&token["SecretID"]).into(), format!("/v1/acl/token/{}", text(&token["AccessorID"]))))
     }
 
+    /// Adds about so many bytes to the log, and none to the state.
+    pub async fn grow_log(&self, bytes: usize) -> Checked {
+        self.expect("PUT /v1/kv/filler?cas=1", "x".repeat(bytes).into(), ok(false)).await.map(drop)
+    }
+
     pub async fn backup(&self) -> Checked<Bytes> {
         let (answer, archive) = self.exchange("GET /v1/snapshot", Value::Null, Bytes::new()).await;
         self.judge("GET /v1/snapshot", answer, &status(200)).map(|_| archive)
@@ -172,10 +177,11 @@ impl<'a> Client<'a> {
         self.judge("PUT /v1/snapshot", self.try_restore(archive).await, &status(200)).map(drop)
     }
 
-    /// The sum of all series of a metric.
+    /// The sum of all series of a metric. A name with labels selects one.
     pub async fn metric(&self, name: &str) -> Checked<f64> {
         let all = self.get("/v1/agent/metrics?format=prometheus").await?;
-        let series = text(&all).lines().filter(|line| line.split([' ', '{']).next() == Some(name));
+        let series =
+            text(&all).lines().filter(|line| line.strip_prefix(name).is_some_and(|rest| rest.starts_with([' ', '{'])));
         Ok(series.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum())
     }
 }

@@ -12,7 +12,7 @@ use crate::testbed::{THREE, Testbed};
 use crate::{Checked, ensure};
 
 /// No server is removed.
-const STABLE: &str = r#"autopilot { cleanup_dead_servers = false }"#;
+pub const STABLE: &str = r#"autopilot { cleanup_dead_servers = false }"#;
 
 async fn cluster(t: &Testbed) -> Checked {
     t.found(&THREE, &[STABLE]).await?;
@@ -157,9 +157,11 @@ pub async fn relayed_requests(t: &Testbed) -> Checked {
     client.within(0.5, "GET /v1/kv/a?stale", Value::Null, ok(json!([{"Flags": 0}]))).await?;
     t.heal();
     t.sleep(20.0).await;
+    let before = client.metric(relayed).await?;
     client.put("/v1/kv/a", Value::Null).await?;
     let counts = [client.metric(relayed).await?, t.at(follower).metric(relayed).await?];
-    ensure!(counts == [3.0, 0.0], "the servers have relayed {counts:?} requests")
+    // The sync of the server's own agent counts too.
+    ensure!(counts[0] >= 3.0 && counts == [before, 0.0], "the servers have relayed {counts:?} requests")
 }
 
 /// A query that waits at a server follows it to another one, and keeps its deadline (R8).

@@ -10,6 +10,7 @@ mod cache;
 mod callers;
 mod client;
 mod contender;
+mod diversion;
 mod forward;
 mod health;
 mod lag;
@@ -102,6 +103,8 @@ cases! {
     cache: cached_answers cache_without_servers cache_after_a_pause bounds_of_the_cache shared_queries
         cache_of_another_datacenter wait_for_an_evicted_answer;
     callers: requests_beside_revocations reused_request_ids repeated_bootstrap;
+    diversion: clients_of_a_full_disk clients_of_a_stalled_disk clients_behind_a_cut clients_in_an_election
+        clients_without_any_leader;
     forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests relayed_waits
         streamed_bodies;
     health: alias_of_a_dead_host maintenance_in_a_new_catalog registrations_over_an_outage;

@@ -18,8 +18,11 @@ use quorate_node::error;
 use quorate_node::node::{self, Node, OpenCheckpoint};
 use quorate_node::storage::CheckpointStore;
 use quorate_node::storage::checkpoint::MemoryCheckpoint;
-use quorate_node::world::{Instant, OpenMode, World};
+use quorate_node::world::{Instant, OpenMode, Sleep, World};
+use quorate_testkit::disk::SimDisk;
 use quorate_testkit::machine::{Link, Machine, Site};
+use quorate_testkit::rng::Rng;
+use quorate_testkit::time::Time;
 
 use crate::client::Client;
 use crate::{Checked, ensure};
@@ -66,6 +69,18 @@ impl Host {
         let mut config = Config::load(&self.world, &flags).await?;
         config.supported_version = self.version.borrow().unwrap_or(config.supported_version);
         Ok(config)
+    }
+}
+
+struct DiskTime(World);
+
+impl Time for DiskTime {
+    fn elapsed(&self) -> Duration {
+        self.0.clock.now().since(Instant(0))
+    }
+
+    fn sleep(&self, duration: Duration) -> Sleep {
+        self.0.sleep(duration)
     }
 }
 
@@ -118,6 +133,22 @@ impl Testbed {
             Rc::new(Host { machine, world, checkpoints, settings, version, node })
         };
         self.hosts.borrow_mut().entry(name).or_insert_with(create).clone()
+    }
+
+    /// Changes the world of a machine that has not started yet.
+    pub fn change_world(&self, name: &'static str, change: impl FnOnce(&mut World)) {
+        self.host(name);
+        change(&mut self.hosts.borrow_mut().get_mut(name).and_then(Rc::get_mut).expect("it is not in use").world);
+    }
+
+    /// Gives machines that have not started yet disks that can have faults.
+    pub fn mount_disks(&self, names: &[&'static str]) -> BTreeMap<&'static str, SimDisk> {
+        let mount = |&name| {
+            let disk = SimDisk::new(Rng::new(self.world.entropy.u64()));
+            self.change_world(name, |world| world.disk = Arc::new(disk.mount(Arc::new(DiskTime(self.world.clone())))));
+            (name, disk)
+        };
+        names.iter().map(mount).collect()
     }
 
     /// Starts or restarts a node. These settings come behind those that it has had.

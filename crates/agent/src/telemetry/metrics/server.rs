@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::Value::{Counter, Gauge, Seconds, Timer};
 use super::{Metric, Value};
-use crate::raft::{Activity, Raft};
+use crate::raft::{Activity, Lag, Raft};
 use crate::storage::CheckpointStore;
 use crate::store::Figures;
 
@@ -86,6 +86,14 @@ pub fn fitness(raft: &Raft, relayed: u64) -> [Metric; 3] {
         ),
     ]
     .map(|(name, help, value)| Metric::one(name, help, value))
+}
+
+/// Why this server lags.
+pub fn catch_up(raft: &Raft) -> Vec<Metric> {
+    let lag = raft.lag();
+    let sample = |cause: &Lag| ([("cause", cause.label().into())].into(), Gauge((lag == Some(*cause)).into()));
+    let help = "1 for the cause for which this server is not current, else 0.";
+    vec![Metric { name: "quorate_raft_lag_cause", help, samples: Lag::ALL.iter().map(sample).collect() }]
 }
 
 pub fn checkpoint(store: &dyn CheckpointStore) -> Metric {

@@ -1,5 +1,7 @@
 //! The event stream of a caller. It shows only what the caller may see when a change is read (A2).
 
+use std::time::Duration;
+
 use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::Authorizer;
 use crate::error::Error;
@@ -67,7 +69,7 @@ impl AuthorizedStream {
                 break;
             };
             let Event::Changes { revision, mut changes } = event else {
-                // A client that gets nothing connects again, and its agent chooses another server.
+                // A bookmark says that the client is up to date.
                 return self.is_fresh().then_some(event);
             };
             changes.retain(|change| authorizer.key(change.key.as_bytes()));
@@ -83,18 +85,30 @@ impl AuthorizedStream {
     fn is_fresh(&self) -> bool {
         let raft = self.store.0.store.raft();
         match self.options.max_stale {
-            Some(most) => !raft.lags() || raft.last_contact().is_some_and(|age| age <= most),
+            Some(most) => !raft.lags() || raft.last_contact().is_some_and(|age| age < most),
             None => !raft.lags() || self.options.consistency == Consistency::Stale,
         }
     }
 
-    /// Waits until there may be an event.
+    /// Waits until there may be an event, or the stream may be over.
     pub async fn changed(&self) {
-        self.stream.changed().await;
+        let store = &self.store.0.store;
+        let too_stale = async {
+            store.raft().stale().await;
+            let age = store.raft().last_contact().unwrap_or(Duration::MAX);
+            store.world().sleep(self.options.max_stale.unwrap_or_default().saturating_sub(age)).await;
+        };
+        let has_bound = self.options.max_stale.is_some() || self.options.consistency != Consistency::Stale;
+        tokio::select! {
+            biased;
+            () = self.stream.changed() => {}
+            () = too_stale, if has_bound => {}
+        }
     }
 
-    /// Whether the last event has come, or the caller has lost the right to the stream.
+    /// Whether the last event has come, the caller has lost the right to the stream, or this server is too stale for it.
+    /// In the last case, the caller continues at another server (R9).
     pub fn is_over(&self) -> bool {
-        self.revoked || self.stream.is_over()
+        self.revoked || self.stream.is_over() || !self.is_fresh()
     }
 }

@@ -24,7 +24,7 @@ use super::{Edge, NodeParts, Settings};
 use crate::config::Config;
 use crate::context::{self, Context};
 use crate::error::{Error, Result};
-use crate::forward::{AnswerCache, Relay, SharedQueries};
+use crate::forward::{AnswerCache, SharedQueries};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::serve::{self, Acceptor, Capacity, Port, Ports, Protocol, Reload, Tls};
@@ -106,7 +106,6 @@ impl Edge {
             domain: ArcSwap::from_pointee(config.domain.clone()),
             log_level: ArcSwap::from_pointee(config.log_level),
             stopping: port.stopping(),
-            relay: context.backend.store().map(|store| Relay::new(world, store)),
             offload: match &node.background {
                 Some((pool, threads)) => Offload::on(pool, *threads),
                 None => Offload::new(world),

@@ -124,7 +124,7 @@ struct Text {
 
 impl Text {
     /// The next piece of text. `None` at the end: the client has been told that changes are missing, its token was
-    /// deleted, or the server stops.
+    /// deleted, or the server stops or lags.
     async fn chunk(&mut self) -> Option<Vec<u8>> {
         loop {
             // One change wakes all streams of a client at once.

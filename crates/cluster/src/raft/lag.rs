@@ -1,0 +1,146 @@
+//! The one signal that says whether this server is current, and if not, why (R9).
+//!
+//! Each read brings the signal up to date, so it also rises while raft's thread is busy, and it falls without delay. A
+//! timer reads it for those who only wait. This module never decides what becomes of a request.
+
+use std::fmt;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use super::Raft;
+use crate::limits;
+use crate::world::Instant;
+
+/// Why a server is not current.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Lag {
+    /// Its data is stale, because its disk is full, stalled or slow.
+    Disk,
+    /// Its data is stale, because it hears no leader that has a majority.
+    NoLeader,
+    /// Its data is stale, although it hears a leader.
+    Behind,
+    /// Its data is fresh, but a write that it forwarded to the leader has taken seconds.
+    SlowWrites,
+}
+
+impl Lag {
+    pub const ALL: &[Lag] = &[Lag::Disk, Lag::NoLeader, Lag::Behind, Lag::SlowWrites];
+
+    /// Whether a client that waits at this server misses changes.
+    pub fn is_stale(self) -> bool {
+        self != Lag::SlowWrites
+    }
+
+    /// Its name in the log and in metrics.
+    pub fn label(self) -> &'static str {
+        match self {
+            Lag::Disk => "disk",
+            Lag::NoLeader => "no_leader",
+            Lag::Behind => "behind",
+            Lag::SlowWrites => "slow_writes",
+        }
+    }
+}
+
+impl fmt::Display for Lag {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Lag::Disk => "its disk is full, stalled or slow",
+            Lag::NoLeader => "it reaches no leader that has a majority",
+            Lag::Behind => "it has not caught up with the leader, so its network or its CPU may be too slow",
+            Lag::SlowWrites => "the writes that it forwards to the leader take seconds",
+        })
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Signal(watch::Sender<Status>);
+
+#[derive(Default)]
+struct Status {
+    lag: Option<Lag>,
+    /// When the start of this lag was logged.
+    logged: Option<Instant>,
+}
+
+impl Raft {
+    /// Why this server is not current. `None` if it is.
+    pub fn lag(&self) -> Option<Lag> {
+        let signal = &self.inner.lag.0;
+        let last = signal.borrow().lag;
+        if self.measure_lag(last) == last {
+            return last;
+        }
+        // It measures again under the lock, so that no thread publishes an older result than another.
+        signal.send_if_modified(|status| self.update_lag(status));
+        signal.borrow().lag
+    }
+
+    /// Whether the data of this server is [stale](Lag::is_stale).
+    pub fn lags(&self) -> bool {
+        self.lag().is_some_and(Lag::is_stale)
+    }
+
+    /// Waits until [`Raft::lag`] meets a condition.
+    pub async fn wait_for_lag(&self, condition: impl Fn(Option<Lag>) -> bool) {
+        let mut signal = self.inner.lag.0.subscribe();
+        // `self` holds the sender, so this cannot fail.
+        while !condition(self.lag()) && signal.changed().await.is_ok() {}
+    }
+
+    /// Waits until [`Raft::lags`].
+    pub(crate) async fn stale(&self) {
+        self.wait_for_lag(|lag| lag.is_some_and(Lag::is_stale)).await;
+    }
+
+    fn measure_lag(&self, last: Option<Lag>) -> Option<Lag> {
+        let inner = &*self.inner;
+        let age = self.last_contact().unwrap_or_else(|| inner.world.clock.now().since(inner.started));
+        if age <= max_age(last, inner.multiplier) {
+            self.has_stalled_writes().then_some(Lag::SlowWrites)
+        } else if inner.disk_fault().is_some() {
+            Some(Lag::Disk)
+        } else if self.knows_leader() {
+            Some(Lag::Behind)
+        } else {
+            Some(Lag::NoLeader)
+        }
+    }
+
+    /// Returns whether the lag has changed.
+    fn update_lag(&self, status: &mut Status) -> bool {
+        let now = self.inner.world.clock.now();
+        let lag = self.measure_lag(status.lag);
+        match (lag, status.logged) {
+            // A server that waits for its first cluster says that in other words.
+            (Some(lag), None) if self.cluster().is_some() => {
+                status.logged = Some(now);
+                tracing::warn!(cause = lag.label(), "this server lags, and leaves its clients to other servers: {lag}");
+            }
+            (None, Some(since)) => {
+                status.logged = None;
+                tracing::info!(seconds = now.since(since).as_secs(), "this server is current again");
+            }
+            _ => {}
+        }
+        std::mem::replace(&mut status.lag, lag) != lag
+    }
+}
+
+/// The age above which data is stale. It outlasts an election. Stale data must get down to half of it, so that the signal
+/// does not flap at a server that stays near the bound.
+fn max_age(last: Option<Lag>, multiplier: u32) -> Duration {
+    let bound = limits::LAG + limits::ELECTION * 4 * multiplier;
+    if last.is_some_and(Lag::is_stale) { bound / 2 } else { bound }
+}
+
+/// Runs until the node stops.
+pub(super) async fn run(raft: Raft) {
+    loop {
+        raft.inner.world.sleep(limits::FITNESS_POLL).await;
+        raft.lag();
+    }
+}
