@@ -48,6 +48,8 @@ pub const DRAIN_BYTES: usize = 4 * MIB;
 pub const DRAIN_TIME: Duration = Duration::from_secs(2);
 /// How long the answer "too many connections" may take.
 pub const REFUSAL_TIME: Duration = Duration::from_secs(1);
+/// How often a port logs that it rejects connections, for each of its limits.
+pub(crate) const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Shortest JSON body that is compressed for clients that accept gzip. Consul's number.
 pub const GZIP_MIN: usize = 1_400;
 

@@ -82,7 +82,10 @@ pub(crate) async fn start(ports: &mut Ports, setup: Setup) -> Result<Server> {
     });
     edge.configure_cache(cache);
     let (connections, per_client) = (limits::DNS_CONNECTIONS, limits::DNS_CONNECTIONS_PER_CLIENT);
-    let port = ports.open("DNS", Capacity { connections, per_client, files: limits::DNS_FILES });
+    let port = ports.open(
+        "DNS",
+        Capacity { port: "dns", per_client_setting: None, connections, per_client, files: limits::DNS_FILES },
+    );
     for (_, socket, listener) in open {
         edge.world.spawn(datagrams(edge.clone(), socket, port.stopping()));
         // DNS has no way to refuse a client but to close its connection.

@@ -133,7 +133,13 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
     let files = if config.etcd.is_some() { limits::ETCD_FILES } else { 0 };
     let port = ports.open(
         NAME,
-        Capacity { connections: limits::HTTP_CONNECTIONS, per_client: limits::ETCD_CONNECTIONS_PER_CLIENT, files },
+        Capacity {
+            port: "etcd",
+            per_client_setting: None,
+            connections: limits::HTTP_CONNECTIONS,
+            per_client: limits::ETCD_CONNECTIONS_PER_CLIENT,
+            files,
+        },
     );
     let settings = config.etcd.as_ref().map(|etcd| upkeep::Settings {
         url: advertised_url(etcd, &addrs, context.identity.advertise),

@@ -15,6 +15,7 @@ mod http2;
 mod implicit_token;
 mod patience;
 mod port;
+mod rejections;
 mod request_line;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -9,10 +9,13 @@ use bytes::Bytes;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
+use super::rejections::{Limit, Rejections};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::seats::{Admission, Seat, Seats, affordable};
+use crate::sync::{Mutex, MutexExt};
+use crate::telemetry::metrics::Metric;
 use crate::world::{BoxListener, BoxStream, World};
 
 /// Divides the open files of a node among its protocols.
@@ -21,13 +24,18 @@ pub(crate) struct Ports {
     /// The eighths of the open files that no port has taken.
     files: usize,
     opened: Option<watch::Receiver<()>>,
+    rejections: Arc<Mutex<Vec<Arc<Rejections>>>>,
 }
 
 /// How many connections a port may have.
 pub(crate) struct Capacity {
+    /// Its name in `ports`.
+    pub port: &'static str,
     pub connections: usize,
     /// Of one client address.
     pub per_client: usize,
+    /// The configuration key that changes `per_client`.
+    pub per_client_setting: Option<&'static str>,
     /// The most eighths of the open files that they take.
     pub files: usize,
 }
@@ -35,7 +43,14 @@ pub(crate) struct Capacity {
 impl Ports {
     /// No connection is accepted until the sender of `opened` is dropped.
     pub fn new(context: Arc<Context>, files: usize, opened: Option<watch::Receiver<()>>) -> Ports {
-        Ports { context, files, opened }
+        let rejections = Arc::<Mutex<Vec<Arc<Rejections>>>>::default();
+        let ports = rejections.clone();
+        context.metrics.register(move || {
+            let samples = ports.locked().iter().flat_map(|port| port.samples()).collect();
+            let help = "Connections above the limit of a port, or of one client address.";
+            vec![Metric { name: "quorate_rejected_connections_total", help, samples }]
+        });
+        Ports { context, files, opened, rejections }
     }
 
     /// `protocol` is its name in the log.
@@ -43,7 +58,9 @@ impl Ports {
         let (world, files) = (&self.context.world, capacity.files.min(self.files));
         self.files -= files;
         let most = affordable(world.disk.open_files(), capacity.connections, files);
-        Port::new(world, protocol, Seats::new(most, capacity.per_client), self.opened.clone())
+        let port = Port::new(world, protocol, capacity, most, self.opened.clone());
+        self.rejections.locked().push(port.rejections.clone());
+        port
     }
 }
 
@@ -62,6 +79,7 @@ pub(crate) struct Port {
     pub(super) world: World,
     protocol: &'static str,
     seats: Arc<Seats>,
+    rejections: Arc<Rejections>,
     opened: Option<watch::Receiver<()>>,
     stop: watch::Sender<bool>,
 }
@@ -80,10 +98,13 @@ impl Port {
     pub(super) fn new(
         world: &World,
         protocol: &'static str,
-        seats: Arc<Seats>,
+        capacity: Capacity,
+        affordable: usize,
         opened: Option<watch::Receiver<()>>,
     ) -> Port {
-        Port { world: world.clone(), protocol, seats, opened, stop: watch::Sender::new(false) }
+        let seats = Seats::new(affordable, capacity.per_client);
+        let rejections = Arc::new(Rejections::new(capacity, affordable));
+        Port { world: world.clone(), protocol, seats, rejections, opened, stop: watch::Sender::new(false) }
     }
 
     /// Turns true, or loses its sender, when the port stops. [`Port::shutdown`] waits until it is dropped.
@@ -103,6 +124,7 @@ impl Port {
     {
         let (world, protocol, seats) = (self.world.clone(), self.protocol, self.seats.clone());
         let (opened, mut stopping) = (self.opened.clone(), self.stopping());
+        let rejections = self.rejections.clone();
         self.world.spawn(async move {
             if let Some(mut opened) = opened {
                 // Nothing is ever sent.
@@ -122,15 +144,18 @@ impl Port {
                         continue;
                     }
                 };
-                match (seats.admit(client), &refusal) {
-                    (Admission::Granted(seat), _) => {
+                match seats.admit(client) {
+                    Admission::Granted(seat) => {
                         world.spawn(serve(Accepted { stream, client, stopping: stopping.clone(), seat }));
                     }
-                    (Admission::ClientFull(seat), Some(refusal)) => {
-                        world.spawn(refuse(world.clone(), stream, refusal.clone(), seat));
+                    Admission::ClientFull(seat) => {
+                        rejections.record(Limit::Client, client, world.clock.now());
+                        if let Some(refusal) = &refusal {
+                            world.spawn(refuse(world.clone(), stream, refusal.clone(), seat));
+                        }
                     }
-                    // A full port may have no file descriptors left.
-                    (Admission::ClientFull(_) | Admission::Full, _) => drop(stream),
+                    // A full port may have no file descriptors left, so the connection closes at once.
+                    Admission::Full => rejections.record(Limit::Port, client, world.clock.now()),
                 }
             }
         });

@@ -106,7 +106,16 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) ->
     let weak = Opaque::downgrade(&service);
     context.metrics.register(move || weak.upgrade().map(|service| metrics::collect(&service)).unwrap_or_default());
     let (per_client, files) = (limits::ZOOKEEPER_CONNECTIONS_PER_CLIENT, limits::ZOOKEEPER_FILES);
-    let port = ports.open(NAME, Capacity { connections: limits::HTTP_CONNECTIONS, per_client, files });
+    let port = ports.open(
+        NAME,
+        Capacity {
+            port: "zookeeper",
+            per_client_setting: None,
+            connections: limits::HTTP_CONNECTIONS,
+            per_client,
+            files,
+        },
+    );
     let is_open = !context.access.is_on() && !service.settings.tls.as_ref().is_some_and(|tls| tls.verify_incoming);
     for (addr, listener) in listeners {
         if is_open && !addr.ip().to_canonical().is_loopback() {

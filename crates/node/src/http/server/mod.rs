@@ -48,8 +48,10 @@ pub(crate) async fn start(ports: &mut Ports, node: NodeParts, config: Settings) 
     let context = ports.context.clone();
     let listeners = listen(&context.world, &config).await?;
     let capacity = Capacity {
+        port: "http",
         connections: limits::HTTP_CONNECTIONS,
         per_client: config.connections_per_client,
+        per_client_setting: Some("limits.http_max_conns_per_client"),
         files: usize::MAX,
     };
     let port = ports.open("HTTP", capacity);

@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream
 use tokio::sync::{Mutex, Notify, mpsc};
 
 use super::*;
-use crate::seats::Seats;
+use crate::serve::Capacity;
 use crate::serve::testing::{HandClock, test_world};
 use crate::world::{Listener, real};
 
@@ -73,7 +73,9 @@ fn bench(per_client: usize) -> Bench {
     };
     let router = Router::new().route("/", get(async || "hello")).route("/slow", get(handler));
     let (connect, queue) = mpsc::unbounded_channel();
-    let server = Port::new(&world, "HTTP", Seats::new(limits::HTTP_CONNECTIONS, per_client), None);
+    let connections = limits::HTTP_CONNECTIONS;
+    let capacity = Capacity { port: "http", connections, per_client, per_client_setting: None, files: 0 };
+    let server = Port::new(&world, "HTTP", capacity, connections, None);
     let acceptor = Acceptor { router: Arc::new(router), budgets: Budgets::new(&world), loopback: true, tls: None };
     acceptor.spawn(&server, Box::new(Queue(Mutex::new(queue))));
     Bench { clock, connect, server, slow }
