@@ -127,6 +127,8 @@ pub const MAX_SEGMENT_BYTES: usize = 8 * SEGMENT_BYTES;
 pub const PREPARE_STEP_BYTES: usize = 256 * KIB;
 /// Largest batch for one sync. A larger entry is a batch by itself.
 pub const BATCH_BYTES: usize = 4 * MIB;
+/// Bytes of evicted entries that are read from the disk at once. A larger batch is read whole.
+pub(crate) const LOG_EXTENT_BYTES: u64 = 256 * KIB as u64;
 /// Segments that are kept for reuse after a purge. The others are removed.
 pub const SPARE_SEGMENTS: usize = 2;
 /// Pause before the next attempt to write to a full disk.
@@ -138,11 +140,18 @@ pub const FULL_DISK_RETRY: Duration = Duration::from_millis(500);
 pub const CHECKPOINT_LOG_BYTES: u64 = 32 * MIB as u64;
 /// A checkpoint begins this long after the last one if there were writes since. `raft_snapshot_interval` changes it.
 pub const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
-/// Bytes of log that are kept before the checkpoint, for followers that lag. `raft_trailing_logs` can reduce it.
+/// Bytes of log that stay in memory after a checkpoint, for followers that lag. `raft_trailing_logs` can reduce it.
 pub const KEEP_LOG_BYTES: u64 = 8 * MIB as u64;
-/// Bytes of log that a leader keeps for a follower that answers. One that is further behind gets a snapshot.
+/// Bytes of log that a leader keeps for a follower that answers, even if it makes no progress.
 pub(crate) const FOLLOWER_LOG_BYTES: u64 = 48 * MIB as u64;
-/// With a longer log, writes are refused: it means that checkpoints fail. A follower takes twice as much.
+/// The log on disk may be this many times the size of the state. The writes during the transfer of a snapshot are smaller
+/// than the state if the link is faster than they are. The rest is for the time that the follower needs to store it.
+pub(crate) const RETAINED_LOG_FACTOR: u64 = 4;
+/// The log on disk may have this size however small the state is.
+pub(crate) const RETAINED_LOG_BYTES: u64 = 1024 * MIB as u64;
+/// A follower counts as catching up for this long after its last progress. It outlasts a lost connection.
+pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
+/// With more log in memory, writes are refused: it means that checkpoints fail. A follower takes twice as much.
 pub const MAX_LOG_BYTES: u64 = 256 * MIB as u64;
 /// Cache of the checkpoint's database, in bytes. A checkpoint is read once, from start to end, so more would not help.
 pub const CHECKPOINT_CACHE_BYTES: u64 = MIB as u64;

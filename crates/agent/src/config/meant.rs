@@ -268,7 +268,7 @@ pub struct Performance {
 pub struct Checkpoints {
     /// `raft_snapshot_interval`: the longest time between two checkpoints, if there were writes.
     pub interval: Duration,
-    /// `raft_trailing_logs`: the most entries to keep for slow followers.
+    /// `raft_trailing_logs`: the entries to keep for slow followers. `i64::MAX` if it is not set.
     pub trailing: u64,
 }
 

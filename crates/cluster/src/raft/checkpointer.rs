@@ -15,7 +15,8 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::Mutex;
 
 use super::Raft;
-use super::types::{LogId, SnapshotMeta, open_kept, seal_kept};
+use super::retention::Trimmer;
+use super::types::{SnapshotMeta, open_kept, seal_kept};
 use super::view::View;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -29,7 +30,8 @@ use crate::world::World;
 pub struct Checkpoints {
     /// The time between two checkpoints, if anything was written.
     pub interval: Duration,
-    /// The largest number of entries to keep before a checkpoint, within [`limits::KEEP_LOG_BYTES`].
+    /// The number of entries that a checkpoint leaves in the log, as far as the disk has room. With `i64::MAX` or more, it
+    /// leaves [`limits::KEEP_LOG_BYTES`].
     pub trailing: u64,
 }
 
@@ -175,8 +177,7 @@ pub(super) async fn run(server: Raft, due: Checkpoints) {
     let super::Inner { world, raft, wal, links, .. } = &*server.inner;
     let bounds = links.retention.limits;
     let mut asked = world.clock.now();
-    let mut checkpointed: Option<LogId> = None;
-    let mut unneeded: Option<u64> = None;
+    let mut trimmer = Trimmer::new(&server, due.trailing);
     loop {
         world.sleep(limits::CHECKPOINT_POLL).await;
         let (snapshot, applied) = {
@@ -193,14 +194,8 @@ pub(super) async fn run(server: Raft, due: Checkpoints) {
                 return;
             }
         }
-        if snapshot > checkpointed {
-            checkpointed = snapshot;
-            let newest = applied.map_or(0, |log_id| log_id.index);
-            let spare = wal.index_keeping(bounds.keep).max(newest.checked_sub(due.trailing));
-            unneeded = snapshot.map(|log_id| log_id.index).min(spare);
-        }
-        if let Some(upto) = unneeded
-            && !server.purge(upto).await
+        if let Some(checkpoint) = snapshot
+            && !trimmer.trim(checkpoint).await
         {
             return;
         }

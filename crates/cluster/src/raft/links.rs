@@ -40,7 +40,7 @@ pub(super) struct Links {
     answered: Mutex<BTreeMap<Uuid, Instant>>,
     pub(super) contact: Contact,
     pub(super) campaign: Campaign,
-    pub(super) retention: Retention,
+    pub(super) retention: Arc<Retention>,
 }
 
 /// Why a call has failed, and whether it is safe to repeat (R3).
@@ -115,7 +115,7 @@ impl Links {
             answered,
             contact,
             campaign,
-            retention,
+            retention: Arc::new(retention),
         }
     }
 

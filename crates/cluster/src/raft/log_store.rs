@@ -3,9 +3,11 @@
 //! `append` returns at once, and calls openraft when the batch is on disk. `save_vote` returns only when the vote is on
 //! disk, because openraft then sends the vote to a candidate.
 
+use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
+use std::sync::Arc;
 
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
@@ -13,6 +15,7 @@ use tokio::sync::oneshot;
 
 use super::integrity::terms;
 use super::integrity::unreadable::Unreadable;
+use super::retention::Retention;
 use super::types::{
     LogId, RaftEntry, TypeConfig, Vote, to_log_entry, to_log_id, to_position, to_raft_entry, to_stored_vote, to_vote,
 };
@@ -27,11 +30,14 @@ pub(super) struct LogStore {
     unreadable: Unreadable,
     /// The most bytes of entries in one message.
     message_bytes: usize,
+    retention: Arc<Retention>,
+    /// Evicted entries that were read, and did not fit into the last message. They are committed, so they stay valid.
+    read_ahead: VecDeque<LogEntry>,
 }
 
 impl LogStore {
-    pub(super) fn new(wal: Wal, unreadable: Unreadable, message_bytes: usize) -> Self {
-        LogStore { wal, unreadable, message_bytes }
+    pub(super) fn new(wal: Wal, unreadable: Unreadable, message_bytes: usize, retention: Arc<Retention>) -> Self {
+        LogStore { wal, unreadable, message_bytes, retention, read_ahead: VecDeque::new() }
     }
 
     fn decode(&self, entry: LogEntry) -> io::Result<RaftEntry> {
@@ -48,6 +54,18 @@ impl LogStore {
             Some(error) if !whole => Err(io::Error::other(error)),
             _ => Ok(entries),
         }
+    }
+
+    /// Reads entries that are only on disk. An error would stop this server, although only a follower needs them. So
+    /// there are no entries then, until [`Retention`] has purged them and the follower gets a snapshot.
+    async fn read_evicted(&mut self, start: u64, end: u64) -> Vec<LogEntry> {
+        self.read_ahead.drain(..self.read_ahead.partition_point(|entry| entry.at.index < start));
+        if self.read_ahead.front().is_none_or(|first| first.at.index != start) {
+            let read = self.wal.read_evicted(start).await;
+            self.read_ahead =
+                read.inspect_err(|error| self.retention.read_failed(start, error)).unwrap_or_default().into();
+        }
+        self.read_ahead.iter().take_while(|entry| entry.at.index < end).cloned().collect()
     }
 
     /// Must run before openraft reads the vote. See [`terms::remembered`].
@@ -90,9 +108,14 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.read(start, end)?.into_iter().map(|entry| self.decode(entry)).collect()
     }
 
-    /// Returns as many entries as fit into a message, and at least one.
+    /// Returns as many entries as fit into a message, and at least one. Only this reads entries before the checkpoint.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
-        let mut entries = self.read(start, end)?;
+        let mut entries = if self.wal.purged().is_some_and(|evicted| start <= evicted.index) {
+            self.read_evicted(start, end).await
+        } else {
+            self.read_ahead = VecDeque::new();
+            self.read(start, end)?
+        };
         let mut bytes = 0;
         let fits = |entry: &LogEntry| {
             bytes += entry.bytes.len();
@@ -162,7 +185,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 #[cfg(test)]
 mod tests {
     use std::path::Path;
-    use std::sync::Arc;
 
     use super::*;
     use crate::storage::wal::{EntryKind, Position};
@@ -174,7 +196,8 @@ mod tests {
         real::block_on(|mut world| async move {
             world.disk = Arc::new(MemoryDisk::default());
             let wal = Wal::open(&world, Path::new("wal"), crate::limits::SEGMENT_BYTES).await.unwrap();
-            let mut log = LogStore::new(wal.clone(), Unreadable::default(), limits::APPEND_BYTES);
+            let mut log =
+                LogStore::new(wal.clone(), Unreadable::default(), limits::APPEND_BYTES, Retention::new(&world).into());
             let entry =
                 |index| LogEntry { at: Position { term: 1, index }, kind: EntryKind::Blank, bytes: Vec::new().into() };
             log.synced(|wal, done| wal.append(vec![entry(1)], done)).await.unwrap();

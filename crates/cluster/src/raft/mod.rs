@@ -14,7 +14,7 @@
 //! Start with [`Raft`]. Then read `state_machine.rs`, `log_store.rs`, `reads.rs` and `checkpointer.rs`. Between
 //! servers, `message.rs` has the messages, `network.rs` sends them, and `service.rs` answers them. `membership`
 //! changes the cluster. `duties.rs` has the other tasks of a leader. `integrity` stops a server with bad data.
-//! `fitness.rs` keeps a server with a lasting fault from leading, and `retention.rs` a slow one from filling the log.
+//! `fitness.rs` keeps a server with a lasting fault from leading, and `retention.rs` keeps the log for a slow one.
 //! `upgrade.rs` raises the cluster version, and `recovery` continues without a majority. `profiles.rs` compares
 //! the settings and the clocks of the servers. `failover.rs` replaces a dead leader at once, and `lease.rs` lets a leader
 //! read alone. `lag.rs` says whether this server is current.
@@ -102,6 +102,7 @@ pub use membership::join::Discovery;
 pub use membership::roster::{Contact, Roster};
 pub use profiles::SharedSettings;
 pub(crate) use profiles::acl_mode;
+pub use retention::RetentionStats;
 pub use service::Service;
 pub use types::{Member, checkpoint_index};
 pub use view::{Observer, View};
@@ -206,11 +207,12 @@ impl Raft {
         let unreadable = Unreadable::default();
         let digests = Arc::<Digests>::default();
         let state_machine = StateMachine::new(published.clone(), checkpointer, unreadable.clone(), digests.clone());
-        let log = LogStore::new(wal.clone(), unreadable.clone(), world.entropy.portion(limits::APPEND_BYTES));
-        log.forget_impossible_vote().await?;
         let config = Arc::new(config(options.multiplier)?);
         let terms = Terms::new(world.clock.clone(), wal.clone());
         let links = Arc::new(Links::new(world, options.cluster.clone(), terms, published.clone()));
+        let message_bytes = world.entropy.portion(limits::APPEND_BYTES);
+        let log = LogStore::new(wal.clone(), unreadable.clone(), message_bytes, links.retention.clone());
+        log.forget_impossible_vote().await?;
         let recall = Arc::new(Recall::open(links.clone(), wal.clone(), published.clone(), digests).await?);
         let network = network::Network { links: links.clone(), recall: recall.clone(), multiplier: options.multiplier };
         // Boxed, because the future contains the state machine several times.

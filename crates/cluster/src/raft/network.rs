@@ -227,7 +227,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         let sending = async {
             let (sender, receiver) = self.open_stream(StreamKind::Snapshot).await.map_err(StreamingError::from)?;
             let world = &self.links.world;
-            self.links.retention.sends_snapshot(self.target, snapshot.meta.last_log_id);
+            let _transfer = self.links.retention.sends_snapshot(self.target, snapshot.meta.last_log_id);
             let state = snapshot.snapshot.clone();
             let sent = snapshot::send(world, vote, snapshot, sender, receiver).await;
             // This can be the last reference to old rows. Freeing them takes long, so do it on a blocking thread.

@@ -1,20 +1,24 @@
 //! How much of the log a server keeps.
 //!
-//! A leader keeps the entries that its followers still need, up to a bound. A follower that is further behind gets a
-//! snapshot. openraft postpones a purge while any stream of entries is behind it, so one slow follower could fill the
-//! log and stop all writes. Therefore such a stream is ended ([`Retention::has_passed`]).
+//! After a checkpoint, all but the newest entries leave the memory. They stay on disk for `raft_trailing_logs`, and on a
+//! leader while a follower catches up, within a budget that follows the size of the state and the free space.
+//!
+//! A follower that is further behind gets a snapshot. openraft postpones a purge while any stream of entries is behind it,
+//! so one slow follower could fill the disk. Therefore such a stream is ended ([`Retention::has_passed`]).
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 
 use openraft::async_runtime::WatchReceiver;
 use uuid::Uuid;
 
 use super::Raft;
-use super::types::LogId;
+use super::types::{LogId, to_position};
+use crate::error::Error;
 use crate::limits;
-use crate::sync::{Mutex, MutexExt, MutexGuard};
-use crate::world::World;
+use crate::sync::{Mutex, MutexExt};
+use crate::world::{Instant, World};
 
 /// The bounds of the log in bytes. `limits.rs` explains them.
 #[derive(Debug, Clone, Copy)]
@@ -22,6 +26,7 @@ pub(super) struct LogLimits {
     pub keep: u64,
     pub checkpoint: u64,
     pub follower: u64,
+    pub retained: u64,
     pub max: u64,
 }
 
@@ -35,8 +40,16 @@ impl LogLimits {
             keep: scaled(limits::KEEP_LOG_BYTES),
             checkpoint: scaled(limits::CHECKPOINT_LOG_BYTES),
             follower: scaled(limits::FOLLOWER_LOG_BYTES),
+            retained: scaled(limits::RETAINED_LOG_BYTES),
             max: scaled(limits::MAX_LOG_BYTES),
         }
+    }
+
+    /// The most bytes of log on disk. `room` is the free space and what the log takes now. A checkpoint may need as much
+    /// as the state, and the log leaves half of the rest to others.
+    fn budget(&self, state: u64, room: Option<u64>) -> u64 {
+        let affordable = room.map_or(u64::MAX, |room| room.saturating_sub(state) / 2);
+        state.saturating_mul(limits::RETAINED_LOG_FACTOR).max(self.retained).min(affordable).max(self.follower)
     }
 }
 
@@ -44,56 +57,172 @@ pub(super) struct Retention {
     pub limits: LogLimits,
     /// The entries up to this index are purged, or are about to be.
     purged: AtomicU64,
-    /// The last entry of the newest snapshot for each follower. The follower continues after it.
-    snapshots: Mutex<BTreeMap<Uuid, u64>>,
+    /// The entries up to this index must be purged, because one of them cannot be read.
+    unreadable: AtomicU64,
+    followers: Mutex<BTreeMap<Uuid, Follower>>,
+    snapshots_sent: AtomicU64,
+    read_failures: AtomicU64,
+}
+
+#[derive(Default)]
+struct Follower {
+    /// It needs the entries after this index: its last entry, or that of its newest snapshot.
+    position: Option<u64>,
+    /// Alive while a snapshot is on its way, or is being installed.
+    transfer: Weak<()>,
+    catches_up_until: Instant,
+}
+
+/// What a server does for followers that are behind.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct RetentionStats {
+    /// The size of the entries on disk.
+    pub disk_bytes: u64,
+    pub snapshots_sent: u64,
+    /// How often entries for a follower could not be read from the disk.
+    pub read_failures: u64,
 }
 
 impl Retention {
     pub(super) fn new(world: &World) -> Self {
-        Retention { limits: LogLimits::new(world), purged: AtomicU64::new(0), snapshots: Mutex::default() }
+        Retention {
+            limits: LogLimits::new(world),
+            purged: 0.into(),
+            unreadable: 0.into(),
+            followers: Mutex::default(),
+            snapshots_sent: 0.into(),
+            read_failures: 0.into(),
+        }
     }
 
-    fn snapshots(&self) -> MutexGuard<'_, BTreeMap<Uuid, u64>> {
-        self.snapshots.locked()
+    /// A follower gets a snapshot that ends with this entry, until the result is dropped.
+    pub(super) fn sends_snapshot(&self, to: Uuid, last: Option<LogId>) -> Arc<()> {
+        let transfer = Arc::new(());
+        let mut followers = self.followers.locked();
+        let follower = followers.entry(to).or_default();
+        follower.position = last.map(|last| last.index);
+        follower.transfer = Arc::downgrade(&transfer);
+        self.snapshots_sent.fetch_add(1, Ordering::Relaxed);
+        transfer
     }
 
-    /// A follower gets a snapshot that ends with this entry.
-    pub(super) fn sends_snapshot(&self, to: Uuid, last: Option<LogId>) {
-        self.snapshots().insert(to, last.map_or(0, |last| last.index));
+    pub(super) fn read_failed(&self, index: u64, error: &Error) {
+        // 0 stands for no entry.
+        let index = index.max(1);
+        if self.unreadable.fetch_max(index, Ordering::Relaxed) < index {
+            self.read_failures.fetch_add(1, Ordering::Relaxed);
+            tracing::error!(%error, "cannot read old entries for a follower, which gets a snapshot; check the disk");
+        }
     }
 
     /// Whether a follower with the entries up to this one needs entries that are to be purged.
     pub(super) fn has_passed(&self, matched: Option<LogId>) -> bool {
-        matched.is_some_and(|matched| matched.index < self.purged.load(Ordering::Relaxed))
+        matched.map_or(0, |matched| matched.index) < self.purged.load(Ordering::Relaxed)
     }
 }
 
 impl Raft {
-    /// Purges the log up to this index, or as far as the followers allow. Returns `false` if raft has stopped.
-    pub(super) async fn purge(&self, wanted: u64) -> bool {
+    pub fn retention_stats(&self) -> RetentionStats {
         let retention = &self.inner.links.retention;
-        if wanted <= retention.purged.load(Ordering::Relaxed) {
-            return true;
+        RetentionStats {
+            disk_bytes: self.inner.wal.disk_bytes_from(0),
+            snapshots_sent: retention.snapshots_sent.load(Ordering::Relaxed),
+            read_failures: retention.read_failures.load(Ordering::Relaxed),
         }
-        let too_old = self.inner.wal.index_keeping(retention.limits.follower);
-        let upto = purgeable(wanted, self.follower_positions(), too_old);
-        upto <= retention.purged.fetch_max(upto, Ordering::Relaxed)
-            || self.inner.raft.trigger().purge_log(upto).await.is_ok()
-    }
-
-    /// The index after which each follower that answers needs entries.
-    fn follower_positions(&self) -> Vec<u64> {
-        let matched = self.inner.raft.data_metrics().borrow_watched().replication.clone().unwrap_or_default();
-        let (alive, mut snapshots) = (self.alive(), self.inner.links.retention.snapshots());
-        snapshots.retain(|id, _| matched.contains_key(id));
-        let followers = matched.iter().filter(|(id, _)| **id != self.inner.joining.id && alive.contains(id));
-        followers.filter_map(|(id, last)| last.map(|last| last.index).max(snapshots.get(id).copied())).collect()
     }
 }
 
-/// How far to purge. Followers before `too_old` do not count.
-fn purgeable(wanted: u64, followers: Vec<u64>, too_old: Option<u64>) -> u64 {
-    followers.into_iter().filter(|position| Some(*position) >= too_old).fold(wanted, u64::min)
+/// Shortens the log, in memory and on disk.
+pub(super) struct Trimmer<'a> {
+    raft: &'a Raft,
+    /// `raft_trailing_logs`, if it is set.
+    trailing: Option<u64>,
+    plan: Plan,
+}
+
+/// What follows from a checkpoint. Each purge costs a sync, so this does not move with every write.
+#[derive(Default)]
+struct Plan {
+    checkpoint: Option<LogId>,
+    /// The last entry that leaves the memory.
+    evict: Option<u64>,
+    /// The last entry that leaves the disk, unless a follower needs it.
+    purge: Option<u64>,
+    /// The most bytes of log for a follower that catches up.
+    budget: u64,
+    /// The same for one that is away. So much is cheaper to send than a snapshot.
+    absent_budget: u64,
+}
+
+impl<'a> Trimmer<'a> {
+    pub(super) fn new(raft: &'a Raft, trailing: u64) -> Self {
+        Trimmer { raft, trailing: (trailing < i64::MAX.unsigned_abs()).then_some(trailing), plan: Plan::default() }
+    }
+
+    /// Takes the newest checkpoint on disk. Returns `false` if raft has stopped.
+    pub(super) async fn trim(&mut self, checkpoint: LogId) -> bool {
+        let super::Inner { wal, links, raft, .. } = &*self.raft.inner;
+        if self.plan.checkpoint != Some(checkpoint) {
+            self.plan = self.plan_for(checkpoint).await;
+        }
+        if let Some(upto) = self.plan.evict {
+            wal.evict(upto, to_position(&checkpoint));
+        }
+        let unneeded = match wal.writable() {
+            Ok(()) => self.plan.purge.unwrap_or(0).min(self.oldest_follower().unwrap_or(u64::MAX)),
+            // On a full disk, new entries come first.
+            Err(_) => self.plan.purge.max(self.plan.evict).unwrap_or(0),
+        };
+        let upto = unneeded.max(links.retention.unreadable.load(Ordering::Relaxed)).min(checkpoint.index);
+        upto <= links.retention.purged.fetch_max(upto, Ordering::Relaxed)
+            || raft.trigger().purge_log(upto).await.is_ok()
+    }
+
+    async fn plan_for(&self, checkpoint: LogId) -> Plan {
+        let super::Inner { wal, links, .. } = &*self.raft.inner;
+        let room = wal.available_bytes().await.map(|free| free.saturating_add(wal.disk_bytes_from(0)));
+        let view = self.raft.view();
+        let state = view.state.total_bytes();
+        let budget = links.retention.limits.budget(state, room);
+        // A later checkpoint can find nothing more to evict, while a follower has held up the purge.
+        let evict = wal.index_keeping(links.retention.limits.keep).max(self.plan.evict);
+        let purge = self.trailing.map_or(evict, |trailing| {
+            view.applied_index().and_then(|newest| newest.checked_sub(trailing)).max(wal.index_keeping_on_disk(budget))
+        });
+        let absent_budget = if self.trailing.is_some() { 0 } else { budget.min(state / 2) };
+        Plan { checkpoint: Some(checkpoint), evict, purge, budget, absent_budget }
+    }
+
+    /// Notes the progress of the followers. Returns the lowest position of those for which the log is kept.
+    fn oldest_follower(&self) -> Option<u64> {
+        let super::Inner { world, wal, links, raft, joining, .. } = &*self.raft.inner;
+        let retention = &links.retention;
+        let now = world.clock.now();
+        let alive = self.raft.alive();
+        let matched = raft.data_metrics().borrow_watched().replication.clone().unwrap_or_default();
+        let mut followers = retention.followers.locked();
+        followers.retain(|id, _| matched.contains_key(id));
+        let kept = matched.iter().filter(|(id, _)| **id != joining.id).filter_map(|(id, last)| {
+            let follower = followers.entry(*id).or_default();
+            let position = follower.position.max(last.map(|last| last.index))?;
+            let has_advanced = follower.position.replace(position) < Some(position);
+            let backlog = wal.disk_bytes_from(position + 1);
+            // Heartbeats do not show this, because they can time out on a link that is full.
+            if follower.transfer.strong_count() > 0 || (has_advanced && backlog > retention.limits.checkpoint) {
+                follower.catches_up_until = now + limits::CATCH_UP_TIMEOUT;
+            }
+            let budget = if now < follower.catches_up_until {
+                self.plan.budget
+            } else if alive.contains(id) {
+                self.plan.absent_budget.max(retention.limits.follower)
+            } else {
+                self.plan.absent_budget
+            };
+            (position >= retention.purged.load(Ordering::Relaxed) && backlog <= budget).then_some(position)
+        });
+        kept.min()
+    }
 }
 
 #[cfg(test)]
@@ -101,10 +230,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_log_waits_for_a_follower_unless_it_is_too_far_behind() {
-        assert_eq!(purgeable(100, vec![], None), 100);
-        assert_eq!(purgeable(100, vec![120, 70], None), 70);
-        assert_eq!(purgeable(100, vec![120, 70, 30], Some(50)), 70);
-        assert_eq!(purgeable(100, vec![120, 30], Some(50)), 100);
+    fn the_budget_follows_the_state_and_the_free_space() {
+        let limits = LogLimits { keep: 8, checkpoint: 32, follower: 48, retained: 1_000, max: 256 };
+        assert_eq!([1, 2_000].map(|state| limits.budget(state, None)), [1_000, 8_000]);
+        assert_eq!([100_000, 6_000, 1_000].map(|room| limits.budget(2_000, Some(room))), [8_000, 2_000, 48]);
     }
 }

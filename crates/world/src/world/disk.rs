@@ -87,6 +87,10 @@ pub trait Disk: Send + Sync {
     fn open_files(&self) -> usize {
         usize::MAX
     }
+    /// The bytes that can still be written in a directory. `None` if the disk does not know.
+    async fn available_bytes(&self, _dir: &Path) -> io::Result<Option<u64>> {
+        Ok(None)
+    }
     /// Locks a file, and creates it if necessary. `WouldBlock` if another process has the lock.
     async fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>>;
     /// The creation time of a file, to the millisecond. No program can set this time, so a copy has a later one. `None`

@@ -257,6 +257,11 @@ impl Testbed {
         file.unwrap().write_at(0, text.into()).await.unwrap();
     }
 
+    pub async fn damage_file(&self, name: &'static str, path: &Path, offset: u64) {
+        let file = self.host(name).world.disk.open(path, OpenMode::Write).await;
+        file.unwrap().write_at(offset, vec![0xff; 100]).await.unwrap();
+    }
+
     /// The next process of a server continues alone.
     pub async fn prepare_recovery(&self, name: &'static str) {
         let id = self.read_file(name, "node-id").await;

@@ -24,6 +24,8 @@ const RETRANSMISSION: Duration = Duration::from_millis(200);
 pub enum Link {
     Open,
     Slow(Duration),
+    /// Each connection carries so many bytes in a second.
+    Narrow(u32),
     /// Datagrams are lost, and connections stand still.
     Cut,
     /// A connection ends in place of its next segment.
@@ -74,6 +76,9 @@ impl Site {
             while let Some((arrival, segment)) = segments.recv().await {
                 if arrival > self.now() {
                     self.sleep_until(arrival).await;
+                }
+                if let Link::Narrow(rate) = self.link(from, to) {
+                    self.sleep(Duration::from_secs(segment.len() as u64) / rate).await;
                 }
                 self.await_link(from, to).await;
                 if segment.is_empty() || self.link(from, to) == Link::Reset || sink.write_all(&segment).await.is_err() {

@@ -26,7 +26,7 @@ pub fn collect(figures: &Figures) -> Vec<Metric> {
         ("quorate_raft_committed_index", "The last entry that a majority has.", Gauge(raft.committed.index)),
         ("quorate_raft_applied_index", "The last entry that is in this server's state.", Gauge(raft.applied.index)),
         ("quorate_log_last_index", "The last entry of this server's log.", Gauge(raft.last.index)),
-        ("quorate_log_bytes", "Bytes of the entries in the log. A checkpoint removes them.", Gauge(raft.log_bytes)),
+        ("quorate_log_bytes", "Bytes of the entries in memory. A checkpoint removes them.", Gauge(raft.log_bytes)),
         ("quorate_log_appended_bytes_total", "Bytes of all entries appended.", Counter(raft.appended_bytes)),
         ("quorate_log_sync_seconds", "Time of the log's writes, each synced to the disk.", Timer(raft.syncs)),
         ("quorate_checkpoint_index", "The last entry that the checkpoint on disk holds.", Gauge(raft.checkpoint.index)),
@@ -88,12 +88,30 @@ pub fn fitness(raft: &Raft, relayed: u64) -> [Metric; 3] {
     .map(|(name, help, value)| Metric::one(name, help, value))
 }
 
-/// Why this server lags.
+/// Why this server lags, and what it does for followers that lag.
 pub fn catch_up(raft: &Raft) -> Vec<Metric> {
     let lag = raft.lag();
     let sample = |cause: &Lag| ([("cause", cause.label().into())].into(), Gauge((lag == Some(*cause)).into()));
     let help = "1 for the cause for which this server is not current, else 0.";
-    vec![Metric { name: "quorate_raft_lag_cause", help, samples: Lag::ALL.iter().map(sample).collect() }]
+    let stats = raft.retention_stats();
+    vec![
+        Metric { name: "quorate_raft_lag_cause", help, samples: Lag::ALL.iter().map(sample).collect() },
+        Metric::one(
+            "quorate_log_disk_bytes",
+            "Bytes of the entries on disk, also those for followers.",
+            Gauge(stats.disk_bytes),
+        ),
+        Metric::one(
+            "quorate_log_read_failures_total",
+            "Failures to read entries for a follower.",
+            Counter(stats.read_failures),
+        ),
+        Metric::one(
+            "quorate_raft_snapshots_sent_total",
+            "Snapshots that this server has begun to send.",
+            Counter(stats.snapshots_sent),
+        ),
+    ]
 }
 
 pub fn checkpoint(store: &dyn CheckpointStore) -> Metric {

@@ -87,8 +87,12 @@ impl FrameHeader {
     /// The frame header at `offset`, if it is valid there. A valid header proves that the write of this batch had
     /// begun, even if its body is damaged.
     pub(super) fn read(segment: &[u8], offset: u64, salt: u64) -> Option<FrameHeader> {
-        let start = usize::try_from(offset).ok()?;
-        let header = segment.get(start..)?.get(..FRAME_HEADER)?;
+        Self::decode(segment.get(usize::try_from(offset).ok()?..)?, offset, salt)
+    }
+
+    /// The same for bytes that were read from `offset` on.
+    pub(super) fn decode(bytes: &[u8], offset: u64, salt: u64) -> Option<FrameHeader> {
+        let header = bytes.get(..FRAME_HEADER)?;
         let belongs = header[..4] == FRAME_MAGIC && u64_at(header, 8) == salt && u64_at(header, 16) == offset;
         if !belongs || u32_at(header, 4) != crc32c::crc32c(&header[8..]) {
             return None;

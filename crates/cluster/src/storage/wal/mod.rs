@@ -1,10 +1,11 @@
 //! The write-ahead log. It stores entries, the vote, and the positions of the last purged and the last committed entry,
 //! and survives any crash.
 //!
-//! The log is in memory and on disk, and reads use only the memory. A change is visible at once. Its callback is called
-//! when the change is on disk, in the order of the calls. The log never interprets an entry, never retries a failed
-//! sync, and never guesses: if recovery cannot prove that the files contain the synced log, it refuses to start and
-//! says why.
+//! The log is in memory and on disk, and only evicted entries are read from the disk. A change is visible at once. Its
+//! callback is called when the change is on disk, in the order of the calls.
+//!
+//! The log never interprets an entry, never retries a failed sync, and never guesses: if recovery cannot prove that the
+//! files contain the synced log, it refuses to start and says why.
 //!
 //! Start with [`Wal`]. Then read `writer` (writes one frame after the other), `recover` (reads the log at the start)
 //! and `segment` (creates and reuses files). `frame` and `record` are the format. `tail` is the log in memory, `ledger`
@@ -58,11 +59,17 @@
 //! removes it. A single copy cannot tell the difference. The other servers can, because raft does not elect a server
 //! whose log is behind.
 //!
+//! # Evicted entries
+//! Entries that a checkpoint has replaced can leave the memory, and stay on disk for a follower (`extents`). On disk an
+//! eviction is a purge whose files are removed later. So recovery never reads them: they cost a restart neither time
+//! nor memory, and do not survive it.
+//!
 //! # When the disk is full
 //! The next segment is ready before the current one is full. If the disk has no room for the next segment,
 //! [`Wal::writable`] returns an error, and the server refuses new writes. Accepted writes still have room. A batch that
 //! has no room waits until there is some.
 
+mod extents;
 mod frame;
 mod latency;
 mod ledger;
@@ -75,7 +82,7 @@ mod tail;
 mod tests;
 mod writer;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -83,10 +90,11 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tokio::sync::mpsc;
 
+use self::extents::Extents;
 use self::latency::Latency;
 use self::ledger::Ledger;
 use self::record::Record;
-use self::segment::{Keeper, MIN_CAPACITY};
+use self::segment::{Keeper, MIN_CAPACITY, Order};
 use self::shared::Shared;
 use self::tail::Tail;
 use self::writer::Writer;
@@ -154,6 +162,10 @@ pub struct Wal {
 }
 
 struct Handle {
+    world: World,
+    dir: PathBuf,
+    /// Weak, because the keeper ends with the writer.
+    keeper: mpsc::WeakUnboundedSender<Order>,
     shared: Arc<Shared>,
     segment_bytes: usize,
     max_entry: usize,
@@ -204,9 +216,10 @@ impl Wal {
             keeper.retire(sequence).await;
         }
         let ((orders, ordered), clock) = (mpsc::unbounded_channel(), world.clock.clone());
+        let to_keeper = orders.downgrade();
         let (shared, writer) = match found.log {
             Some(log) => {
-                let shared = Arc::new(Shared::new(log.tail));
+                let shared = Arc::new(Shared::new(log.tail, log.extents));
                 let writer =
                     Writer::start(shared.clone(), log.ledger, log.segment, log.end, log.batch, orders, clock).await?;
                 (shared, writer)
@@ -215,7 +228,7 @@ impl Wal {
                 let segment = keeper.prepare(1).await?;
                 let mut ledger = Ledger::default();
                 ledger.begin(1);
-                let shared = Arc::new(Shared::new(Tail::default()));
+                let shared = Arc::new(Shared::new(Tail::default(), Extents::default()));
                 let writer =
                     Writer::start(shared.clone(), ledger, segment, frame::FIRST_FRAME, 1, orders, clock).await?;
                 (shared, writer)
@@ -233,7 +246,17 @@ impl Wal {
         let max_entry = writer::max_record(capacity);
         let segment_bytes = usize::try_from(capacity).unwrap_or(usize::MAX);
         let writer = Mutex::new(Some(writer));
-        Ok(Wal { handle: Arc::new(Handle { shared, segment_bytes, max_entry, latency, writer }) })
+        let handle = Handle {
+            world: world.clone(),
+            dir: dir.into(),
+            keeper: to_keeper,
+            shared,
+            segment_bytes,
+            max_entry,
+            latency,
+            writer,
+        };
+        Ok(Wal { handle: Arc::new(handle) })
     }
 
     pub fn segment_bytes(&self) -> usize {
@@ -249,7 +272,7 @@ impl Wal {
         self.shared().lock().tail.last()
     }
 
-    /// The last purged entry.
+    /// The last purged or evicted entry.
     pub fn purged(&self) -> Option<Position> {
         self.shared().lock().tail.purged
     }
@@ -303,10 +326,63 @@ impl Wal {
     /// a snapshot was installed. Then the log is empty and continues after this position. If the log is already purged
     /// up to a later entry, nothing changes.
     pub fn purge(&self, upto: Position, done: Done) {
+        let unneeded = {
+            let extents = &mut self.shared().lock().extents;
+            extents.discard(upto.index);
+            extents.release(Vec::new())
+        };
+        // The files of evicted entries do not wait for the writer, which may be waiting for their room.
+        if let Some(keeper) = self.handle.keeper.upgrade() {
+            unneeded.into_iter().for_each(|sequence| _ = keeper.send(Order::Retire(sequence)));
+        }
         self.shared().change([Record::Purge { upto: Some(upto), oldest: 0 }], done);
     }
 
-    /// The size of all entries: their payloads, and 38 bytes for each.
+    /// Frees the memory of the entries up to an index, as far as they are on disk and in a durable `checkpoint`. Until
+    /// they are purged, [`Wal::read_evicted`] returns them.
+    pub(crate) fn evict(&self, upto: u64, checkpoint: Position) {
+        let state = self.shared().lock();
+        // A snapshot can be of another log than this one, and so can the files while a truncation is queued.
+        let is_in_log = |at: Position| state.tail.position(at.index) == Some(at);
+        let written = state.extents.written.filter(|written| is_in_log(*written) && is_in_log(checkpoint));
+        let upto = written.and_then(|written| state.tail.position(upto.min(written.index).min(checkpoint.index)));
+        drop(state);
+        if upto.is_some() {
+            self.shared().change([Record::Purge { upto, oldest: 0 }], Box::new(|_| ()));
+        }
+    }
+
+    /// Some evicted entries from this index on. None if that entry is in memory or purged.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if they cannot be read. The log itself still works then.
+    pub(crate) async fn read_evicted(&self, start: u64) -> Result<Vec<LogEntry>> {
+        let find = || self.shared().lock().extents.find(start);
+        let evicted = self.purged().filter(|evicted| start <= evicted.index);
+        let Some((evicted, extent)) = evicted.zip(find()) else { return Ok(Vec::new()) };
+        match extent.read(&self.handle.world, &self.handle.dir, start..evicted.index + 1).await {
+            // A purge has taken the file away meanwhile.
+            Err(_) if find().is_none() => Ok(Vec::new()),
+            read => read,
+        }
+    }
+
+    /// About how much of the disk the entries from this index on take, also evicted ones.
+    pub(crate) fn disk_bytes_from(&self, index: u64) -> u64 {
+        self.shared().lock().extents.bytes_from(index)
+    }
+
+    /// [`Wal::index_keeping`] for the bytes on disk.
+    pub(crate) fn index_keeping_on_disk(&self, bytes: u64) -> Option<u64> {
+        self.shared().lock().extents.index_keeping(bytes)
+    }
+
+    /// The free space of the log's disk, if that is known.
+    pub(crate) async fn available_bytes(&self) -> Option<u64> {
+        self.handle.world.disk.available_bytes(&self.handle.dir).await.ok()?
+    }
+
+    /// The size of the entries in memory: their payloads, and 38 bytes for each.
     pub fn bytes(&self) -> u64 {
         self.shared().lock().tail.bytes()
     }

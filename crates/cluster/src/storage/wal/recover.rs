@@ -7,6 +7,7 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use super::extents::Extents;
 use super::frame::{self, ALIGN, FIRST_FRAME, FrameHeader, HeaderFault, SegmentHeader};
 use super::ledger::Ledger;
 use super::record::Record;
@@ -31,6 +32,7 @@ pub(super) struct Found {
 pub(super) struct Log {
     pub(super) tail: Tail,
     pub(super) ledger: Ledger,
+    pub(super) extents: Extents,
     pub(super) segment: Segment,
     pub(super) end: u64,
     pub(super) batch: u64,
@@ -104,15 +106,16 @@ impl Reader<'_> {
             return damage("it does not say which segments belong to it");
         };
         let (mut tail, mut ledger) = (Tail::default(), Ledger::default());
+        let mut extents = Extents::default();
         let mut before: Option<Contents> = None;
         for sequence in oldest..sequence {
             let contents = self.read(sequence).await?;
             contents.follows(before.as_ref())?;
-            contents.replay(&mut tail, &mut ledger)?;
+            contents.replay(&mut tail, &mut ledger, &mut extents)?;
             before = Some(contents.without_records());
         }
         newest.follows(before.as_ref())?;
-        newest.replay(&mut tail, &mut ledger)?;
+        newest.replay(&mut tail, &mut ledger, &mut extents)?;
         let purged = tail.purged.map(|purged| purged.index);
         if tail.first_index().is_some_and(|first| purged.is_some_and(|purged| purged.checked_add(1) != Some(first))) {
             return damage("the entries after the last purge are missing");
@@ -122,7 +125,10 @@ impl Reader<'_> {
         tail.committed = tail.committed.filter(|committed| Some(committed.index) <= last);
         let Some(batch) = newest.next_batch() else { return damage("it holds no batch") };
         self.settle(&newest).await?;
-        Ok(Log { tail, ledger, end: newest.end, batch, segment: newest.segment })
+        if let Some(upto) = purged {
+            extents.discard(upto);
+        }
+        Ok(Log { tail, ledger, extents, end: newest.end, batch, segment: newest.segment })
     }
 
     /// Syncs the last batch again, because it may be only in the page cache. Writing the same bytes again is safe.
@@ -234,9 +240,11 @@ impl Contents {
         Err(damaged(&before.segment.path, before.end, "a synced batch cannot be read: the next segment begins later"))
     }
 
-    fn replay(&self, tail: &mut Tail, ledger: &mut Ledger) -> Result<()> {
+    fn replay(&self, tail: &mut Tail, ledger: &mut Ledger, extents: &mut Extents) -> Result<()> {
         ledger.begin(self.segment.header.sequence);
-        for frame in &self.frames {
+        let ends = self.frames.iter().skip(1).map(|next| next.offset).chain([self.end]);
+        for (frame, end) in self.frames.iter().zip(ends) {
+            extents.add(self.segment.header, frame.offset..end, &frame.records);
             for record in &frame.records {
                 ledger.note(record);
                 let gap = |_| damaged(&self.segment.path, frame.offset, "an entry does not follow the one before it");

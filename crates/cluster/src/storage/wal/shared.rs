@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use super::extents::Extents;
 use super::record::Record;
 use super::tail::{Gap, Tail, weight};
 use super::{Done, Durable, Position};
@@ -38,6 +39,7 @@ pub(super) struct Shared {
 
 pub(super) struct State {
     pub(super) tail: Tail,
+    pub(super) extents: Extents,
     /// What the writer has synced.
     pub(super) durable: Durable,
     pub(super) appended: u64,
@@ -49,9 +51,10 @@ pub(super) struct State {
 }
 
 impl Shared {
-    pub(super) fn new(tail: Tail) -> Self {
+    pub(super) fn new(tail: Tail, extents: Extents) -> Self {
         let state = State {
             tail,
+            extents,
             durable: Durable::default(),
             appended: 0,
             failure: None,

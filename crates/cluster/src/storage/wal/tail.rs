@@ -71,6 +71,11 @@ impl Tail {
         self.entries.front().map(|held| held.entry.at.index)
     }
 
+    pub(super) fn position(&self, index: u64) -> Option<Position> {
+        let offset = usize::try_from(index.checked_sub(self.first_index()?)?).ok()?;
+        self.entries.get(offset).map(|held| held.entry.at)
+    }
+
     /// The entries with `start <= index < end`.
     pub(super) fn range(&self, start: u64, end: u64) -> Vec<LogEntry> {
         let from = start.checked_sub(1).map_or(0, |before| self.count_through(before));

@@ -112,13 +112,15 @@ impl Writer {
         })?;
         self.shared.syncs.add(self.clock.now().since(begun));
         self.shared.lock().durable = self.ledger.durable(self.batch);
+        self.shared.lock().extents.add(self.segment.header, self.end..self.end + len, records);
         self.end += len;
         self.batch += 1;
         if first {
             self.order_next();
         }
         // The purge record is on disk now, so the files can be removed.
-        for sequence in self.ledger.release() {
+        let unneeded = self.shared.lock().extents.release(self.ledger.release());
+        for sequence in unneeded {
             self.order(Order::Retire(sequence));
         }
         Ok(())

@@ -173,6 +173,12 @@ impl Disk for RealDisk {
         .await
     }
 
+    async fn available_bytes(&self, dir: &Path) -> io::Result<Option<u64>> {
+        let dir = dir.to_path_buf();
+        let space = off_thread(move || platform::space(&dir)).await?;
+        Ok((space.total > 0).then_some(space.available))
+    }
+
     async fn make_private(&self, path: &Path) -> io::Result<bool> {
         let path = path.to_path_buf();
         off_thread(move || platform::make_private(&path)).await

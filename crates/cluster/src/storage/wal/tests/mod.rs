@@ -3,6 +3,7 @@
 mod crash;
 mod damage;
 mod disk;
+mod eviction;
 mod golden;
 mod space;
 
