@@ -218,6 +218,14 @@ pub(crate) const FITNESS_POLL: Duration = Duration::from_millis(250);
 pub(crate) const SLOW_SYNC: Duration = Duration::from_secs(2);
 /// How long that counts if no other write follows.
 pub(crate) const SLOW_SYNC_MEMORY: Duration = Duration::from_secs(10);
+/// A leader hands over only if its disk stays that slow for this long, because a busy disk has single slow writes.
+pub(crate) const SLOW_SYNC_GRACE: Duration = Duration::from_secs(2);
+/// A slow leader hands over only to servers whose slowest recent write was this many times quicker.
+pub(crate) const SUCCESSOR_SPEEDUP: u32 = 4;
+/// A quicker write keeps no server from succeeding a leader: [`SLOW_SYNC`] divided by [`SUCCESSOR_SPEEDUP`].
+pub(crate) const BUSY_SYNC: Duration = Duration::from_millis(500);
+/// How long a slower one does. Above [`SLOW_SYNC_MEMORY`], so that the leader forgets a common stall first.
+pub(crate) const BUSY_SYNC_MEMORY: Duration = Duration::from_secs(12);
 /// While a write of its log has waited this long, a server is no successor. It is below [`SLOW_SYNC`], because a follower
 /// begins a write later than its leader: if all disks stall together, the leader must stay.
 pub(crate) const SUCCESSOR_STALL: Duration = Duration::from_secs(1);
@@ -227,6 +235,8 @@ pub(crate) const DISK_STALL: Duration = Duration::from_secs(5);
 pub(crate) const DISK_HALT: Duration = Duration::from_secs(60);
 /// A leader hands over if an entry is not committed in this time, because its own network may be the cause.
 pub(crate) const COMMIT_STALL: Duration = Duration::from_secs(5);
+/// Unless it commits this many bytes in a second meanwhile. Then the entry only waits behind others.
+pub(crate) const OVERLOAD_COMMIT_RATE: u64 = 512 * KIB as u64;
 /// A forwarded write has stalled after this time. Far above two round trips and a sync.
 pub(crate) const FORWARD_STALL: Duration = Duration::from_secs(3);
 /// How long a server then avoids its link to that leader.

@@ -3,6 +3,8 @@
 //! Raft replaces only a leader that is silent. One with a full, stuck or slow disk, or with a slow network, still sends
 //! heartbeats. So it hands over, if the other servers can work without it. Otherwise it stays, because it can still
 //! answer reads and tell writers the cause. A server with such a disk also lets the others begin elections first.
+//!
+//! Overload makes a leader slow too, but would do the same to the next one. So a successor must be clearly fitter.
 
 use std::fmt;
 use std::pin::Pin;
@@ -18,6 +20,7 @@ use super::message::{Role, RoleRequest, call};
 use super::{Inner, Raft, Server, no_leader};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::state::ISOLATION_VERSION;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
 
@@ -101,6 +104,19 @@ impl Inner {
         }
     }
 
+    /// The slowest write that a server may have had lately, to do better than this one with its fault.
+    fn successor_latency(&self, fault: &Unfit) -> Duration {
+        match fault {
+            // It has no room, so a slow disk is better.
+            Unfit::Unwritable(_)
+                if self.wal.writable().is_err() || self.wal.bytes() > self.links.retention.limits.max =>
+            {
+                Duration::MAX
+            }
+            _ => self.wal.latency() / limits::SUCCESSOR_SPEEDUP,
+        }
+    }
+
     /// What is wrong with the disk of this server.
     pub(super) fn disk_fault(&self) -> Option<Unfit> {
         let slow = || Some(self.wal.latency()).filter(|time| *time >= limits::SLOW_SYNC).map(Unfit::SlowDisk);
@@ -142,11 +158,18 @@ impl Raft {
     /// What this server tells another one about itself.
     pub(super) async fn role(&self, RoleRequest { leader }: RoleRequest) -> Role {
         let fit_peers = match leader {
-            Some(leader) => self.survey(|id| id != leader, None).await.fit().count(),
+            Some(leader) => {
+                self.survey(|id| id != leader, None).await.within(self.inner.wal.peak_latency()).fit().count()
+            }
             None => 0,
         };
-        let unfit = self.inner.disk_fault().is_some() || self.inner.wal.stall() >= limits::SUCCESSOR_STALL;
-        Role { read_replica: self.inner.read_replica, unfit, stalled: self.has_stalled_writes(), fit_peers }
+        let Inner { wal, links, read_replica, .. } = &*self.inner;
+        // If its checkpoints fall behind too, it would soon hand over again.
+        let has_long_log = wal.bytes() > links.retention.limits.max / 2;
+        let unfit = self.inner.disk_fault().is_some() || wal.stall() >= limits::SUCCESSOR_STALL || has_long_log;
+        let is_understood = self.view().state.cluster_version() >= ISOLATION_VERSION;
+        let peak_sync = if is_understood { wal.peak_latency().as_millis() as u64 } else { 0 };
+        Role { read_replica: *read_replica, unfit, stalled: self.has_stalled_writes(), fit_peers, peak_sync }
     }
 
     /// The term in which this server leads, also before it is ready. With a slow network it may never be.
@@ -177,10 +200,12 @@ impl Raft {
     }
 
     /// A follower may reach a majority of which this leader is cut off.
-    async fn successor(&self) -> Option<Uuid> {
-        let survey = self.survey_followers(None).await;
+    async fn successor(&self, latency: Duration) -> Option<Uuid> {
+        let survey = self.survey_followers(None).await.within(latency);
         match survey.successor() {
-            None if survey.fit().count() > 0 => self.survey_followers(Some(self.inner.joining.id)).await.successor(),
+            None if survey.fit().count() > 0 => {
+                self.survey_followers(Some(self.inner.joining.id)).await.within(latency).successor()
+            }
             found => found,
         }
     }
@@ -188,9 +213,10 @@ impl Raft {
     /// Hands over the lead. Returns whether there was a successor.
     async fn resign(&self, term: u64, why: &Unfit) -> bool {
         let fitness = &self.inner.fitness;
-        let Some(to) = self.successor().await.filter(|_| self.elected_in() == Some(term)) else {
+        let latency = self.inner.successor_latency(why);
+        let Some(to) = self.successor(latency).await.filter(|_| self.elected_in() == Some(term)) else {
             if !fitness.stays.swap(true, Relaxed) {
-                tracing::warn!(%why, "this server is not fit to lead, but the others cannot work without it");
+                tracing::warn!(%why, "this server is not fit to lead, but the others would do no better without it");
             }
             return false;
         };
@@ -210,6 +236,12 @@ struct Survey {
 }
 
 impl Survey {
+    /// Leaves out the servers that have had a slower write lately.
+    fn within(mut self, latency: Duration) -> Survey {
+        self.answers.retain(|(_, role)| Duration::from_millis(role.peak_sync) <= latency);
+        self
+    }
+
     fn fit(&self) -> impl Iterator<Item = &(Server, Role)> {
         self.answers.iter().filter(|(_, role)| !role.unfit && !role.read_replica)
     }
@@ -249,6 +281,8 @@ struct NetworkMonitor {
     commits: Commits,
     /// The same for entries that wait to be applied.
     applies: Commits,
+    /// The bytes that were not committed when the wait for the awaited entry began.
+    queued: u64,
     /// When to ask the followers next.
     next_survey: Instant,
     /// Until then this server does not resign for its network again.
@@ -256,6 +290,11 @@ struct NetworkMonitor {
 }
 
 impl NetworkMonitor {
+    /// Until the followers have forgotten the writes that stall now.
+    fn postpone_survey(&mut self, now: Instant) {
+        self.next_survey = now + limits::FORWARD_STALL + limits::FORWARD_STALL_MEMORY;
+    }
+
     async fn check(&mut self, raft: &Raft, now: Instant) -> Option<Unfit> {
         let [last, committed, applied] = {
             let metrics = raft.inner.raft.data_metrics();
@@ -263,19 +302,26 @@ impl NetworkMonitor {
             [metrics.last_log, metrics.cluster_committed, metrics.last_applied].map(|id| id.map(|id| id.index))
         };
         let (wait, has_majority) = (self.commits.wait(last, committed, now), raft.hears_majority());
+        let wal = &raft.inner.wal;
+        let bytes_after = |index: Option<u64>| wal.bytes_after(index.unwrap_or(0));
+        let queued = bytes_after(committed).saturating_sub(bytes_after(self.commits.awaited.map(|(index, _)| index)));
+        if wait.is_zero() {
+            self.queued = queued;
+        }
         if !has_majority {
             self.commits = Commits::default();
         }
         // Then forwarded writes have another reason to stall.
         let is_slow = wait.max(self.applies.wait(last, applied, now)) >= limits::FORWARD_STALL / 2;
         if !has_majority || is_slow || raft.inner.backlog.is_waiting() {
-            self.next_survey = now + limits::FORWARD_STALL + limits::FORWARD_STALL_MEMORY;
+            self.postpone_survey(now);
         }
         if now < self.paused {
             return None;
         }
         if wait >= limits::COMMIT_STALL {
-            return Some(Unfit::SlowCommits);
+            let is_overloaded = self.queued.saturating_sub(queued) >= wait.as_secs() * limits::OVERLOAD_COMMIT_RATE;
+            return (!is_overloaded).then_some(Unfit::SlowCommits);
         }
         if now < self.next_survey {
             return None;
@@ -289,9 +335,19 @@ impl NetworkMonitor {
 pub(super) async fn run(raft: Raft) {
     let inner = &*raft.inner;
     let (mut network, mut resigned_in) = (NetworkMonitor::default(), None);
+    let mut disk_was_fit = inner.started;
     loop {
+        let slept = inner.world.clock.now();
         inner.world.sleep(limits::FITNESS_POLL).await;
         let (disk, now) = (inner.disk_fault(), inner.world.clock.now());
+        if disk.is_none() {
+            disk_was_fit = now;
+        }
+        // The time that this thread has spent on other work says nothing about the network.
+        if now.since(slept) >= limits::FORWARD_STALL / 2 {
+            network.commits = Commits::default();
+            network.postpone_survey(now);
+        }
         let leaderless = inner.links.contact.heard().unwrap_or_else(|| now.since(inner.started));
         // If all servers have a full disk, one of them must still lead, for the reads.
         inner.set_timers(disk.is_none() || leaderless >= limits::LOST);
@@ -301,7 +357,13 @@ pub(super) async fn run(raft: Raft) {
             Some(_) if disk.is_none() => network.check(&raft, now).await,
             _ => {
                 (network.commits, network.applies) = Default::default();
-                disk
+                // A slow disk delays forwarded writes too.
+                if disk.is_some() {
+                    network.postpone_survey(now);
+                }
+                disk.filter(|fault| {
+                    !matches!(fault, Unfit::SlowDisk(_)) || now.since(disk_was_fit) >= limits::SLOW_SYNC_GRACE
+                })
             }
         };
         match term.zip(fault) {
@@ -337,7 +399,7 @@ mod tests {
             let answer = |(number, &(unfit, stalled)): (u64, &(bool, bool))| {
                 let (id, member) = (Uuid::from_u128(number.into()), Default::default());
                 let server = Server { id, member, leader: false, voter: true, last_index: number };
-                (server, Role { read_replica: false, unfit, stalled, fit_peers: 0 })
+                (server, Role { read_replica: false, unfit, stalled, fit_peers: 0, peak_sync: 0 })
             };
             let survey = Survey { majority: 3, answers: (1..).zip(roles).map(answer).collect() };
             (survey.successor().map(|id| id.as_u128()), survey.blames_the_leader())
@@ -353,7 +415,7 @@ mod tests {
         let successor = |fit_peers| {
             let server =
                 Server { id: Uuid::nil(), member: Default::default(), leader: false, voter: true, last_index: 1 };
-            let role = Role { read_replica: false, unfit: false, stalled: false, fit_peers };
+            let role = Role { read_replica: false, unfit: false, stalled: false, fit_peers, peak_sync: 0 };
             Survey { majority: 3, answers: vec![(server, role)] }.successor()
         };
         assert_eq!([1, 2].map(successor), [None, Some(Uuid::nil())]);

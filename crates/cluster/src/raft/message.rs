@@ -579,13 +579,17 @@ pub(super) struct Role {
     /// How many other voters it reaches that are fit to lead, apart from the leader that asks.
     #[serde(default)]
     pub fit_peers: usize,
+    /// The time of the slowest recent write of its log, in milliseconds. 0 if it was quick, and before cluster version 10.
+    #[serde(default)]
+    pub peak_sync: u64,
 }
 
 impl Stored for Role {
     const NAME: &'static str = "role";
-    const VERSION: u8 = 2;
+    const VERSION: u8 = 3;
     const OLDEST: u8 = 1;
-    const GROWN: &'static [Grown] = &[Grown { name: "Role", until: 1, fields: 1 }];
+    const GROWN: &'static [Grown] =
+        &[Grown { name: "Role", until: 1, fields: 1 }, Grown { name: "Role", until: 2, fields: 4 }];
 }
 
 /// An empty message.
@@ -671,8 +675,11 @@ mod tests {
 
     #[test]
     fn a_fit_server_tells_its_role_as_earlier_releases_do() {
-        let version =
-            |unfit| codec::version(&seal(&Role { read_replica: true, unfit, stalled: false, fit_peers: 0 }).unwrap());
+        let version = |unfit| {
+            codec::version(
+                &seal(&Role { read_replica: true, unfit, stalled: false, fit_peers: 0, peak_sync: 0 }).unwrap(),
+            )
+        };
         assert_eq!((version(false), version(true)), (1, 2));
     }
 

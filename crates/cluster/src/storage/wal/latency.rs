@@ -1,5 +1,6 @@
 //! How long the writes of the log take. A write that never returns counts, too, which a histogram would not show.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,11 +19,29 @@ struct Writes {
     current: Option<Instant>,
     /// When the last one ended, and how long it took.
     last: (Instant, Duration),
+    /// The same for the recent writes that no later one has exceeded, the slowest first. Quick ones are left out.
+    peaks: VecDeque<(Instant, Duration)>,
 }
 
 impl Writes {
     fn stall(&self, now: Instant) -> Duration {
         self.current.map_or(Duration::ZERO, |began| now.since(began))
+    }
+
+    fn end(&mut self, now: Instant) {
+        let took = self.stall(now);
+        self.current = None;
+        self.last = (now, took);
+        if took >= limits::BUSY_SYNC {
+            self.peaks.retain(|(ended, peak)| *peak > took && now.since(*ended) < limits::BUSY_SYNC_MEMORY);
+            self.peaks.push_back(self.last);
+        }
+    }
+
+    fn peak(&self, now: Instant) -> Duration {
+        let ended = self.peaks.iter().find(|(ended, _)| now.since(*ended) < limits::BUSY_SYNC_MEMORY);
+        let running = Some(self.stall(now)).filter(|stall| *stall >= limits::BUSY_SYNC);
+        running.max(ended.map(|(_, took)| *took)).unwrap_or_default()
     }
 
     fn recent(&self, now: Instant) -> Duration {
@@ -46,11 +65,15 @@ impl Latency {
 
     pub(super) fn end(&self) {
         let (mut writes, now) = (self.writes(), self.clock.now());
-        *writes = Writes { current: None, last: (now, writes.stall(now)) };
+        writes.end(now);
     }
 
     pub(super) fn stall(&self) -> Duration {
         self.writes().stall(self.clock.now())
+    }
+
+    pub(super) fn peak(&self) -> Duration {
+        self.writes().peak(self.clock.now())
     }
 
     pub(super) fn recent(&self) -> Duration {
@@ -68,7 +91,7 @@ mod tests {
         let began = Instant::default() + three;
         let running = Writes { current: Some(began), ..Writes::default() };
         assert_eq!((running.stall(began + two), running.recent(began + two)), (two, two));
-        let ended = Writes { current: None, last: (began, three) };
+        let ended = Writes { last: (began, three), ..Writes::default() };
         assert_eq!((ended.stall(began + two), ended.recent(began + two)), (zero, three));
         assert_eq!(ended.recent(began + limits::SLOW_SYNC_MEMORY), zero);
     }

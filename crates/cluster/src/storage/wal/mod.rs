@@ -387,6 +387,11 @@ impl Wal {
         self.shared().lock().tail.bytes()
     }
 
+    /// The same for the entries after this index.
+    pub(crate) fn bytes_after(&self, index: u64) -> u64 {
+        self.shared().lock().tail.bytes_after(index)
+    }
+
     /// The size of the entries that were appended since the log was opened, counted as in [`Wal::bytes`].
     pub fn appended_bytes(&self) -> u64 {
         self.shared().lock().appended
@@ -405,6 +410,11 @@ impl Wal {
     /// The same, or the time of the last write if that was longer and is recent.
     pub(crate) fn latency(&self) -> Duration {
         self.handle.latency.recent()
+    }
+
+    /// The time of the slowest recent write. Zero if that is below [`limits::BUSY_SYNC`].
+    pub(crate) fn peak_latency(&self) -> Duration {
+        self.handle.latency.peak()
     }
 
     /// Where to purge so that at most `bytes` bytes stay. `None` if all entries together are not larger.

@@ -88,6 +88,10 @@ impl Tail {
         self.through() - self.base
     }
 
+    pub(super) fn bytes_after(&self, index: u64) -> u64 {
+        self.through() - self.count_through(index).checked_sub(1).map_or(self.base, |last| self.entries[last].through)
+    }
+
     pub(super) fn index_keeping(&self, bytes: u64) -> Option<u64> {
         let over = self.bytes().checked_sub(bytes).filter(|over| *over > 0)?;
         let at = self.entries.partition_point(|held| held.through - self.base < over);
