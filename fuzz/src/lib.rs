@@ -1,7 +1,8 @@
 //! The common code of all targets: a node that runs in memory, and functions that compute checksums, because an
 //! attacker can do that, too.
 //!
-//! Targets have no special access to the product. They call public functions, or send bytes to a port.
+//! Targets have no special access to the product. They call public functions, or send bytes to a port. Each begins with
+//! [`Bound::enforce`], so an input that takes too much memory is a finding.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -15,10 +16,15 @@ use quorate::state::{Command, Entry, LogTime, State};
 use quorate::store::ReadOptions;
 use quorate::world::World;
 use quorate_testkit::machine::Site;
+pub use quorate_testkit::memory::Bound;
+use quorate_testkit::memory::CountingAllocator;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Runtime;
+
+#[global_allocator]
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// How long to wait for an answer. Blocking queries would wait longer, so their connections are closed.
 const PATIENCE: Duration = Duration::from_millis(30);

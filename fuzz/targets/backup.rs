@@ -37,6 +37,7 @@ static FILES: LazyLock<Vec<(String, Vec<u8>)>> = LazyLock::new(|| {
 });
 
 fuzz_target!(|data: &[u8]| {
+    let _bound = quorate_fuzz::Bound::CODEC.enforce(data.len());
     let Some((first, rest)) = data.split_first() else { return };
     let bytes = match first {
         0 => rest.to_vec(),

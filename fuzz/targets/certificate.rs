@@ -10,6 +10,7 @@ use quorate_fuzz::edit;
 const VALID: &str = include_str!("../../tests/process/certificates/policies.crt");
 
 fuzz_target!(|data: &[u8]| {
+    let _bound = quorate_fuzz::Bound::LINEAR.enforce(data.len());
     let mut bytes = data.to_vec();
     if let [0, edits @ ..] = data {
         bytes = quorate::tls::issue::parse(VALID).expect("a certificate").to_vec();

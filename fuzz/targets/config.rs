@@ -14,6 +14,7 @@ use tokio::runtime::Runtime;
 static HOST: LazyLock<(Runtime, World)> = LazyLock::new(world);
 
 fuzz_target!(|text: &str| -> Corpus {
+    let _bound = quorate_fuzz::Bound::EXPANDING.enforce(text.len());
     let (runtime, world) = &*HOST;
     let fragment = match text.split_at_checked(1) {
         Some(("h", text)) => text.to_owned(),

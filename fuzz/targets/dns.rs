@@ -29,6 +29,7 @@ fn question(name: &str, kind: u8) -> Vec<u8> {
 }
 
 fuzz_target!(|data: &[u8]| {
+    let _bound = quorate_fuzz::Bound::NODE.enforce(data.len());
     let Some((first, rest)) = data.split_first() else { return };
     let message = match usize::from(*first) {
         0 => rest.to_vec(),

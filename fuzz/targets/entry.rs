@@ -36,6 +36,7 @@ static KNOWN: LazyLock<(State, Vec<Vec<u8>>)> = LazyLock::new(|| {
 });
 
 fuzz_target!(|data: &[u8]| {
+    let _bound = quorate_fuzz::Bound::CODEC.enforce(data.len());
     let (state, entries) = &*KNOWN;
     let Some((first, rest)) = data.split_first() else { return };
     let body = match usize::from(*first) {

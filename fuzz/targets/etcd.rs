@@ -36,6 +36,7 @@ thread_local! {
 }
 
 fuzz_target!(|data: &[u8]| {
+    let _bound = quorate_fuzz::Bound::NODE.enforce(data.len());
     let Some((choice, request)) = data.split_first() else { return };
     let (grpc, gateway) = CALLS[usize::from(choice % 32) % CALLS.len()];
     let post = |path: &str, kind: &str, body: &[u8]| {

@@ -12,6 +12,7 @@ thread_local! {
 }
 
 fuzz_target!(|data: &[u8]| {
+    let _bound = quorate_fuzz::Bound::NODE.enforce(data.len());
     let end = data.iter().position(|byte| *byte == b'\n').unwrap_or(data.len());
     let (line, body) = (String::from_utf8_lossy(&data[..end]), data.get(end + 1..).unwrap_or_default());
     NODE.with_borrow_mut(|node| {

@@ -11,6 +11,7 @@ use serde_json::json;
 const HEADER: &[u8] = b"\x81\xa9LastIndex\x07";
 
 fuzz_target!(|records: &[u8]| {
+    let _bound = quorate_fuzz::Bound::CODEC.enforce(records.len());
     let content = [HEADER, records].concat();
     let meta = json!({"Version": 1, "ID": "2-7-1", "Index": 7, "Term": 2, "Peers": "", "Configuration": {"Servers": []},
         "ConfigurationIndex": 1, "Size": content.len()});

@@ -83,6 +83,7 @@ async fn opened(world: &World) -> Option<String> {
 }
 
 fuzz_target!(|data: &[u8]| {
+    let _bound = quorate_fuzz::Bound::NODE.enforce(data.len());
     let (runtime, world, file) = &*HOST;
     let mut file = file.clone();
     edit(&mut file[FIRST..FIRST + 1024], data);

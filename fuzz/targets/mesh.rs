@@ -8,6 +8,7 @@ use quorate::api::sidecar::Registration;
 use quorate::tls::mesh::{Holder, ServiceId};
 
 fuzz_target!(|bytes: &[u8]| {
+    let _bound = quorate_fuzz::Bound::LINEAR.enforce(bytes.len());
     Holder::of(&bytes.into());
     let Ok(text) = str::from_utf8(bytes) else { return };
     ServiceId::parse(text);

@@ -9,6 +9,7 @@ const HCL: &str = r#"key_prefix "secret/" { policy = "deny" }"#;
 const JSON: &str = r#""key_prefix": {"secret/": {"policy": "deny"}}"#;
 
 fuzz_target!(|text: &str| {
+    let _bound = quorate_fuzz::Bound::EXPANDING.enforce(text.len());
     let stored = Rules::of_stored(text);
     if Rules::check_storable(text).is_ok() {
         assert_eq!(Rules::parse(text), Ok(stored));

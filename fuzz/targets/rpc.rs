@@ -20,6 +20,7 @@ thread_local! {
 }
 
 fuzz_target!(|data: &[u8]| {
+    let _bound = quorate_fuzz::Bound::NODE.enforce(data.len());
     let [kind, version, message @ ..] = data else { return };
     HOST.with_borrow_mut(|(node, client)| {
         // Some calls wait for something that never happens.

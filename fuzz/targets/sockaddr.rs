@@ -7,6 +7,7 @@ use quorate::config::sockaddr;
 use quorate::world::Link;
 
 fuzz_target!(|text: &str| {
+    let _bound = quorate_fuzz::Bound::EXPANDING.enforce(text.len());
     let links =
         [("lo", "127.0.0.1", 8), ("eth0", "10.0.0.5", 24), ("eth0", "2001:db8::5", 64)].map(|(name, addr, prefix)| {
             let addr = addr.parse().expect("an address");

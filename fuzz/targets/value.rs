@@ -20,6 +20,7 @@ static STATE: LazyLock<State> = LazyLock::new(|| {
 });
 
 fuzz_target!(|value: &[u8]| {
+    let _bound = quorate_fuzz::Bound::EXPANDING.enforce(value.len());
     for (prefix, format) in ["plain", "schema"].into_iter().flat_map(|prefix| Format::ALL.map(|it| (prefix, it))) {
         let key = Key::from(format!("{prefix}.{}", format.name()).as_str());
         let _ = quorate_cluster::validation::check(STATE.rules(), &[(key, Bytes::copy_from_slice(value))]);

@@ -171,3 +171,14 @@ fn what_would_grow_too_much_is_refused_before_it_is_built() {
     assert_eq!(etcd.call("kv/txn", json!({"success": operations}))["error"], "etcdserver: request timed out");
     assert_eq!(etcd.call("kv/range", json!({"key": "Yg=="}))["count"], "1");
 }
+
+#[test]
+fn a_waiting_query_is_charged_for_its_filter_until_it_ends() {
+    let etcd = Etcd::start(&[]);
+    let target = "/v1/catalog/nodes?index=999999&filter=Node+matches+%60.%7B1,1000%7D%60";
+    let mut waiting = TcpStream::connect(etcd.agent.http).unwrap();
+    write!(waiting, "GET {target} HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+    wait_until("the charge", || (16_000..100_000).contains(&metric(&etcd, "used", "decoded_bytes")));
+    drop(waiting);
+    wait_until("its end", || metric(&etcd, "used", "decoded_bytes") == 0);
+}

@@ -233,6 +233,10 @@ pub(crate) const RELAY_POLL: Duration = Duration::from_millis(500);
 pub(crate) const SERVER_SLOW: Duration = Duration::from_secs(1);
 /// A server that takes longer for a probe would fail a DNS lookup too, so names with another source do not wait for it.
 pub(crate) const SERVER_DOWN: Duration = DNS_LOOK;
+/// A request with a larger body goes to no other server after one has crashed with it. A parser takes up to a KiB for a byte.
+pub(crate) const COSTLY_BODY: usize = 64 * KIB;
+/// A server that is healthy this long after it got a blocking query has survived that query.
+pub(crate) const QUERY_PROBATION: Duration = Duration::from_secs(1);
 /// After so long without a healthy server, cached answers are read again. It is half of the 10 s that R7 allows.
 pub(crate) const SERVER_OUTAGE: Duration = Duration::from_secs(5);
 /// How old a count of applied entries may be to go into a request id. Longer than it takes to leave a server.

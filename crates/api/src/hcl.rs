@@ -46,6 +46,16 @@ pub fn check_encoding(text: &str) -> Result<()> {
     Ok(())
 }
 
+/// Whether [`lenient`] would find a comment without a proper end. It reads such a comment again from each word, which takes
+/// memory in the square of its length, so only stored texts may have one.
+///
+/// # Errors
+/// Those of [`lenient`].
+pub fn has_unclosed_comment(text: &str) -> Result<bool> {
+    let mut reader = Reader::new(text, true);
+    reader.document().map(|_| !reader.unclosed.is_empty())
+}
+
 /// Reads a text that an earlier release has accepted, in which comments may lack their end. Also returns an object with
 /// all that looks like an entry in these comments.
 pub fn lenient(text: &str) -> Result<(Node, Node)> {

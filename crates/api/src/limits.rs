@@ -16,8 +16,12 @@ pub const FILTER_TEXT: usize = 4 * KIB;
 pub const FILTER_DEPTH: usize = 64;
 /// Patterns in one filter. A waiting query keeps them in memory.
 pub const FILTER_PATTERNS: usize = 4;
-/// Bytes of one compiled pattern, and the same again while it runs. It is enough for `.{1,255}`.
+/// Bytes of one compiled pattern. In a filter, it is enough for `\pL{1,10000}`.
 pub const FILTER_PATTERN: usize = 512 * KIB;
+/// The memory for parsing one pattern. It is enough for 30,000 characters, or 160 classes of Unicode.
+pub const PATTERN_SYNTAX_BYTES: usize = 16 * MIB;
+/// The bytes of a compiled pattern times its groups. A search stores the position of each group for each state.
+pub(crate) const PATTERN_GROUP_BYTES: usize = 8 * MIB;
 
 // --- Autopilot -------------------------------------------------------------------------------------------------------
 

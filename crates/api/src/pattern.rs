@@ -1,16 +1,95 @@
-//! Regular expressions with the syntax and the meaning that they have in Go, which Consul's users write.
+//! Regular expressions with the syntax and the meaning that they have in Go, which Consul's users write, or in JSON Schema.
+//!
+//! Use [`Pattern`] for what stays in memory, and [`compile`] for one search that needs the groups.
+
+mod program;
 
 use regex::{Regex, RegexBuilder};
 
 use crate::limits;
+pub use program::Pattern;
+
+/// What the parser's trees take for a byte of a pattern, and for a class that it fills from the tables of Unicode.
+const SYNTAX_BYTES: usize = 512;
+const UNICODE_CLASS_BYTES: usize = 96 * limits::KIB;
 
 /// Compiles a pattern.
 ///
 /// # Errors
 /// It is invalid, or takes more than [`limits::FILTER_PATTERN`].
 pub fn compile(text: &str) -> Result<Regex, regex::Error> {
-    let size = limits::FILTER_PATTERN;
-    RegexBuilder::new(&translate(text)).octal(true).size_limit(size).dfa_size_limit(size).build()
+    let text = translate(text);
+    check_syntax_memory(&text)?;
+    let groups = 1 + text.matches('(').count() - text.matches("(?:").count();
+    let size = limits::FILTER_PATTERN.min(limits::PATTERN_GROUP_BYTES / groups);
+    RegexBuilder::new(&text).octal(true).size_limit(size).dfa_size_limit(size).build()
+}
+
+impl Pattern {
+    /// Compiles a pattern of a filter.
+    pub(crate) fn go(text: &str) -> Result<Pattern, regex::Error> {
+        Pattern::compile(&translate(text), true, limits::FILTER_PATTERN)
+    }
+
+    /// The most memory that [`Pattern::go`] takes, with its result.
+    pub(crate) fn go_memory(text: &str) -> usize {
+        syntax_memory(&translate(text)).min(limits::PATTERN_SYNTAX_BYTES) + limits::FILTER_PATTERN
+    }
+
+    /// Compiles a pattern of a JSON Schema. This takes at most [`limits::PATTERN_SYNTAX_BYTES`] beside its result.
+    ///
+    /// # Errors
+    /// It is invalid, or [`Pattern::memory`] would exceed `limit`.
+    pub fn ecma(text: &str, limit: usize) -> Result<Pattern, regex::Error> {
+        if text.len() > limits::PATTERN_SYNTAX_BYTES / SYNTAX_BYTES {
+            return Err(regex::Error::CompiledTooBig(limits::PATTERN_SYNTAX_BYTES));
+        }
+        Pattern::compile(&translate_ecma(text), false, limit)
+    }
+}
+
+/// The cause of an error in one line. The lines before it draw the pattern.
+pub fn cause(error: &regex::Error) -> String {
+    match error {
+        regex::Error::CompiledTooBig(_) => "it would take too much memory".into(),
+        error => error.to_string().lines().last().unwrap_or_default().replace("error: ", ""),
+    }
+}
+
+/// An upper bound on the memory for parsing a translated pattern. The library's own limit counts only what comes after.
+fn syntax_memory(text: &str) -> usize {
+    let named = text.as_bytes().windows(2).filter(|pair| pair[0] == b'\\' && b"pPwWdD".contains(&pair[1])).count();
+    let sets_flag = |rest: &str| rest.chars().take_while(char::is_ascii_alphabetic).any(|flag| flag == 'i');
+    // Ignoring case adds a range for each letter of a class. Few letters are ASCII.
+    let is_ascii = text.is_ascii() && [r"\x", r"\u", r"\U", r"\7", "[^", ":^"].iter().all(|it| !text.contains(it));
+    let folded = if text.split('?').skip(1).any(sets_flag) { text.matches('[').count() } else { 0 };
+    let folded_bytes = if is_ascii { UNICODE_CLASS_BYTES / 12 } else { UNICODE_CLASS_BYTES };
+    (text.len() + 8) * SYNTAX_BYTES + named * UNICODE_CLASS_BYTES + folded * folded_bytes
+}
+
+fn check_syntax_memory(text: &str) -> Result<(), regex::Error> {
+    let limit = limits::PATTERN_SYNTAX_BYTES;
+    if syntax_memory(text) > limit { Err(regex::Error::CompiledTooBig(limit)) } else { Ok(()) }
+}
+
+/// A pattern of ECMA 262 for the `regex` crate. It has control escapes, and its digits and words are ASCII.
+fn translate_ecma(text: &str) -> String {
+    const SPACES: &str = " \t-\r\u{a0}\u{feff}\u{2003}\u{2029}]";
+    let mut translated = String::new();
+    let mut rest = text.chars().peekable();
+    while let Some(first) = rest.next() {
+        match rest.next_if(|_| first == '\\') {
+            None => translated.push(first),
+            Some(letter @ ('d' | 'D' | 'w' | 'W')) => translated.extend(escape(letter)),
+            Some('s') => translated.extend(["[", SPACES]),
+            Some('S') => translated.extend(["[^", SPACES]),
+            Some('c') if let Some(letter) = rest.next_if(char::is_ascii_alphabetic) => {
+                translated.push(char::from(letter as u8 % 32));
+            }
+            Some(other) => translated.extend([first, other]),
+        }
+    }
+    translated
 }
 
 /// The same pattern for the `regex` crate, which reports what is invalid.
@@ -127,9 +206,11 @@ mod tests {
         ] {
             let compiled = compile(pattern).unwrap_or_else(|error| panic!("{pattern}: {error}"));
             assert!(compiled.is_match(matching) && !compiled.is_match(other), "{pattern}");
+            let compiled = Pattern::go(pattern).unwrap();
+            assert!(compiled.is_match(matching) && !compiled.is_match(other), "{pattern}");
         }
         for invalid in ["(", "[a", r"\", r"\p{L", r"(a)\8", "(.{1000}){1000}"] {
-            assert!(compile(invalid).is_err(), "{invalid}");
+            assert!(compile(invalid).is_err() && Pattern::go(invalid).is_err(), "{invalid}");
         }
     }
 

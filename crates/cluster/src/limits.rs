@@ -562,16 +562,25 @@ pub(crate) const REAUTHORIZE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const PUSH_PART: usize = MIB;
 /// Values up to this size are validated on the thread of their request, unless they have a schema or aliases.
 pub(crate) const INLINE_VALIDATION: usize = 4 * KIB;
-/// Validations that run on other threads at once, each for another client, and how long one waits for its turn.
+/// Validations that run on other threads at once, each for another client, and how long one waits behind its client's others.
 pub(crate) const VALIDATIONS: usize = 2;
 pub(crate) const VALIDATION_WAIT: Duration = Duration::from_secs(10);
+/// The memory of one such turn, and what each byte of a value adds to it.
+pub(crate) const VALIDATION_MEMORY: usize = 128 * MIB;
+pub(crate) const VALIDATION_MEMORY_PER_BYTE: usize = 64;
+/// The compiled schemas that a server caches. No schema may be larger.
+pub(crate) const SCHEMA_CACHE_BYTES: usize = 64 * MIB;
+/// One compiled pattern of a schema. It is enough for `.{1,300000}`.
+pub(crate) const MAX_SCHEMA_PATTERN: usize = 16 * MIB;
+/// The subschemas of one schema.
+pub(crate) const MAX_SUBSCHEMAS: usize = 16_384;
 /// How deep a validated value may be nested. The parser of JSON has the same bound.
 pub(crate) const MAX_DOCUMENT_DEPTH: usize = 128;
-/// The memory that a parsed value may take, with its aliases expanded. A value has at most [`MAX_VALUE_CEILING`].
+/// The size of a parsed value, with its aliases expanded. A value has at most [`MAX_VALUE_CEILING`].
 pub(crate) const MAX_DOCUMENT: usize = 128 * MIB;
 /// A key of YAML that is a list or a map, as JSON.
 pub(crate) const MAX_COMPOUND_NAME: usize = 4 * KIB;
-/// The steps that the aliases and the schema of one value may take. A step can leave 200 bytes of errors.
+/// The steps that the aliases and the schema of one value may take.
 pub(crate) const VALIDATION_STEPS: usize = 2_000_000;
 /// All values of a write share those steps, and each of their bytes adds this many.
 pub(crate) const STEPS_PER_BYTE: usize = 16;

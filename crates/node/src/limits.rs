@@ -128,6 +128,11 @@ pub(crate) const MAX_FOLDER_ANSWER: usize = 48 * MIB;
 /// The changes of a folder are sent from the thread of their request up to this size, and this many drafts to search.
 pub(crate) const INLINE_CHANGE: usize = 64 * KIB;
 pub(crate) const INLINE_DRAFTS: usize = 16;
+/// The compiled filters of canaries that a server caches. Ordinary filters of all drafts fit.
+pub(crate) const CANARY_CACHE_BYTES: usize = 32 * MIB;
+/// The automaton for a search in a folder, for each byte of its text, and the cache that it fills as it runs.
+pub(crate) const SEARCH_BYTES: usize = 512;
+pub(crate) const SEARCH_CACHE_BYTES: usize = 256 * KIB;
 /// Values that one entry erases. That many of the longest keys fit into it.
 pub(crate) const ERASED_AT_ONCE: usize = 512;
 /// Bytes of keys and values in the answer of one transaction.

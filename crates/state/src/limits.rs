@@ -82,6 +82,8 @@ pub const RIGHTS_KEPT: usize = 4096;
 pub const MAX_SECRET: usize = 128;
 /// Longest prepared query, in bytes of JSON. Far more than real queries need.
 pub const MAX_PREPARED_QUERY: usize = 16 * KIB;
+/// The bytes that a name can add to a template. Any template can take a name of [`MAX_NAME`].
+pub(crate) const MAX_FILLED_TEMPLATE: usize = MIB;
 /// Longest name of a node, service, check, session or query, in bytes. Far more than DNS allows.
 pub const MAX_NAME: usize = 512;
 /// Pairs of metadata or tagged addresses of one node or service. Consul's number for metadata.

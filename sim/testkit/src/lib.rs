@@ -7,6 +7,7 @@
 
 pub mod disk;
 pub mod machine;
+pub mod memory;
 pub mod rng;
 pub mod time;
 

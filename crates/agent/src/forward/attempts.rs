@@ -5,9 +5,9 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::Poll;
 
+use super::suspects::{Dispatch, Suspects};
 use super::{Inner, Server};
 
 /// One pass over the servers. Dropping it cancels the open attempts.
@@ -20,9 +20,8 @@ pub(super) struct Attempts<'a, F> {
 }
 
 struct Attempt<F> {
-    server: Server,
+    copy: Dispatch,
     outcome: Pin<Box<F>>,
-    _tracked: Arc<()>,
 }
 
 impl<'a, F: Future> Attempts<'a, F> {
@@ -30,19 +29,25 @@ impl<'a, F: Future> Attempts<'a, F> {
         Attempts { inner, hedged, tried: Vec::new(), open: Vec::new() }
     }
 
-    /// The outcome of the next attempt that ends. `None` when all servers were tried.
-    pub async fn next(&mut self, mut start: impl FnMut(Server) -> F) -> Option<F::Output> {
+    /// The next attempt that ends, and its outcome. `None` when all servers were tried that `suspects` allows.
+    pub async fn next(
+        &mut self,
+        suspects: &Suspects,
+        mut start: impl FnMut(Server) -> F,
+    ) -> Option<(Dispatch, F::Output)> {
         let (inner, health) = (self.inner, &self.inner.health);
         let mut changed = health.changed();
-        let mut candidate = inner.servers().into_iter().find(|server| !self.tried.contains(server));
+        let mut candidate =
+            inner.servers().into_iter().find(|server| !self.tried.contains(server) && self.allows(suspects, *server));
         loop {
             if let Some(server) = candidate
-                && self.open.iter().all(|open| health.prefers(server, open.server))
+                && self.open.iter().all(|open| health.prefers(server, open.copy.server))
             {
                 if !self.tried.contains(&server) {
                     self.tried.push(server);
                 }
-                self.open.push(Attempt { server, outcome: Box::pin(start(server)), _tracked: health.track(server) });
+                let copy = Dispatch::new(health, server, inner.world.clock.now());
+                self.open.push(Attempt { copy, outcome: Box::pin(start(server)) });
             }
             let hedged = self.hedged;
             tokio::select! {
@@ -52,17 +57,20 @@ impl<'a, F: Future> Attempts<'a, F> {
             }
             changed = health.changed();
             // A query can wait for minutes, so a server that has failed it may be the best one by now.
-            candidate = inner.servers().first().copied();
+            candidate = inner.servers().first().copied().filter(|server| self.allows(suspects, *server));
         }
     }
 
+    fn allows(&self, suspects: &Suspects, server: Server) -> bool {
+        suspects.allows(server, self.open.iter().map(|open| &open.copy), &self.inner.health)
+    }
+
     /// Like [`Attempts::next`], but starts no attempt.
-    pub async fn next_open(&mut self) -> Option<F::Output> {
+    pub async fn next_open(&mut self) -> Option<(Dispatch, F::Output)> {
         poll_fn(|cx| {
             for position in 0..self.open.len() {
                 if let Poll::Ready(outcome) = self.open[position].outcome.as_mut().poll(cx) {
-                    self.open.remove(position);
-                    return Poll::Ready(Some(outcome));
+                    return Poll::Ready(Some((self.open.remove(position).copy, outcome)));
                 }
             }
             if self.open.is_empty() { Poll::Ready(None) } else { Poll::Pending }

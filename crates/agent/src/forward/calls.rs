@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::retry::{Outcome, Retry, Rule};
+use super::suspects::Risk;
 use super::{Forwarder, Server};
 use crate::error::{Error, Result};
 use crate::rpc::{Call, Repeat, RpcError};
@@ -58,7 +59,7 @@ impl Forwarder {
     }
 
     fn rule(&self, harmless: bool, retry: Retry) -> Rule {
-        Rule { harmless, has_id: false, whole: true, retry, begun: self.now() }
+        Rule { harmless, has_id: false, whole: true, risk: Risk::default(), retry, begun: self.now() }
     }
 
     async fn forward(
@@ -87,7 +88,8 @@ fn outcome(response: Result<Bytes, RpcError>, harmless: bool, is_done: IsDone<'_
             Outcome::Unknown(Err(error))
         }
         Err(error @ (RpcError::Answered(_) | RpcError::TooLarge(_))) => Outcome::Refused(Err(error.into())),
-        Err(error) if harmless || error.nothing_was_done() => Outcome::Elsewhere(Err(error.into())),
+        Err(error) if error.nothing_was_done() => Outcome::Elsewhere(Err(error.into())),
+        Err(error) if harmless => Outcome::Interrupted(error.into()),
         Err(error) => Outcome::Lost(error.into()),
     }
 }

@@ -42,12 +42,22 @@ pub(super) enum Status {
     Down,
 }
 
+/// When the last probe was sent that found one server healthy.
+#[derive(Default)]
+pub(super) struct Confirmed(Mutex<Option<Instant>>);
+
+impl Confirmed {
+    pub fn is_after(&self, moment: Instant) -> bool {
+        *self.0.locked() > Some(moment)
+    }
+}
+
 /// The health of the servers, as this agent sees it.
 #[derive(Default)]
 pub(super) struct Health {
     statuses: watch::Sender<BTreeMap<Server, Status>>,
     /// Each open request holds a clone of its server's pointer.
-    used: Mutex<BTreeMap<Server, Arc<()>>>,
+    used: Mutex<BTreeMap<Server, Arc<Confirmed>>>,
     /// When the last probe was sent that found a healthy server, or else the first probe.
     healthy: Mutex<Option<Instant>>,
     /// When a probe last found one after more than [`limits::SERVER_OUTAGE`] without any.
@@ -97,7 +107,7 @@ impl Health {
     }
 
     /// Has a server probed until the result is dropped, also when new requests go elsewhere.
-    pub fn track(&self, server: Server) -> Arc<()> {
+    pub fn track(&self, server: Server) -> Arc<Confirmed> {
         self.used.locked().entry(server).or_default().clone()
     }
 
@@ -186,6 +196,9 @@ async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     let leader = Limited::new(body, limits::RPC_ERROR_TEXT).collect().await.ok()?.to_bytes();
     if !head.status.is_success() || leader.trim_ascii() == b"\"\"" {
         return Some(Status::Leaderless);
+    }
+    if let Some(confirmed) = inner.health.used.locked().get(&server) {
+        *confirmed.0.locked() = Some(sent);
     }
     let number = |name: HeaderName| head.headers.get(name)?.to_str().ok()?.parse::<u64>().ok();
     if let Some(entries) = number(ENTRIES) {

@@ -24,6 +24,7 @@ mod request_ids;
 mod retry;
 mod shared_queries;
 mod streams;
+mod suspects;
 #[cfg(test)]
 mod tests;
 
@@ -58,6 +59,7 @@ use health::{Health, Status};
 use remote::Remote;
 use request_ids::{OpenWrite, RequestIds};
 use retry::{Outcome, Rule};
+use suspects::Risk;
 
 pub use cache::{Age, AnswerCache};
 pub use health::probe_response;
@@ -262,7 +264,8 @@ impl Forwarder {
         let (inner, whole) = (&*self.inner, matches!(content, Content::Whole(_)));
         let write = (whole && !harmless && request_ids::applies_to(&head)).then(|| inner.open_write()).flatten();
         head.headers.extend(write.as_ref().map(OpenWrite::header));
-        let rule = Rule { harmless, has_id: write.is_some(), whole, retry: Retry::UntilLeaderWait, begun };
+        let risk = Risk::of(&head, &content);
+        let rule = Rule { harmless, has_id: write.is_some(), whole, risk, retry: Retry::UntilLeaderWait, begun };
         let attempt = |server| {
             inner.ask(server, content.request(&head), whole).map(|outcome| match outcome {
                 Ok(refusal) if refusal.headers().get(&ELSEWHERE) == Some(&ONCE) => Outcome::Unreachable(Ok(refusal)),
@@ -270,7 +273,8 @@ impl Forwarder {
                 Ok(answer) if harmless || answer.status().is_success() => Outcome::Done(answer),
                 Ok(answer) if answer.status() == StatusCode::GATEWAY_TIMEOUT => Outcome::Unknown(Ok(answer)),
                 Ok(refusal) => Outcome::Refused(Ok(refusal)),
-                Err(Lost { why, undone }) if undone || harmless => Outcome::Elsewhere(Err(Error::Retry(why))),
+                Err(Lost { why, undone: true }) => Outcome::Elsewhere(Err(Error::Retry(why))),
+                Err(Lost { why, .. }) if harmless => Outcome::Interrupted(Error::Retry(why)),
                 Err(Lost { why, .. }) => Outcome::Lost(Error::Unknown(format!("{why}; it may have been done"))),
             })
         };

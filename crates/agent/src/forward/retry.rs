@@ -1,14 +1,16 @@
 //! The one rule by which a request goes to another server, for HTTP and for calls.
 //!
 //! A request goes on if nothing was done. If its outcome is unknown, it goes on only if a second copy does no harm:
-//! because it changes nothing, or because it has a request id (R3).
+//! because it changes nothing, or because it has a request id (R3). It does not go on if it may have stopped its servers
+//! (`suspects.rs`).
 
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::TryFutureExt;
 
 use super::attempts::Attempts;
-use super::{Inner, Server};
+use super::suspects::{Risk, Suspects};
+use super::{Inner, Server, Servers};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::Instant;
@@ -35,6 +37,8 @@ pub(super) enum Outcome<T> {
     Unknown(Result<T>),
     /// It may have been done, but the response was lost.
     Lost(Error),
+    /// The same for a request that changes nothing.
+    Interrupted(Error),
 }
 
 /// What the forwarder knows of a request.
@@ -44,6 +48,7 @@ pub(super) struct Rule {
     pub has_id: bool,
     /// Whether there can be a second copy at all. A body that is still arriving has none.
     pub whole: bool,
+    pub risk: Risk,
     pub retry: Retry,
     pub begun: Instant,
 }
@@ -67,19 +72,27 @@ impl Rule {
         // The outcome of a copy that may have been applied. Only the success of another copy overrides it, because a
         // server can refuse a copy before it looks at its id.
         let mut unknown = None;
+        let mut suspects = Suspects::new(self.risk);
+        let mut has_spare_pass = true;
         loop {
             if let Some(down) = inner.unreachable() {
                 return unknown.unwrap_or(Err(down));
             }
             let mut attempts = Attempts::new(inner, repeatable);
             let (mut last, mut retry, mut again) = (Err(nobody()), true, !once);
-            while let Some(outcome) = match retry {
-                true => attempts.next(&mut attempt).await,
+            let mut has_waited = false;
+            while let Some((copy, outcome)) = match retry {
+                true => attempts.next(&suspects, &mut attempt).await,
                 false => attempts.next_open().await,
             } {
+                has_waited = suspects.has_survived(&copy);
+                if matches!(outcome, Outcome::Lost(_) | Outcome::Interrupted(_)) {
+                    suspects.add(copy, inner.world.clock.now());
+                }
                 match outcome {
                     Outcome::Done(response) => return Ok(response),
                     Outcome::Elsewhere(refusal) => last = if retry { refusal } else { last },
+                    Outcome::Interrupted(error) => last = if retry { Err(error) } else { last },
                     Outcome::Unreachable(refusal) => (last, again) = (if retry { refusal } else { last }, false),
                     // No open copy of a read has to be waited for.
                     Outcome::Refused(refusal) if self.harmless && !once => return refusal,
@@ -89,14 +102,33 @@ impl Rule {
                 }
                 retry &= self.whole && inner.unreachable().is_none();
             }
+            // A rolling restart ends a blocking query at each server in turn, and by then the first one is back.
+            if again && retry && has_waited && std::mem::take(&mut has_spare_pass) {
+                continue;
+            }
             if !again
                 || !retry
                 || inner.world.clock.now().since(self.begun) >= inner.world.entropy.timeout(limits::LEADER_WAIT)
             {
-                return unknown.unwrap_or(last);
+                return unknown.unwrap_or(last).map_err(|error| explain(error, inner, &suspects));
             }
             inner.world.sleep(limits::FORWARD_RETRY).await;
         }
+    }
+}
+
+/// Says so if a server was left out to protect it.
+fn explain(error: Error, inner: &Inner, suspects: &Suspects) -> Error {
+    const WITHHELD: &str = "The request goes to no further server, because it may be what has stopped a server";
+    if inner.known().into_iter().all(|server| suspects.allows(server, std::iter::empty(), &inner.health)) {
+        return error;
+    }
+    match (error, &inner.members) {
+        // After `Retry`, an agent in front of this server would try the others itself.
+        (Error::Retry(why), Servers::Raft(_)) => Error::Busy(format!("{why}. {WITHHELD}")),
+        (Error::Retry(why), _) => Error::Retry(format!("{why}. {WITHHELD}")),
+        (Error::Unknown(why), _) => Error::Unknown(format!("{why}. {WITHHELD}")),
+        (other, _) => other,
     }
 }
 

@@ -163,9 +163,13 @@ struct Script {
 
 /// Runs a test with two servers, the agent's first choice first.
 fn with_two_servers(old: bool, test: impl AsyncFnOnce(&Forwarder, Script, Script)) {
+    with_servers(old, async |forwarder, [first, second]| test(forwarder, first, second).await);
+}
+
+fn with_servers<const N: usize>(old: bool, test: impl AsyncFnOnce(&Forwarder, [Script; N])) {
     real::block_on(async |world| {
         let mut scripts = BTreeMap::new();
-        for id in [1, 2].map(Uuid::from_u128) {
+        for id in (1..=N as u128).map(Uuid::from_u128) {
             let (has_leader, (send, requests)) = (Arc::new(AtomicBool::new(true)), mpsc::channel(8));
             let service = Scripted { world: world.clone(), old, has_leader: has_leader.clone(), requests: send };
             let listen = "127.0.0.1:0".parse().unwrap();
@@ -176,12 +180,12 @@ fn with_two_servers(old: bool, test: impl AsyncFnOnce(&Forwarder, Script, Script
         let identity = rpc::Identity::new(Uuid::from_u128(9));
         let forwarder = Forwarder::following(&world, &identity, "agent", watch::channel(members).1);
         let known = forwarder.inner.known();
-        let [first, second] = [0, 1].map(|rank| scripts.remove(&known[rank].1).unwrap());
+        let ranked = std::array::from_fn(|rank| scripts.remove(&known[rank].1).unwrap());
         let test = async {
             while forwarder.inner.health.status(known[0]) != Status::Healthy {
                 forwarder.inner.health.changed().await;
             }
-            test(&forwarder, first, second).await;
+            test(&forwarder, ranked).await;
         };
         world.timeout(Duration::from_secs(120), Box::pin(test)).await.expect("the test hangs");
     })
@@ -329,4 +333,40 @@ fn a_new_epoch_ends_the_wait_for_a_cached_answer() {
         let (response, ()) = join!(waiting, serve);
         assert_eq!(response.unwrap().status(), 202);
     });
+}
+
+/// How many of three servers end, if each ends as soon as it gets this request.
+fn servers_stopped_by(method: &str, path: &str, body_bytes: usize) -> usize {
+    let stopped = AtomicUsize::new(0);
+    with_servers::<3>(false, async |forwarder, scripts| {
+        let crash = async |mut script: Script| {
+            let _held = script.requests.recv().await;
+            stopped.fetch_add(1, SeqCst);
+            script.server.shutdown().await;
+            std::future::pending::<()>().await;
+        };
+        let (head, ()) = Request::builder().method(method).uri(path).body(()).unwrap().into_parts();
+        tokio::select! {
+            response = forwarder.send(head, Content::Whole(vec![0; body_bytes].into())) => {
+                assert!(response.unwrap_err().to_string().contains("no further server"));
+            }
+            _ = join_all(scripts.map(|script| crash(script))) => {}
+        }
+    });
+    stopped.into_inner()
+}
+
+#[test]
+fn a_large_write_stops_one_server_of_three() {
+    assert_eq!(servers_stopped_by("PUT", "/v1/kv/a", limits::COSTLY_BODY + 1), 1);
+}
+
+#[test]
+fn a_read_with_a_pattern_stops_one_server_of_three() {
+    assert_eq!(servers_stopped_by("GET", "/v1/catalog/nodes?filter=Node+%6datches+a", 0), 1);
+}
+
+#[test]
+fn an_ordinary_request_goes_to_a_second_server_but_not_to_a_third() {
+    assert_eq!(servers_stopped_by("GET", "/v1/kv/a", 0), 2);
 }

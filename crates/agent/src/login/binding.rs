@@ -123,6 +123,9 @@ fn interpolate(mut text: &str, claim: Lookup<'_>) -> Result<String, String> {
         let (name, after) = rest.split_once('}').ok_or("a ${ lacks its }")?;
         filled += before;
         filled += &claim(name.trim()).ok_or_else(|| format!("the auth method has no claim {name:?}"))?;
+        if filled.len() > crate::limits::MAX_BODY {
+            return Err("the claims make the name too long".into());
+        }
         text = after;
     }
     Ok(filled + text)

@@ -14,6 +14,7 @@ mod selected;
 mod tests;
 
 use crate::limits;
+use crate::pattern::Pattern;
 pub use mistake::Error;
 pub use selected::Selected;
 use selected::Test;
@@ -25,6 +26,11 @@ pub mod implement {
     pub use super::selected::{Test, inside};
 }
 
+/// What parsing takes for each byte of a filter, beside its patterns.
+const PARSE_BYTES: usize = 256;
+/// What a parsed filter takes for each of its names, values and operators, beside their texts.
+const WORD_BYTES: usize = 64;
+
 pub struct Filter<T> {
     /// `None` selects all rows.
     test: Option<Test<T>>,
@@ -32,17 +38,39 @@ pub struct Filter<T> {
 
 /// The fields that a filter names, such as `Meta.zone`. None if it is invalid.
 pub fn paths(text: &str) -> Vec<String> {
-    let (mut left, mut paths) = (Vec::from_iter(grammar::parse(text)), Vec::new());
+    let path = |comparison: grammar::Match| Vec::from_iter(comparison.path.into_iter().map(|word| word.text)).join(".");
+    comparisons(grammar::parse(text).ok()).into_iter().map(path).collect()
+}
+
+/// An upper bound on the memory that [`Filter::parse`] or [`memory`] takes, with the result. It compiles no pattern.
+pub fn parse_memory(text: &str) -> usize {
+    let comparisons = comparisons(text.contains("matches").then(|| expression(text).ok()).flatten());
+    text.len().min(limits::FILTER_TEXT) * PARSE_BYTES + patterns(&comparisons).map(Pattern::go_memory).sum::<usize>()
+}
+
+/// An upper bound on the memory of a parsed filter while it tests a row.
+pub fn memory(text: &str) -> usize {
+    let comparisons = comparisons(expression(text).ok());
+    let words = comparisons.iter().map(|it| it.path.len() + 2).sum::<usize>() + text.matches("not").count();
+    let patterns = patterns(&comparisons).flat_map(Pattern::go).map(|pattern| pattern.memory());
+    words * WORD_BYTES + 2 * text.len() + patterns.sum::<usize>()
+}
+
+fn comparisons(root: Option<grammar::Expression>) -> Vec<grammar::Match> {
+    let mut left = Vec::from_iter(root);
+    let mut found = Vec::new();
     while let Some(expression) = left.pop() {
         match expression {
             grammar::Expression::Any(parts) | grammar::Expression::All(parts) => left.extend(parts),
             grammar::Expression::Not(inner) => left.push(*inner),
-            grammar::Expression::Match(question) => {
-                paths.push(Vec::from_iter(question.path.into_iter().map(|word| word.text)).join("."));
-            }
+            grammar::Expression::Match(comparison) => found.push(comparison),
         }
     }
-    paths
+    found
+}
+
+fn patterns(comparisons: &[grammar::Match]) -> impl Iterator<Item = &str> {
+    comparisons.iter().filter(|it| it.relation == grammar::Relation::Matches).map(|it| it.value.text.as_str())
 }
 
 /// Checks a filter without its fields, for rows of any type.
@@ -68,6 +96,17 @@ impl<T: Selected> Filter<T> {
         }
         let test = selected::test(expression(text)?);
         test.map(|test| Filter { test: Some(test) }).map_err(|mistake| mistake.shown(text))
+    }
+
+    /// Drops `guard` together with the filter, such as the permit for its memory.
+    pub fn holding(self, guard: impl Send + Sync + 'static) -> Self {
+        let hold = |test: Test<T>| -> Test<T> {
+            Box::new(move |row| {
+                let _held = &guard;
+                test(row)
+            })
+        };
+        Filter { test: self.test.map(hold) }
     }
 
     /// Whether all rows are selected. Then the caller does not have to build a row to test it.

@@ -75,7 +75,7 @@ impl Selected for String {
             Relation::Equal => Box::new(move |text| (*text == value) != negated),
             Relation::Contains => Box::new(move |text| text.contains(&value) != negated),
             Relation::Matches => {
-                let pattern = crate::pattern::compile(&value).map_err(|error| unfit(&question.value, &error))?;
+                let pattern = crate::pattern::Pattern::go(&value).map_err(|error| unfit(&question.value, &error))?;
                 Box::new(move |text| pattern.is_match(text) != negated)
             }
             Relation::Empty => return Err(question.refused("a text: compare it with \"\"")),
@@ -83,12 +83,8 @@ impl Selected for String {
     }
 }
 
-/// The last line of a regex error names the cause. The lines before it draw the pattern.
 fn unfit(pattern: &Word, error: &regex::Error) -> Mistake {
-    let said = match error {
-        regex::Error::CompiledTooBig(_) => "it would take too much memory".into(),
-        error => error.to_string().lines().last().unwrap_or_default().replace("error: ", ""),
-    };
+    let said = crate::pattern::cause(error);
     Mistake { at: pattern.at, said: format!("the pattern cannot be used: {said}") }
 }
 

@@ -389,6 +389,20 @@ impl Account {
     }
 }
 
+impl Permit {
+    /// Gives back all but this much memory. What has counted against the share still does, unless it is now negligible.
+    pub fn shrink(self, bytes: usize) -> Permit {
+        match &self.0 {
+            _ if bytes <= limits::UNCOUNTED_BYTES => Permit::default(),
+            Some((account, resource, Charge::Ledger(held))) if bytes < *held => {
+                let mut ledger = account.budget(*resource).lock();
+                account.enter(&mut ledger, *resource, bytes)
+            }
+            _ => self,
+        }
+    }
+}
+
 impl Drop for Permit {
     fn drop(&mut self) {
         match self.0.take() {

@@ -1,17 +1,35 @@
-//! JSON, TOML, properties and CSV, each by its library.
+//! JSON, TOML, properties and CSV, each by its library. Each charges its worst case for the text before it allocates.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use java_properties::{LineContent, PropertiesIter};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 use toml::de::{DeTable, DeValue};
+use toml_parser::parser::{Event, EventKind, RecursionGuard};
 
-use super::cost::Budget;
+use super::cost::{Budget, count};
 use super::schema::Schema;
-use super::tree::{Kind, Node, check_bounds};
+use super::tree::{FIELD_BYTES, ITEM_BYTES, Node, check_bounds};
 use super::{Invalid, yaml};
+
+/// What the library of TOML takes for a token, for a table even with one key, and for a key or a value.
+const TOML_TOKEN_BYTES: usize = 48;
+const TOML_TABLE_BYTES: usize = 1280;
+const TOML_VALUE_BYTES: usize = 128;
+/// Where that library stops nesting.
+const TOML_DEPTH: u32 = 80;
+/// The library of properties splits a line with a pattern. Up to this length, that takes a stack with these bytes for each.
+const BACKTRACKED_LINE: usize = 128 * 1024;
+const BACKTRACK_BYTES: usize = 128;
+/// What a field of CSV takes in the library's records, and as a name of the header.
+const CSV_COLUMN_BYTES: usize = 96;
+
+/// An upper bound on the memory of parsed JSON, beside its texts.
+pub fn json_memory(text: &str) -> usize {
+    count(text, b"[{,") * ITEM_BYTES + count(text, b":") * (FIELD_BYTES - ITEM_BYTES)
+}
 
 pub fn json(text: &str, schema: Option<&Schema>, budget: &mut Budget) -> Result<(), Invalid> {
     let invalid = |error: serde_json::Error| {
@@ -23,16 +41,38 @@ pub fn json(text: &str, schema: Option<&Schema>, budget: &mut Budget) -> Result<
     if schema.is_none() && serde_json::from_str::<IgnoredAny>(text).is_ok() {
         return Ok(());
     }
+    budget.allocate(json_memory(text))?;
     let value = serde_json::from_str(text).map_err(invalid)?;
     // JSON is YAML, whose parser knows the lines. It refuses the escapes of surrogates, and some tabs.
-    let line_of = |path: &[String]| {
+    let line_of = |path: &[Arc<str>], budget: &mut Budget| {
         let text = text.replace("\\ud", "\\u0").replace("\\uD", "\\u0").replace('\t', " ");
-        Some(yaml::documents(&text, &mut Budget::full()).ok()?.first()?.line_of(path))
+        Some(yaml::documents(&text, budget).ok()?.first()?.line_of(path))
     };
-    schema.map_or(Ok(()), |schema| schema.check(&value, budget, |path| line_of(path).unwrap_or(1)))
+    schema.map_or(Ok(()), |schema| schema.check(&value, budget, |path, budget| line_of(path, budget).unwrap_or(1)))
 }
 
-pub fn toml(text: &str) -> Result<Node, Invalid> {
+/// Each dot in a key makes a table, so two bytes can take more than a kilobyte. The events tell these dots from others.
+fn charge_toml(text: &str, budget: &mut Budget) -> Result<(), Invalid> {
+    let source = toml_parser::Source::new(text);
+    budget.allocate(source.lex().count() * TOML_TOKEN_BYTES + count(text, b"\n") * 2 * size_of::<usize>())?;
+    let mut memory = 0;
+    let mut add = |event: Event| {
+        memory += 2 * size_of::<Event>();
+        memory += match event.kind() {
+            EventKind::KeySep | EventKind::StdTableOpen | EventKind::InlineTableOpen => TOML_TABLE_BYTES,
+            EventKind::ArrayTableOpen => TOML_TABLE_BYTES + 2 * TOML_VALUE_BYTES,
+            EventKind::ArrayOpen => 2 * TOML_VALUE_BYTES + ITEM_BYTES,
+            EventKind::SimpleKey | EventKind::Scalar => TOML_VALUE_BYTES + ITEM_BYTES,
+            _ => 0,
+        };
+    };
+    let mut receiver = RecursionGuard::new(&mut add, TOML_DEPTH);
+    toml_parser::parser::parse_document(&source.lex().into_vec(), &mut receiver, &mut ());
+    budget.allocate(memory)
+}
+
+pub fn toml(text: &str, budget: &mut Budget) -> Result<Node, Invalid> {
+    charge_toml(text, budget)?;
     let ends = Vec::from_iter(text.match_indices('\n').map(|(at, _)| at));
     let line = |offset: usize| ends.partition_point(|end| *end < offset) + 1;
     let table = DeTable::parse(text);
@@ -60,14 +100,14 @@ fn toml_node(
         DeValue::Datetime(time) => Node::scalar(line, time.to_string()),
         DeValue::Array(items) => {
             let items = items.iter().map(|item| child(item.get_ref(), item.span().start));
-            Node::new(line, Kind::List(items.collect::<Result<_, _>>()?))?
+            Node::list(line, items.collect::<Result<_, _>>()?)?
         }
         DeValue::Table(fields) => {
             let mut map = BTreeMap::new();
             for (name, field) in fields.iter() {
-                map.insert(Rc::from(&**name.get_ref()), child(field.get_ref(), name.span().start)?);
+                map.insert(Arc::from(&**name.get_ref()), child(field.get_ref(), name.span().start)?);
             }
-            Node::new(line, Kind::Map(map))?
+            Node::map(line, map)?
         }
     })
 }
@@ -77,17 +117,19 @@ fn with_line_feeds(text: &str) -> String {
 }
 
 /// A map of texts.
-pub fn properties(text: &str) -> Result<Node, Invalid> {
+pub fn properties(text: &str, budget: &mut Budget) -> Result<Node, Invalid> {
+    budget.allocate(text.len().min(BACKTRACKED_LINE) * BACKTRACK_BYTES)?;
     // The library drops a last line that ends with a backslash.
     let (text, mut fields) = (without_surrogates(&with_line_feeds(text)) + "\n", BTreeMap::new());
     for line in PropertiesIter::new_with_encoding(text.as_bytes(), encoding_rs::UTF_8) {
         let cause = "\\u needs four hexadecimal digits; write a backslash as \\\\";
         let line = line.map_err(|error| Invalid::new(error.line_number().unwrap_or(1), cause))?;
         if let LineContent::KVPair(name, value) = line.content() {
+            budget.allocate(FIELD_BYTES)?;
             fields.insert(name.as_str().into(), Node::scalar(line.line_number(), value.as_str()));
         }
     }
-    Node::new(1, Kind::Map(fields))
+    Node::map(1, fields)
 }
 
 /// Java writes a character beyond U+FFFF as two escapes, which the library refuses. It also reads escapes in comments.
@@ -117,7 +159,7 @@ fn without_surrogates(text: &str) -> String {
 const END: &str = "\u{1}";
 
 /// With `rows`, a list with a map of texts for each row after the header.
-pub fn csv(text: &str, rows: bool) -> Result<Node, Invalid> {
+pub fn csv(text: &str, rows: bool, budget: &mut Budget) -> Result<Node, Invalid> {
     let text = with_line_feeds(text);
     // Excel reads the delimiter from such a line.
     let (text, delimiters) = match text.as_bytes() {
@@ -125,6 +167,12 @@ pub fn csv(text: &str, rows: bool) -> Result<Node, Invalid> {
         _ => (&text[..], b",;\t|".to_vec()),
     };
     let text = format!("{text}\n{END}");
+    let fields = delimiters.iter().map(|delimiter| count(&text, &[*delimiter])).max().unwrap_or(0);
+    budget.allocate(fields * CSV_COLUMN_BYTES)?;
+    if rows {
+        // Only one row at a time is a map that grows, and its fields are at most half of all.
+        budget.allocate(fields * FIELD_BYTES / 2 + count(&text, b"\n") * (ITEM_BYTES + FIELD_BYTES / 2))?;
+    }
     let columns = |delimiter: &u8| reader(&text, *delimiter).records().flatten().next().map_or(0, |row| row.len());
     // Any delimiter of the header may be the right one. The likeliest comes first, and its error counts.
     let mut candidates = Vec::from_iter(delimiters.into_iter().filter(|delimiter| columns(delimiter) > 1));
@@ -140,7 +188,7 @@ fn reader(text: &str, delimiter: u8) -> csv::Reader<&[u8]> {
 
 /// Without a delimiter, the header has one field, and the number of fields is not checked: it may be a title.
 fn table(text: &str, delimiter: Option<u8>, wants_rows: bool) -> Result<Node, Invalid> {
-    let (mut header, mut rows) = (None::<Vec<Rc<str>>>, Vec::new());
+    let (mut header, mut rows) = (None::<Vec<Arc<str>>>, Vec::new());
     let mut reader = reader(text, delimiter.unwrap_or(0));
     let mut records = reader.records().flatten().peekable();
     while let Some(record) = records.next() {
@@ -157,7 +205,7 @@ fn table(text: &str, delimiter: Option<u8>, wants_rows: bool) -> Result<Node, In
             continue;
         }
         let Some(names) = &header else {
-            header = Some(record.iter().map(Rc::from).collect());
+            header = Some(record.iter().map(Arc::from).collect());
             continue;
         };
         // Spreadsheets write empty fields for columns that once had content.
@@ -170,8 +218,8 @@ fn table(text: &str, delimiter: Option<u8>, wants_rows: bool) -> Result<Node, In
         if wants_rows {
             let filled = names.iter().zip(&record).filter(|(name, field)| !name.is_empty() || !field.is_empty());
             let fields = filled.map(|(name, field)| (name.clone(), Node::scalar(line, field)));
-            rows.push(Node::new(line, Kind::Map(fields.collect()))?);
+            rows.push(Node::map(line, fields.collect())?);
         }
     }
-    if wants_rows { Node::new(1, Kind::List(rows)) } else { Ok(Node::scalar(1, Value::Null)) }
+    if wants_rows { Node::list(1, rows) } else { Ok(Node::scalar(1, Value::Null)) }
 }

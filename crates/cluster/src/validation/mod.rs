@@ -5,6 +5,8 @@
 
 mod cost;
 mod formats;
+#[cfg(test)]
+mod memory_tests;
 mod schema;
 #[cfg(test)]
 mod tests;
@@ -12,7 +14,7 @@ mod tree;
 mod yaml;
 
 use std::borrow::Cow;
-use std::collections::btree_map::{BTreeMap, Entry};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
@@ -23,6 +25,11 @@ use crate::state::Key;
 use crate::state::folder::{Format, INVALID_VALUE, Rules};
 use cost::Budget;
 use schema::Schema;
+pub(crate) use schema::SchemaCache;
+
+/// The copies of a value's text that decoding and parsing make, and the buffers and stacks of a parser.
+const TEXT_COPIES: usize = 16;
+const PARSER_BYTES: usize = 512 * crate::limits::KIB;
 
 /// What is wrong with a value.
 #[derive(Debug)]
@@ -49,20 +56,27 @@ pub(crate) fn is_quick(rules: &Rules, values: &[(Key, Bytes)]) -> bool {
     values.iter().map(|(_, value)| value.len()).sum::<usize>() <= INLINE_VALIDATION && !values.iter().any(can_multiply)
 }
 
-/// Checks values. This takes a bounded time, and more only in proportion to their size.
+/// Checks values. This takes a bounded time and memory, and more only in proportion to their size.
 ///
 /// # Errors
 /// [`Error::Request`] for the first value that breaks its rule.
 pub fn check(rules: &Rules, values: &[(Key, Bytes)]) -> Result<()> {
-    let (mut schemas, mut budget) = (BTreeMap::new(), Budget::full());
+    check_cached(&SchemaCache::default(), rules, values)
+}
+
+/// [`check`] with the schemas that earlier writes have compiled.
+pub(crate) fn check_cached(schemas: &SchemaCache, rules: &Rules, values: &[(Key, Bytes)]) -> Result<()> {
+    let mut budget = Budget::full();
+    // The values of a push mostly have one rule, and a lookup compares the whole text of its schema.
+    let mut last = None::<(&Key, Arc<Schema>)>;
     for (key, value) in values {
         let Some((prefix, rule)) = rules.of(key.as_bytes()) else { continue };
         let Some(format) = rule.format_of(key.as_bytes(), value) else { continue };
-        let schema = match schemas.entry(prefix) {
-            _ if rule.schema.is_empty() => None,
-            Entry::Occupied(known) => Some(&*known.into_mut()),
-            Entry::Vacant(new) => Some(&*new.insert(Schema::compile(&rule.schema)?)),
-        };
+        last = last.filter(|(own, _)| *own == prefix);
+        if last.is_none() && !rule.schema.is_empty() {
+            last = Some((prefix, schemas.get(&rule.schema)?));
+        }
+        let schema = last.as_ref().map(|(_, schema)| &**schema);
         budget.refill(key.as_bytes().len() + value.len());
         check_value(format, schema, value, &mut budget).map_err(|Invalid { line, cause }| {
             let cause = String::from_iter(cause.chars().take(MAX_CAUSE).map(|it| if it.is_control() { ' ' } else { it }));
@@ -81,11 +95,13 @@ pub fn check(rules: &Rules, values: &[(Key, Bytes)]) -> Result<()> {
 /// # Errors
 /// [`Error::Request`] with the cause.
 pub fn check_schema(text: &str) -> Result<()> {
-    Schema::compile(text).map(drop)
+    Schema::check_new(text)
 }
 
 fn check_value(format: Format, schema: Option<&Schema>, value: &[u8], budget: &mut Budget) -> Result<(), Invalid> {
     let text = decode(value, format)?;
+    // The cache can evict the schema while it is in use.
+    budget.allocate(PARSER_BYTES + text.len() * TEXT_COPIES + schema.map_or(0, |schema| schema.memory))?;
     // Any other bytes can be text in a code page.
     if let Some((before, _)) = text.split_once('\0') {
         let cause = "it has a zero byte, so it is not text: save it as UTF-8, and a workbook as CSV";
@@ -94,15 +110,12 @@ fn check_value(format: Format, schema: Option<&Schema>, value: &[u8], budget: &m
     let documents = match format {
         Format::Auto | Format::Json => return formats::json(&text, schema, budget),
         Format::Yaml => yaml::documents(&text, budget)?,
-        Format::Toml => vec![formats::toml(&text)?],
-        Format::Properties => vec![formats::properties(&text)?],
-        Format::Csv => vec![formats::csv(&text, schema.is_some())?],
+        Format::Toml => vec![formats::toml(&text, budget)?],
+        Format::Properties => vec![formats::properties(&text, budget)?],
+        Format::Csv => vec![formats::csv(&text, schema.is_some(), budget)?],
     };
     let Some(schema) = schema else { return Ok(()) };
-    documents.iter().try_for_each(|document| {
-        budget.spend(document.size / 256)?;
-        schema.check(&document.to_json(), budget, |path| document.line_of(path))
-    })
+    documents.iter().try_for_each(|document| schema.check(document, budget, |path, _| document.line_of(path)))
 }
 
 /// The text of a value in UTF-8 or UTF-16. CSV and properties can also be in a code page of Windows.

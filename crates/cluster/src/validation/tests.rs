@@ -135,7 +135,7 @@ fn a_schema_that_multiplies_is_refused_however_it_refers() {
     }
     assert!(refusal(&json!({"$ref": "#"})).contains("in a circle"));
     assert!(refusal(&json!({"allOf": vec![true; 20_000]})).contains("too many subschemas"));
-    assert!(refusal(&json!({"pattern": "\\d".repeat(100_000)})).contains("too long patterns"));
+    assert!(refusal(&json!({"pattern": "\\d".repeat(100_000)})).contains("too long"));
 }
 
 #[test]

@@ -3,15 +3,31 @@
 //! An alias shares its node and counts with its size, so no small text can expand beyond the bounds.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use saphyr_parser::{Event, Parser, ScalarStyle};
 use serde_json::Value;
 
 use super::Invalid;
-use super::cost::Budget;
-use super::tree::{Kind, Node, check_bounds};
+use super::cost::{Budget, count};
+use super::tree::{FIELD_BYTES, Field, ITEM_BYTES, Kind, Node, check_bounds};
 use crate::limits::MAX_COMPOUND_NAME;
+
+/// What the library takes for a token in its queue, and for the shortest scalar without quotes.
+const TOKEN_BYTES: usize = 104;
+const SCALAR_BYTES: usize = 128;
+/// What an anchor takes in the library's table and in ours.
+const ANCHOR_BYTES: usize = 320;
+
+/// An upper bound on the library's queue of tokens. It reads all of `[…]` or `{…}` to see whether that is a key.
+fn lookahead_memory(text: &str) -> usize {
+    let flow = text.find(['[', '{']).map_or("", |start| &text[start..]);
+    // An indicator is a token, and a scalar can follow it. A colon can also begin and end a map, and mark its key.
+    let markers = flow.matches("\n...").count() + flow.matches("\r...").count();
+    let indicators = count(flow, b"[]{},:-&*!%?#") + markers;
+    let tokens = 2 * indicators + 3 * count(flow, b":") + count(flow, b"\"'");
+    (tokens + 8).next_power_of_two() * TOKEN_BYTES + indicators * SCALAR_BYTES
+}
 
 /// A list or a map that has not ended yet.
 struct Open {
@@ -26,6 +42,7 @@ pub fn documents(text: &str, budget: &mut Budget) -> Result<Vec<Node>, Invalid> 
     let (mut documents, mut open, mut anchors) = (Vec::new(), Vec::<Open>::new(), BTreeMap::<usize, Node>::new());
     // What all documents expand to.
     let mut size = 0_usize;
+    budget.allocate(lookahead_memory(text))?;
     for event in Parser::new_from_str(text) {
         let (event, span) = event.map_err(|error| Invalid::new(error.marker().line(), error.info()))?;
         let line = span.start.line();
@@ -38,10 +55,11 @@ pub fn documents(text: &str, budget: &mut Budget) -> Result<Vec<Node>, Invalid> 
             Event::SequenceEnd | Event::MappingEnd => {
                 let Some(Open { line, anchor, children }) = open.pop() else { continue };
                 let before = size;
-                let kind = if event == Event::SequenceEnd { Kind::List(children) } else { map(&children, &mut size)? };
+                let is_list = event == Event::SequenceEnd;
+                let node = if is_list { Node::list(line, children)? } else { map(line, &children, &mut size, budget)? };
                 check_bounds(line, 0, size)?;
                 budget.spend((size - before) / 128)?;
-                (Node::new(line, kind)?, anchor)
+                (node, anchor)
             }
             Event::Scalar(text, style, anchor, tag) => {
                 let is_text = style != ScalarStyle::Plain || tag.is_some_and(|tag| tag.suffix == "str");
@@ -50,56 +68,62 @@ pub fn documents(text: &str, budget: &mut Budget) -> Result<Vec<Node>, Invalid> 
             Event::Alias(anchor) => {
                 let node =
                     anchors.get(&anchor).ok_or_else(|| Invalid::new(line, "an alias is inside of its anchor"))?;
-                size = size.saturating_add(node.size);
+                size = size.saturating_add(node.size());
                 check_bounds(line, 0, size)?;
-                budget.spend(node.size / 128)?;
+                budget.spend(node.size() / 128)?;
                 (node.clone(), 0)
             }
             _ => continue,
         };
+        budget.allocate(ITEM_BYTES)?;
         if anchor > 0 {
+            budget.allocate(ANCHOR_BYTES)?;
             anchors.insert(anchor, node.clone());
         }
         open.last_mut().map_or(&mut documents, |parent| &mut parent.children).push(node);
     }
     // A `---` at the end begins an empty document.
-    documents.retain(|document| !matches!(*document.kind, Kind::Scalar(Value::Null)));
+    documents.retain(|document| !matches!(document.kind, Kind::Null));
     Ok(if documents.is_empty() { vec![Node::scalar(1, Value::Null)] } else { documents })
 }
 
 /// A key that is no text is named by its JSON, whose escapes double at each level. These names are added to `size`.
-fn map(children: &[Node], size: &mut usize) -> Result<Kind, Invalid> {
-    let (mut fields, mut merged) = (BTreeMap::<Rc<str>, Node>::new(), Vec::new());
+fn map(line: usize, children: &[Node], size: &mut usize, budget: &mut Budget) -> Result<Node, Invalid> {
+    let (mut fields, mut merged) = (BTreeMap::<Arc<str>, Node>::new(), Vec::new());
+    budget.allocate(children.len() / 2 * (FIELD_BYTES - ITEM_BYTES))?;
     for [key, value] in children.as_chunks().0 {
-        let name = match key.to_json() {
-            Value::String(name) => name,
-            other => {
-                let name = other.to_string();
-                if name.len() > MAX_COMPOUND_NAME {
+        let name = match &key.kind {
+            Kind::Text(name) => name.clone(),
+            _ => {
+                let name = (key.size() <= MAX_COMPOUND_NAME * size_of::<Value>()).then(|| key.to_json().to_string());
+                let Some(name) = name.filter(|name| name.len() <= MAX_COMPOUND_NAME) else {
                     let cause = format!("a list or a map as a key has at most {MAX_COMPOUND_NAME} bytes");
                     return Err(Invalid::new(key.line, cause));
-                }
+                };
                 *size += name.len();
-                name
+                budget.allocate(name.len())?;
+                name.into()
             }
         };
-        if name == "<<" {
-            merged.extend(if let Kind::List(all) = &*value.kind { &all[..] } else { std::slice::from_ref(value) });
+        if &*name == "<<" {
+            merged.push(if let Kind::List(all) = &value.kind { &all[..] } else { std::slice::from_ref(value) });
             continue;
         }
         let mut value = value.clone();
         value.line = key.line;
-        if let Some(first) = fields.insert(name.into(), value) {
+        if let Some(first) = fields.insert(name, value) {
             return Err(Invalid::new(key.line, format!("this name is already in line {}", first.line)));
         }
     }
-    for other in merged {
-        let Kind::Map(defaults) = &*other.kind else { return Err(Invalid::new(other.line, "<< can only merge maps")) };
-        for (name, value) in defaults {
+    for other in merged.into_iter().flatten() {
+        let Kind::Map(defaults) = &other.kind else { return Err(Invalid::new(other.line, "<< can only merge maps")) };
+        budget.allocate(defaults.len() * size_of::<Field>())?;
+        budget.check_room((fields.len() + defaults.len()) * FIELD_BYTES)?;
+        for (name, value) in defaults.iter() {
             fields.entry(name.clone()).or_insert_with(|| value.clone());
         }
     }
-    Ok(Kind::Map(fields))
+    Node::map(line, fields)
 }
 
 /// The value of a scalar without quotes.

@@ -19,6 +19,7 @@ use crate::acl::{Access, Authorizer, Denied, Resource, Right};
 use crate::api::decode;
 use crate::budget::{self, Account, Connection, Permit};
 use crate::context::Backend;
+use crate::filter::{self, Filter, Selected};
 use crate::limits;
 
 /// Where a request has come in.
@@ -101,6 +102,18 @@ fn is_large(body: &Body, limit: &Limit) -> bool {
 }
 
 impl Call {
+    /// The filter for the rows of the answer. The client is charged for parsing it, and then for as long as it exists.
+    ///
+    /// # Errors
+    /// 500 for an invalid one, as in Consul. 503 if the client's share has no room in time.
+    pub(super) async fn filter<T: Selected>(&self) -> Result<Filter<T>, Failure> {
+        let text = self.query.text("filter").unwrap_or_default();
+        let permit = self.account.acquire(budget::Resource::Decoded, filter::parse_memory(&text)).await?;
+        let memory = if text.is_empty() { 0 } else { filter::memory(&text) };
+        let parsed = Filter::parse(&text).map_err(|error| Failure::internal(error.to_string()))?;
+        Ok(parsed.holding(permit.shrink(memory)))
+    }
+
     /// Reads the body. The client is charged for it, and for decoding it, until the call ends.
     ///
     /// # Errors

@@ -14,7 +14,6 @@ use super::middleware::target;
 use super::parameters::{COMMON, Parameter};
 use super::server::reply::Failure;
 use crate::api::duration::GoDuration;
-use crate::filter::{Filter, Selected};
 use crate::limits;
 use crate::state::{Key, RequestId};
 use crate::store::{Consistency, ReadOptions};
@@ -205,11 +204,6 @@ impl Query {
     /// All values of a parameter that can be repeated, as text.
     pub fn texts(&self, name: &str) -> impl Iterator<Item = String> {
         self.values(name).map(|value| String::from_utf8_lossy(value).into_owned())
-    }
-
-    /// The filter for the rows of the answer. Consul answers 500 to an invalid one.
-    pub fn filter<T: Selected>(&self) -> Result<Filter<T>, Failure> {
-        Filter::parse(&self.text("filter").unwrap_or_default()).map_err(|error| Failure::internal(error.to_string()))
     }
 
     /// A Boolean as Go reads it. A parameter without a value is true, a missing one is false.

@@ -121,6 +121,7 @@ pub(crate) struct Edge {
     cache: AnswerCache,
     verifiers: crate::login::Verifiers,
     leaves: v1::leaf::Leaves,
+    canaries: Arc<v1::folder::Canaries>,
 }
 
 impl std::ops::Deref for Edge {

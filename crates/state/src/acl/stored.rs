@@ -43,7 +43,7 @@ impl Rules {
     /// The text to store for a new policy. It differs only if the policy has trailing commas in JSON or rare escapes,
     /// which Consul reads and earlier releases do not.
     pub fn storable(text: String) -> String {
-        if hcl::lenient(&text).is_ok() { text } else { portable(&text) }
+        if hcl::has_unclosed_comment(&text).is_ok() { text } else { portable(&text) }
     }
 
     /// Checks that a policy will have all its rules, and no others, when it is stored.
@@ -51,10 +51,14 @@ impl Rules {
     /// # Errors
     /// The part that would not be applied, and the cure.
     pub fn check_storable(text: &str) -> Result<(), String> {
-        let (written, stored) = (Rules::parse(text)?, Rules::of_stored(text));
+        let written = Rules::parse(text)?;
+        if hcl::has_unclosed_comment(text) == Ok(true) {
+            return Err("servers of earlier releases would end a comment elsewhere: begin none with /*/".into());
+        }
         if legacy_of(text).is_none() {
             return Err(format!("servers of earlier releases would skip the whole policy: {CURE}"));
         }
+        let stored = Rules::of_stored(text);
         match written.first_not_in(&stored).or_else(|| stored.first_not_in(&written)) {
             Some(rule) => Err(format!("{rule}: this rule is not applied as it is written: {CURE}")),
             None => Ok(()),

@@ -8,6 +8,7 @@ use regex::{Captures, Regex};
 use serde_json::Value;
 
 use crate::api::query::{NAME_PREFIX, Query, Template};
+use crate::limits::MAX_FILLED_TEMPLATE;
 
 /// Whether a query is a template.
 ///
@@ -34,6 +35,11 @@ pub fn filled(template: &Query, name: &str) -> Result<Query, String> {
         groups: pattern.as_ref().and_then(|pattern| pattern.captures(name)),
     };
     let mut service = serde_json::to_value(&template.service).map_err(|error| error.to_string())?;
+    if service.to_string().matches("${").count().saturating_mul(name.len()) > MAX_FILLED_TEMPLATE {
+        return Err(format!(
+            "The name would add more than {MAX_FILLED_TEMPLATE} bytes to the template: use a shorter one"
+        ));
+    }
     parts.fill(&mut service, "Service")?;
     let mut query =
         Query { service: serde_json::from_value(service).map_err(|error| error.to_string())?, ..template.clone() };

@@ -140,6 +140,28 @@ pub async fn rolling_restart(t: &Testbed) -> Checked {
     written.and(restarted).and(woken).map(drop)
 }
 
+/// A query that has waited is not what stops its server, even if it has a pattern. In one of the orders it loses all three.
+pub async fn queries_survive_crashes(t: &Testbed) -> Checked {
+    cluster(t).await?;
+    let agent = t.at("a1");
+    for (round, order) in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]].into_iter().enumerate() {
+        let index = agent.index("/v1/config/service-defaults").await;
+        let query = format!("GET /v1/config/service-defaults?filter=Name+matches+web&index={index}");
+        let crashes = async {
+            for server in order.map(|position| THREE[position]) {
+                t.sleep(5.0).await;
+                t.kill(server).await;
+                t.join(server, &[]).await?;
+            }
+            agent.put("/v1/config", json!({"Kind": "service-defaults", "Name": format!("web{round}")})).await
+        };
+        let (woken, crashed) = join(agent.within(60.0, &query, Value::Null, status(200)), crashes).await;
+        woken?;
+        crashed?;
+    }
+    Ok(())
+}
+
 pub async fn relayed_requests(t: &Testbed) -> Checked {
     t.found(&THREE, &[STABLE]).await?;
     let [leader, follower, other] = t.roles().await?;

@@ -108,7 +108,8 @@ cases! {
     catch_up: one_snapshot_beside_writes trailing_logs_spare_a_snapshot unreadable_log_for_a_follower;
     diversion: clients_of_a_full_disk clients_of_a_stalled_disk clients_behind_a_cut clients_in_an_election
         clients_without_any_leader;
-    forward: requests_leave_a_bad_server lost_responses rolling_restart relayed_requests relayed_waits
+    forward: requests_leave_a_bad_server lost_responses rolling_restart queries_survive_crashes
+        relayed_requests relayed_waits
         streamed_bodies;
     health: alias_of_a_dead_host maintenance_in_a_new_catalog registrations_over_an_outage;
     lag: server_that_lags revocations_at_a_server_that_lags server_without_a_leader leases_at_a_server_that_lags;

@@ -67,7 +67,7 @@ struct Inner {
     is_recovery: Box<dyn Fn(&str) -> bool + Send + Sync>,
     subscriptions: Mutex<subscriptions::Subscriptions>,
     warnings: anti_entropy::Warnings,
-    parsers: turns::Turns,
+    parsers: validate::Parsers,
     stopping: watch::Receiver<bool>,
 }
 
@@ -84,7 +84,7 @@ impl AuthorizedStore {
     ) -> AuthorizedStore {
         let subscriptions = Mutex::default();
         let warnings = Default::default();
-        let parsers = turns::Turns::new();
+        let parsers = validate::Parsers::new();
         let this = AuthorizedStore(Opaque::new(Inner {
             store,
             access,

@@ -3,10 +3,12 @@
 //! The entry carries the index of the rules that this server saw, like that of the rights. If a rule of its keys has
 //! changed since, the state refuses the entry, and the write is checked again.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::turns::Turns;
 use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::Bearer;
 use crate::error::Error;
@@ -14,6 +16,18 @@ use crate::state::folder::{FolderChange, KeyWrite, Rules, Stamp};
 use crate::state::{Command, Key, State, Subject};
 use crate::store::ReadOptions;
 use crate::{limits, validation};
+
+/// What the parsers of a server share.
+pub(super) struct Parsers {
+    turns: Turns,
+    schemas: Arc<validation::SchemaCache>,
+}
+
+impl Parsers {
+    pub fn new() -> Parsers {
+        Parsers { turns: Turns::new(), schemas: Arc::default() }
+    }
+}
 
 /// What a client says about its write.
 #[derive(Debug, Clone, Default)]
@@ -126,7 +140,22 @@ impl AuthorizedStore {
             return validation::check(rules, &values);
         }
         let rules = Rules::clone(rules);
-        self.parse(caller, move || validation::check(&rules, &values)).await?
+        let schemas = self.0.parsers.schemas.clone();
+        self.parse(caller, move || validation::check_cached(&schemas, &rules, &values)).await?
+    }
+
+    /// Runs a parser that takes at most a KiB for each of `bytes`, and at most the memory of a validation. Unless its text is
+    /// short, it waits for the caller's turn, and runs on another thread.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if the caller's own parsers have kept it waiting for too long.
+    pub async fn run_parser<T: Send + 'static>(
+        &self,
+        caller: &Caller,
+        bytes: usize,
+        parser: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        if bytes <= limits::INLINE_VALIDATION { Ok(parser()) } else { self.parse(caller, parser).await }
     }
 
     /// Runs a parser on another thread, in the caller's turn.
@@ -136,7 +165,7 @@ impl AuthorizedStore {
         parse: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
         let world = self.0.store.world();
-        let turn = world.timeout(limits::VALIDATION_WAIT, self.0.parsers.take(self.client(caller))).await.flatten();
+        let turn = self.0.parsers.turns.take(self.client(caller), world.sleep(limits::VALIDATION_WAIT)).await;
         let busy =
             || Error::Busy("Nothing was written: too many values wait for validation; repeat the request".into());
         let turn = turn.ok_or_else(busy)?;

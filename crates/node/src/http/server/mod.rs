@@ -122,6 +122,7 @@ impl Edge {
             cache: AnswerCache::new(),
             verifiers: Default::default(),
             leaves: Default::default(),
+            canaries: Default::default(),
             context,
             node,
             config,

@@ -447,14 +447,23 @@ pub async fn policy(call: ServerCall) -> Outcome {
     .await
 }
 
+/// The checked text of a new policy. One that the state refuses for its length is not parsed.
+fn storable(rules: String) -> Result<String, String> {
+    if rules.len() > limits::MAX_POLICY {
+        return Ok(rules);
+    }
+    let rules = Rules::storable(rules);
+    Rules::check_storable(&rules).map(|()| rules)
+}
+
 /// `PUT /v1/acl/policy`, also with an id at the end.
 pub async fn set_policy(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
     let asked: api::Policy = read(&call, body).await?;
     let (id, new) = id_to_set(&call, POLICY, &asked.id)?;
     fine_name("policy", &asked.name, "/-_")?;
-    let rules = Rules::storable(asked.rules);
-    Rules::check_storable(&rules).map_err(|why| Failure::internal(format!("The rules cannot be read: {why}")))?;
+    let rules = call.store.run_parser(&call.caller, asked.rules.len(), move || storable(asked.rules)).await?;
+    let rules = rules.map_err(|why| Failure::internal(format!("The rules cannot be read: {why}")))?;
     let policy = Policy {
         name: asked.name.clone(),
         description: asked.description,

@@ -135,7 +135,7 @@ pub async fn datacenters(call: ServerCall) -> Outcome {
 /// `GET /v1/catalog/nodes`
 pub async fn nodes(call: ServerCall) -> Outcome {
     let query = &call.query;
-    let (wanted, filter, near) = (Wanted::on_nodes(query), query.filter::<NodeRow>()?, call.near());
+    let (wanted, filter, near) = (Wanted::on_nodes(query), call.filter::<NodeRow>().await?, call.near());
     let nodes = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let nodes = catalog.nodes().filter(|row| wanted.has_meta(&row.node.meta) && sight.node(&row.node.name));
@@ -147,7 +147,7 @@ pub async fn nodes(call: ServerCall) -> Outcome {
 /// `GET /v1/catalog/services`
 pub async fn services(call: ServerCall) -> Outcome {
     let query = &call.query;
-    let (wanted, filter) = (Wanted::on_nodes(query), query.filter::<CatalogInstance>()?);
+    let (wanted, filter) = (Wanted::on_nodes(query), call.filter::<CatalogInstance>().await?);
     let services = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         if wanted.meta.is_empty() && filter.wants_all() {
@@ -186,7 +186,7 @@ pub async fn connect(call: ServerCall) -> Outcome {
 async fn listed(call: &ServerCall, name: String) -> Outcome {
     let query = &call.query;
     let (scope, wanted, near) = (of_service(&name), Wanted::tagged(query), call.near());
-    let filter = query.filter::<CatalogInstance>()?;
+    let filter = call.filter::<CatalogInstance>().await?;
     let instances = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let rows = catalog.instances(&name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
@@ -211,7 +211,7 @@ pub fn listing(call: &Call, route: &str) -> Result<String, Failure> {
 /// `GET /v1/catalog/node/:node`
 pub async fn node(call: ServerCall) -> Outcome {
     let name = node_named(&call, NODE)?;
-    let filter = call.query.filter()?;
+    let filter = call.filter().await?;
     let found = |state: &State, sight: &Authorizer| {
         let node = state.catalog().node_called(&name).filter(|row| sight.node(&row.node.name))?;
         let node = to_api::node(node);
@@ -226,7 +226,7 @@ pub async fn node(call: ServerCall) -> Outcome {
 pub async fn node_services(call: ServerCall) -> Outcome {
     let name = node_named(&call, NODE_SERVICES)?;
     call.store.warn_if_read_is_exempt(&call.caller, &name);
-    let filter = call.query.filter()?;
+    let filter = call.filter().await?;
     let found = |state: &State, sight: &Authorizer| {
         let node = state.catalog().node_called(&name).filter(|row| sight.node(&row.node.name));
         let node = node.map(|row| to_api::node(row));

@@ -88,7 +88,7 @@ fn target(call: &ServerCall) -> Result<(String, String), Failure> {
 async fn get(call: ServerCall) -> Outcome {
     let (kind, name) = target(&call)?;
     if name.is_empty() {
-        let selected = call.query.filter::<Value>()?;
+        let selected = call.filter::<Value>().await?;
         let paths = filter::paths(&call.query.text("filter").unwrap_or_default());
         if let Some(path) = paths.iter().find(|path| !has_field(&kind, path)) {
             return Err(Failure::internal(format!("Invalid filter: entries of the kind {kind} have no field {path}")));

@@ -85,7 +85,7 @@ const STATE: &str = "/v1/health/state/";
 /// `GET /v1/health/node/:node`
 pub async fn node(call: ServerCall) -> Outcome {
     let name = named(&call, NODE, "Missing node name")?;
-    let filter = call.query.filter()?;
+    let filter = call.filter().await?;
     let checks = |state: &State, sight: &Authorizer| {
         let checks = state.catalog().checks_on(&name).filter(|row| sight.check(row));
         Some(filter.of(to_api::all(checks, to_api::check)))
@@ -96,7 +96,7 @@ pub async fn node(call: ServerCall) -> Outcome {
 /// `GET /v1/health/checks/:service`
 pub async fn checks(call: ServerCall) -> Outcome {
     let name = named(&call, CHECKS, "Missing service name")?;
-    let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.query.filter::<CheckRow>()?, call.near());
+    let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.filter::<CheckRow>().await?, call.near());
     let scope = of_service(&name);
     let checks = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
@@ -123,7 +123,7 @@ pub async fn connect(call: ServerCall) -> Outcome {
 async fn instances(call: &ServerCall, name: String) -> Outcome {
     let query = &call.query;
     let (scope, wanted, near) = (of_service(&name), Wanted::tagged(query), call.near());
-    let filter = query.filter::<HealthInstance>()?;
+    let filter = call.filter::<HealthInstance>().await?;
     // Without a value, or with a Boolean, as in Consul.
     let passing = match query.text("passing").as_deref() {
         None | Some("false" | "0" | "f" | "F" | "FALSE" | "False") => false,
@@ -146,7 +146,7 @@ async fn instances(call: &ServerCall, name: String) -> Outcome {
 /// `GET /v1/health/state/:state`
 pub async fn state(call: ServerCall) -> Outcome {
     let name = named(&call, STATE, "Missing check state")?;
-    let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.query.filter::<CheckRow>()?, call.near());
+    let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.filter::<CheckRow>().await?, call.near());
     let status = to_api::status_named(&name);
     let checks = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();

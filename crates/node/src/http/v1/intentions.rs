@@ -194,7 +194,7 @@ fn sorted<'a>(intentions: impl Iterator<Item = &'a Intention>) -> Vec<Intention>
 /// `GET /v1/connect/intentions`
 async fn list(call: ServerCall) -> Outcome {
     call.require_mesh()?;
-    let filter = call.query.filter::<Intention>()?;
+    let filter = call.filter::<Intention>().await?;
     let all = |state: &State, authorizer: &Authorizer| {
         Some(sorted(state.config().intentions().filter(|own| filter.wants(own) && authorizer.intention(own))))
     };

@@ -193,8 +193,7 @@ const REASON: HeaderName = HeaderName::from_static("x-consul-reason");
 
 /// `GET /v1/agent/services`
 pub async fn services(call: Call) -> Outcome {
-    let query = &call.query;
-    let filter = query.filter()?;
+    let filter = call.filter().await?;
     let sight = call.demand(&|_| Ok(())).await?;
     let services = call.edge.node.agent.look(|local| {
         let seen = local.services().filter(|own| sight.service(&own.service.name));
@@ -209,7 +208,7 @@ pub async fn services(call: Call) -> Outcome {
 /// `GET /v1/agent/checks`
 pub async fn checks(call: Call) -> Outcome {
     let (query, edge) = (&call.query, &call.edge);
-    let (filter, counted, now) = (query.filter::<api::Check>()?, query.has("changes"), edge.world.clock.now());
+    let (filter, counted, now) = (call.filter::<api::Check>().await?, query.has("changes"), edge.world.clock.now());
     let sight = call.demand(&|_| Ok(())).await?;
     let seen = |own: &&OwnCheck| match &own.check.service_name {
         node if node.is_empty() => sight.node(&edge.identity.name),

@@ -67,7 +67,7 @@ pub static ROUTES: &[Route] = &[
 pub async fn members(call: Call) -> Outcome {
     let (query, edge) = (&call.query, &call.edge);
     let wide = query.switch("wan").unwrap_or(true);
-    let filter = query.filter()?;
+    let filter = call.filter().await?;
     if wide && !edge.identity.server {
         // Client agents do not know other datacenters.
         return Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&(), call.style())));

@@ -123,7 +123,7 @@ pub async fn overview(call: ServerCall) -> Outcome {
 
 /// `GET /v1/summary/services`
 pub async fn services(call: ServerCall) -> Outcome {
-    let (part, filter) = (Part::of(&call.query)?, call.query.filter()?);
+    let (part, filter) = (Part::of(&call.query)?, call.filter().await?);
     let only_failing = call.query.has("failing");
     let services = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
@@ -148,7 +148,7 @@ pub async fn services(call: ServerCall) -> Outcome {
 
 /// `GET /v1/summary/nodes`
 pub async fn nodes(call: ServerCall) -> Outcome {
-    let (part, filter) = (Part::of(&call.query)?, call.query.filter()?);
+    let (part, filter) = (Part::of(&call.query)?, call.filter().await?);
     let only_failing = call.query.has("failing");
     let nodes = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();

@@ -2,6 +2,7 @@
 //!
 //! This file has the routes and what they share. `read.rs` and `write.rs` have most handlers.
 
+mod canaries;
 mod erase;
 mod read;
 mod write;
@@ -15,6 +16,8 @@ use crate::http::server::reply::Failure;
 use crate::http::{ServerCall, extract};
 use crate::state::Key;
 use crate::state::folder::Unreachable;
+
+pub(crate) use canaries::Canaries;
 
 const READ: &[Right] = &[Right::Key(Access::Read)];
 const WRITE: &[Right] = &[Right::Key(Access::Write)];

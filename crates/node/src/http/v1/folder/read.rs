@@ -7,10 +7,10 @@ use http::{HeaderMap, StatusCode};
 use regex::bytes::{Regex, RegexBuilder};
 use serde::Serialize;
 
-use super::{date, gone, no_draft, prefix};
+use super::{Canaries, date, gone, no_draft, prefix};
 use crate::acl::{Access, Authorizer, Bearer, Resource};
 use crate::api::{folder as api, json};
-use crate::filter::Filter;
+use crate::budget::{self, Permit};
 use crate::http::server::held;
 use crate::http::server::reply::{self, Encoded, Failure};
 use crate::http::v1::kv;
@@ -112,7 +112,18 @@ struct Selection {
     index: u64,
     draft: Option<String>,
     host: Option<api::Host>,
-    contains: Option<Regex>,
+    contains: Option<(Regex, Permit)>,
+    canaries: Arc<Canaries>,
+}
+
+/// Compiles the search for a text in any case, and charges it to the client.
+async fn search(call: &ServerCall, text: &str) -> Result<(Regex, Permit), Failure> {
+    let size = text.len() * limits::SEARCH_BYTES + limits::SEARCH_CACHE_BYTES;
+    // The library has an automaton for each direction, their caches, and its trees while it builds them.
+    let permit = call.account.acquire(budget::Resource::Decoded, 6 * size).await?;
+    let mut builder = RegexBuilder::new(&regex::escape(text));
+    let search = builder.case_insensitive(true).size_limit(size).dfa_size_limit(size).build();
+    Ok((search.map_err(|_| Failure::bad_request("Invalid contains: the text is too long"))?, permit))
 }
 
 /// `GET /v1/folder/content/:prefix`
@@ -125,16 +136,15 @@ pub async fn content(call: ServerCall) -> Outcome {
     let pair = |pair: String| pair.split_once(':').map(|(key, value)| (key.to_owned(), value.to_owned()));
     let meta = query.texts("host-meta").map(pair).collect::<Option<_>>();
     let meta = meta.ok_or_else(|| Failure::bad_request("Invalid host-meta: expected key:value"))?;
-    let contains =
-        filled("contains").map(|text| RegexBuilder::new(&regex::escape(&text)).case_insensitive(true).build());
-    let selection = Selection {
+    let mut selection = Selection {
         prefix: prefix(&call)?,
         at: query.index("at")?,
         since: query.index("since")?,
         index: query.read_options()?.index,
         draft: filled("draft"),
         host: filled("host").map(|host| api::Host { host, meta }),
-        contains: contains.transpose().map_err(|_| Failure::bad_request("Invalid contains: the text is too long"))?,
+        contains: None,
+        canaries: call.edge.canaries.clone(),
     };
     // Without this, a server that lags would call a new revision unknown.
     let store = call.store.unchecked();
@@ -142,6 +152,10 @@ pub async fn content(call: ServerCall) -> Outcome {
         store.glance(&ReadOptions { consistency: Consistency::Default, ..ReadOptions::default() }, |_| ()).await?;
     }
     let (seen, headers) = wait(&call, (&selection.prefix, Also::RulesAndDrafts)).await?;
+    // Only now, so that a waiting query does not hold it.
+    if let Some(text) = filled("contains") {
+        selection.contains = Some(search(&call, &text).await?);
+    }
     // A change wakes all hosts at once. The other threads have a low priority, and few turns.
     if selection.is_short(&seen.0, &seen.1, call.edge.world.entropy.portion(limits::INLINE_ROWS)) {
         let body = json::to_vec(&selection.content(&seen.0, &seen.1)?, call.style());
@@ -215,7 +229,7 @@ impl Selection {
                 };
             }
         }
-        let matches = |bytes: &[u8]| self.contains.as_ref().is_none_or(|text| text.is_match(bytes));
+        let matches = |bytes: &[u8]| self.contains.as_ref().is_none_or(|(text, _)| text.is_match(bytes));
         rows.retain(|key, (value, ..)| sight.key(key.as_bytes()) && (matches(key.as_bytes()) || matches(value)));
         let size = rows.iter().map(|(key, (value, ..))| key.as_bytes().len() + value.len() + size_of::<api::Entry>());
         if size.sum::<usize>() > limits::MAX_FOLDER_ANSWER {
@@ -245,8 +259,7 @@ impl Selection {
             return state.draft(&self.prefix, name).map(Some).ok_or_else(|| no_draft(&self.prefix, name));
         }
         let Some(host) = &self.host else { return Ok(None) };
-        let selects =
-            |draft: &&Draft| !draft.canary.is_empty() && Filter::parse(&draft.canary).is_ok_and(|it| it.wants(host));
+        let selects = |draft: &&Draft| self.canaries.selects(&draft.canary, host);
         Ok(self.own_drafts(state).filter(selects).max_by_key(|draft| draft.revision))
     }
 }

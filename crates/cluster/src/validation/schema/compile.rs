@@ -1,0 +1,355 @@
+//! Resolves the references of a schema, and compiles the subschemas that its root can reach.
+//!
+//! It skips a keyword with a value of the wrong type. The standard's schema refuses those before a rule is stored.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use percent_encoding::percent_decode_str;
+use quorate_api::pattern::{self, Pattern};
+use url::Url;
+
+use super::keyword::{Keyword, Target};
+use super::standard::{self, Standard};
+use super::{Schema, Subschema};
+use crate::limits::{KIB, MAX_SCHEMA_PATTERN, MAX_SUBSCHEMAS, MIB, PATTERN_SYNTAX_BYTES, SCHEMA_CACHE_BYTES};
+use crate::validation::Invalid;
+use crate::validation::cost::Budget;
+use crate::validation::tree::{Kind, Node};
+
+/// The base of relative references.
+const ADDRESS: &str = "quorate:///schema.json";
+/// The entries of a subschema in the compiler's tables, and those of a resource.
+const SUBSCHEMA_BYTES: usize = KIB;
+
+type Result<T> = std::result::Result<T, Invalid>;
+
+/// `Some(true)` if a keyword has a list or a map of subschemas, and `Some(false)` if it has one. `items` can also have a list.
+pub fn holds_subschemas(keyword: &str) -> Option<bool> {
+    match keyword {
+        "allOf" | "anyOf" | "oneOf" | "prefixItems" | "$defs" | "definitions" => Some(true),
+        "properties" | "patternProperties" | "dependencies" | "dependentSchemas" => Some(true),
+        "not" | "if" | "then" | "else" | "items" | "additionalItems" | "unevaluatedItems" | "contains" => Some(false),
+        "additionalProperties" | "unevaluatedProperties" | "propertyNames" | "contentSchema" => Some(false),
+        _ => None,
+    }
+}
+
+/// All that `budget` has counted, also before this call, becomes [`Schema::memory`].
+pub fn compile(document: &Node, budget: &mut Budget) -> Result<Schema> {
+    let mut compiler = Compiler {
+        draft: standard::draft(document).0,
+        budget,
+        resources: Vec::new(),
+        addresses: BTreeMap::new(),
+        surveyed: BTreeMap::new(),
+        targets: BTreeMap::new(),
+        queue: Vec::new(),
+        standards: BTreeMap::new(),
+    };
+    compiler.add_resource(Url::parse(ADDRESS).expect("the address is valid"), document)?;
+    compiler.survey(document, 0)?;
+    compiler.target(document);
+    let mut subschemas = Vec::new();
+    let mut dynamic_anchors = Vec::new();
+    while let Some(&schema) = compiler.queue.get(subschemas.len()) {
+        let resource = compiler.survey(schema, 0)?;
+        dynamic_anchors.resize_with(compiler.resources.len(), BTreeMap::new);
+        for (name, anchored) in std::mem::take(&mut compiler.resources[resource].dynamic_anchors) {
+            dynamic_anchors[resource].insert(name.to_owned(), compiler.target(anchored));
+        }
+        let mut keywords = compiler.keywords(schema, resource)?;
+        keywords.shrink_to_fit();
+        compiler.allocate(size_of_val(&*keywords))?;
+        subschemas.push(Subschema { resource, keywords });
+    }
+    Ok(Schema { subschemas, dynamic_anchors, memory: compiler.budget.allocated() })
+}
+
+struct Compiler<'a> {
+    draft: u16,
+    budget: &'a mut Budget,
+    resources: Vec<Resource<'a>>,
+    addresses: BTreeMap<Url, usize>,
+    /// The resource of each subschema. A subschema is identified by where it is in the parsed document.
+    surveyed: BTreeMap<*const Node, usize>,
+    targets: BTreeMap<*const Node, Target>,
+    /// The subschemas that are reachable, by their [`Target`].
+    queue: Vec<&'a Node>,
+    standards: BTreeMap<String, Standard>,
+}
+
+/// A subschema with an address of its own.
+struct Resource<'a> {
+    url: Url,
+    root: &'a Node,
+    anchors: BTreeMap<&'a str, &'a Node>,
+    /// Those that are not in the queue yet.
+    dynamic_anchors: Vec<(&'a str, &'a Node)>,
+}
+
+fn is_true(value: Option<&Node>) -> bool {
+    value.is_some_and(|value| matches!(value.kind, Kind::Bool(true)))
+}
+
+impl<'a> Compiler<'a> {
+    /// The value of a keyword, if the draft has that keyword.
+    fn get(&self, schema: &'a Node, keyword: &str) -> Option<&'a Node> {
+        let since = match keyword {
+            "const" | "contains" | "propertyNames" => 6,
+            "if" | "then" | "else" => 7,
+            "$anchor" | "$recursiveAnchor" | "$recursiveRef" | "minContains" | "maxContains" => 2019,
+            "dependentRequired" | "dependentSchemas" | "unevaluatedItems" | "unevaluatedProperties" => 2019,
+            "$dynamicAnchor" | "$dynamicRef" | "prefixItems" => 2020,
+            _ => 4,
+        };
+        // Up to draft 7, the keywords beside a `$ref` do not count.
+        let is_hidden = self.draft <= 7 && keyword != "$ref" && schema.field("$ref").and_then(Node::as_str).is_some();
+        schema.field(keyword).filter(|_| self.draft >= since && !is_hidden)
+    }
+
+    fn text(&self, schema: &'a Node, keyword: &str) -> Option<&'a str> {
+        self.get(schema, keyword)?.as_str()
+    }
+
+    fn count(&self, schema: &'a Node, keyword: &str) -> Option<usize> {
+        self.get(schema, keyword)?.as_f64().map(|count| count as usize)
+    }
+
+    /// Counts memory of the result, which must fit into the cache.
+    fn allocate(&mut self, bytes: usize) -> Result<()> {
+        if self.budget.allocated() + bytes > SCHEMA_CACHE_BYTES {
+            let cause =
+                format!("it compiles to more than {} MiB: split it into several rules", SCHEMA_CACHE_BYTES / MIB);
+            return Err(Invalid::new(1, cause));
+        }
+        self.budget.allocate(bytes)
+    }
+
+    fn add_resource(&mut self, url: Url, root: &'a Node) -> Result<usize> {
+        self.allocate(SUBSCHEMA_BYTES + 3 * url.as_str().len())?;
+        let earlier = self.addresses.insert(url.clone(), self.resources.len());
+        if earlier.is_some_and(|earlier| !std::ptr::eq(self.resources[earlier].root, root)) {
+            return Err(Invalid::new(1, format!("two subschemas have the id {url}: rename one")));
+        }
+        self.resources.push(Resource { url, root, anchors: BTreeMap::new(), dynamic_anchors: Vec::new() });
+        Ok(self.resources.len() - 1)
+    }
+
+    fn join(&mut self, resource: usize, address: &str) -> Result<Url> {
+        let base = &self.resources[resource].url;
+        self.budget.spend(base.as_str().len() / 64)?;
+        base.join(address).map_err(|error| Invalid::new(1, format!("{address:?} is no valid address: {error}")))
+    }
+
+    /// Finds the ids and the anchors in a subschema that is inside of `resource`. Returns its own resource.
+    fn survey(&mut self, schema: &'a Node, mut resource: usize) -> Result<usize> {
+        if let Some(known) = self.surveyed.get(&std::ptr::from_ref(schema)) {
+            return Ok(*known);
+        }
+        if self.surveyed.len() == MAX_SUBSCHEMAS {
+            return Err(Invalid::new(1, "it has too many subschemas: split it into several rules"));
+        }
+        self.allocate(SUBSCHEMA_BYTES)?;
+        let id = self.text(schema, if self.draft == 4 { "id" } else { "$id" }).unwrap_or_default();
+        let (address, fragment) = id.split_once('#').unwrap_or((id, ""));
+        if !address.is_empty() {
+            let url = self.join(resource, address)?;
+            resource = self.add_resource(url, schema)?;
+        }
+        self.surveyed.insert(schema, resource);
+        let dynamic = self.text(schema, "$dynamicAnchor");
+        let anchors = [Some(fragment).filter(|it| !it.is_empty()), self.text(schema, "$anchor"), dynamic];
+        let is_recursive = is_true(self.get(schema, "$recursiveAnchor"));
+        let own = &mut self.resources[resource];
+        for name in anchors.into_iter().flatten() {
+            if own.anchors.insert(name, schema).is_some_and(|earlier| !std::ptr::eq(earlier, schema)) {
+                return Err(Invalid::new(1, format!("two subschemas have the anchor {name:?}: rename one")));
+            }
+        }
+        let recursive = (is_recursive && std::ptr::eq(own.root, schema)).then_some("");
+        own.dynamic_anchors.extend(dynamic.or(recursive).map(|name| (name, schema)));
+        for (keyword, value) in schema.fields() {
+            match holds_subschemas(keyword) {
+                // Earlier drafts do not know it, so only a reference makes its members subschemas.
+                _ if self.draft <= 7 && &**keyword == "$defs" => {}
+                Some(false) if value.items().is_empty() => _ = self.survey(value, resource)?,
+                Some(_) => value.children().try_for_each(|(_, child)| self.survey(child, resource).map(drop))?,
+                None => {}
+            }
+        }
+        Ok(resource)
+    }
+
+    /// Puts a subschema into the queue, once.
+    fn target(&mut self, schema: &'a Node) -> Target {
+        *self.targets.entry(schema).or_insert_with(|| {
+            self.queue.push(schema);
+            self.queue.len() - 1
+        })
+    }
+
+    fn subschema(&mut self, schema: &'a Node, keyword: &str) -> Option<Target> {
+        self.get(schema, keyword).map(|value| self.target(value))
+    }
+
+    fn subschemas(&mut self, schema: &'a Node, keyword: &str) -> Vec<Target> {
+        self.get(schema, keyword).into_iter().flat_map(Node::items).map(|item| self.target(item)).collect()
+    }
+
+    fn reference(&mut self, keyword: &str, reference: &str, mut resource: usize) -> Result<Keyword> {
+        let (address, fragment) = reference.split_once('#').unwrap_or((reference, ""));
+        if !address.is_empty() {
+            let url = self.join(resource, address)?;
+            let Some(&named) = self.addresses.get(&url) else {
+                return self.standard(format!("{url}#{fragment}")).map(Keyword::Standard);
+            };
+            // The base address also names the resource that the root's id begins.
+            resource = self.survey(self.resources[named].root, named)?;
+        }
+        let fragment = percent_decode_str(fragment).decode_utf8_lossy();
+        let dangling = || Invalid::new(1, format!("{keyword} names {reference:?}, and there is no such subschema"));
+        let mut found = self.resources[resource].root;
+        if let Some(pointer) = fragment.strip_prefix('/') {
+            for name in pointer.split('/') {
+                found = found.child(&name.replace("~1", "/").replace("~0", "~")).ok_or_else(dangling)?;
+                resource = self.surveyed.get(&std::ptr::from_ref(found)).copied().unwrap_or(resource);
+            }
+        } else if !fragment.is_empty() {
+            found = self.resources[resource].anchors.get(&*fragment).ok_or_else(dangling)?;
+        }
+        // A pointer can lead to where the standard's schema has not looked.
+        if !self.surveyed.contains_key(&std::ptr::from_ref(found)) {
+            let address = standard::address(self.resources[0].root);
+            self.standard(address)?.check(found, self.budget)?;
+            self.survey(found, resource)?;
+        }
+        let anchor = match keyword {
+            "$dynamicRef" => self.text(found, "$dynamicAnchor").filter(|name| *name == fragment),
+            "$recursiveRef" => is_true(self.get(found, "$recursiveAnchor")).then_some(""),
+            _ => None,
+        };
+        let target = self.target(found);
+        Ok(anchor.map_or(Keyword::Ref(target), |name| Keyword::DynamicRef(name.into(), target)))
+    }
+
+    fn standard(&mut self, address: String) -> Result<Standard> {
+        if let Some(known) = self.standards.get(&address) {
+            return Ok(known.clone());
+        }
+        let standard = Standard::compile(address.trim_end_matches('#'), self.budget)?;
+        Ok(self.standards.entry(address).or_insert(standard).clone())
+    }
+
+    fn pattern(&mut self, text: &str) -> Result<Pattern> {
+        self.budget.check_room(PATTERN_SYNTAX_BYTES + MAX_SCHEMA_PATTERN)?;
+        let pattern = Pattern::ecma(text, MAX_SCHEMA_PATTERN).map_err(|error| {
+            Invalid::new(1, format!("the pattern '{text:.100}' cannot be used: {}", pattern::cause(&error)))
+        })?;
+        self.allocate(pattern.memory()).map(|()| pattern)
+    }
+
+    /// The cheap keywords come first, and those that depend on all others last.
+    fn keywords(&mut self, schema: &'a Node, resource: usize) -> Result<Vec<Keyword>> {
+        let mut keywords = Vec::from_iter(matches!(schema.kind, Kind::Bool(false)).then_some(Keyword::False));
+        self.assertions(schema, &mut keywords)?;
+        for keyword in ["$ref", "$recursiveRef", "$dynamicRef"] {
+            if let Some(reference) = self.text(schema, keyword) {
+                keywords.push(self.reference(keyword, reference, resource)?);
+            }
+        }
+        self.for_objects(schema, &mut keywords)?;
+        self.for_arrays(schema, &mut keywords);
+        keywords.extend(self.subschema(schema, "not").map(Keyword::Not));
+        keywords.extend(self.subschemas(schema, "allOf").into_iter().map(Keyword::Ref));
+        keywords.extend(self.get(schema, "anyOf").map(|_| Keyword::AnyOf(self.subschemas(schema, "anyOf"))));
+        keywords.extend(self.get(schema, "oneOf").map(|_| Keyword::OneOf(self.subschemas(schema, "oneOf"))));
+        if let Some(condition) = self.subschema(schema, "if") {
+            let then = self.subschema(schema, "then");
+            keywords.push(Keyword::If { condition, then, otherwise: self.subschema(schema, "else") });
+        }
+        for (keyword, kind) in [("unevaluatedProperties", "object"), ("unevaluatedItems", "array")] {
+            keywords.extend(self.subschema(schema, keyword).map(|target| Keyword::Unevaluated(kind, target)));
+        }
+        Ok(keywords)
+    }
+
+    fn assertions(&mut self, schema: &'a Node, keywords: &mut Vec<Keyword>) -> Result<()> {
+        if let Some(names) = self.get(schema, "type") {
+            keywords.push(Keyword::Type(if names.as_str().is_some() {
+                vec![names.clone()]
+            } else {
+                names.items().into()
+            }));
+        }
+        let allowed = [self.get(schema, "const").map(std::slice::from_ref), self.get(schema, "enum").map(Node::items)];
+        for mut values in allowed.into_iter().flatten().map(<[Node]>::to_vec) {
+            values.sort_unstable_by(Node::compare);
+            keywords.push(Keyword::Enum { size: values.iter().map(Node::size).max().unwrap_or(0), values });
+        }
+        if let Some(name) = self.text(schema, "format").filter(|_| self.draft <= 7) {
+            keywords.extend(standard::format(name).map(|format| Keyword::Format(name.into(), format)));
+        }
+        let number = |keyword| self.get(schema, keyword).filter(|value| value.as_f64().is_some()).cloned();
+        for (inclusive, exclusive, side) in
+            [("minimum", "exclusiveMinimum", Ordering::Greater), ("maximum", "exclusiveMaximum", Ordering::Less)]
+        {
+            // In draft 4 the second keyword is a flag of the first.
+            let is_exclusive = is_true(self.get(schema, exclusive));
+            keywords.extend(number(inclusive).map(|limit| Keyword::Bound { limit, side, is_exclusive }));
+            keywords.extend(number(exclusive).map(|limit| Keyword::Bound { limit, side, is_exclusive: true }));
+        }
+        keywords.extend(number("multipleOf").map(Keyword::MultipleOf));
+        for (kind, least, most) in [
+            ("string", "minLength", "maxLength"),
+            ("array", "minItems", "maxItems"),
+            ("object", "minProperties", "maxProperties"),
+        ] {
+            let range = self.count(schema, least).unwrap_or(0)..=self.count(schema, most).unwrap_or(usize::MAX);
+            keywords.extend((range != (0..=usize::MAX)).then_some(Keyword::Length(kind, range)));
+        }
+        if let Some(text) = self.text(schema, "pattern") {
+            keywords.push(Keyword::Pattern(text.into(), self.pattern(text)?));
+        }
+        Ok(())
+    }
+
+    fn for_objects(&mut self, schema: &'a Node, keywords: &mut Vec<Keyword>) -> Result<()> {
+        keywords.extend(self.get(schema, "required").map(|it| Keyword::Required { names: it.clone(), trigger: None }));
+        for keyword in ["dependencies", "dependentRequired", "dependentSchemas"] {
+            for (trigger, value) in self.get(schema, keyword).into_iter().flat_map(Node::fields) {
+                keywords.push(match value.kind {
+                    Kind::List(_) => Keyword::Required { names: value.clone(), trigger: Some(trigger.clone()) },
+                    _ => Keyword::DependentSchema(trigger.clone(), self.target(value)),
+                });
+            }
+        }
+        let named = self.get(schema, "properties").into_iter().flat_map(Node::fields);
+        let named = BTreeMap::from_iter(named.map(|(name, value)| (name.clone(), self.target(value))));
+        let mut patterns = Vec::new();
+        for (text, value) in self.get(schema, "patternProperties").into_iter().flat_map(Node::fields) {
+            patterns.push((self.pattern(text)?, self.target(value)));
+        }
+        let additional = self.subschema(schema, "additionalProperties");
+        if !named.is_empty() || !patterns.is_empty() || additional.is_some() {
+            keywords.push(Keyword::Properties { named, patterns, additional });
+        }
+        keywords.extend(self.subschema(schema, "propertyNames").map(Keyword::PropertyNames));
+        Ok(())
+    }
+
+    fn for_arrays(&mut self, schema: &'a Node, keywords: &mut Vec<Keyword>) {
+        keywords.extend(is_true(self.get(schema, "uniqueItems")).then_some(Keyword::UniqueItems));
+        let is_tuple = self.get(schema, "items").is_some_and(|items| matches!(items.kind, Kind::List(_)));
+        let prefix = self.subschemas(schema, if is_tuple { "items" } else { "prefixItems" });
+        let rest = self.subschema(schema, if is_tuple { "additionalItems" } else { "items" });
+        if !prefix.is_empty() || rest.is_some() {
+            keywords.push(Keyword::Items { prefix, rest });
+        }
+        if let Some(target) = self.subschema(schema, "contains") {
+            let most = self.count(schema, "maxContains").unwrap_or(usize::MAX);
+            let count = self.count(schema, "minContains").unwrap_or(1)..=most;
+            keywords.push(Keyword::Contains { target, count, evaluates: self.draft >= 2020 });
+        }
+    }
+}

@@ -1,0 +1,287 @@
+//! Applies a compiled schema to a value. It stops at the first violation, and when its budget is used up.
+
+use std::sync::Arc;
+
+use quorate_api::pattern::Pattern;
+
+use super::Schema;
+use super::keyword::{Keyword, Target, length, missing};
+use super::standard::{self, Standard};
+use crate::limits::MAX_SCHEMA_NESTING;
+use crate::validation::Invalid;
+use crate::validation::cost::Budget;
+use crate::validation::tree::{Kind, Node};
+
+/// The steps of a pattern's search, and the bytes of a comparison, that count as one step of a schema.
+const SEARCH_STEPS: usize = 64;
+const COMPARED_BYTES: usize = 512;
+
+pub struct Violation<'a> {
+    pub keyword: &'a Keyword,
+    pub value: Node,
+    /// From the value up to the document.
+    pub reversed_path: Vec<Arc<str>>,
+    /// The part of the value that the keyword objects to.
+    pub detail: Option<Arc<str>>,
+}
+
+enum Failure<'a> {
+    Violation(Box<Violation<'a>>),
+    /// No other alternative is tried.
+    Exhausted(Invalid),
+}
+
+impl From<Invalid> for Failure<'_> {
+    fn from(invalid: Invalid) -> Self {
+        Failure::Exhausted(invalid)
+    }
+}
+
+type Verdict<'a> = Result<(), Failure<'a>>;
+
+pub fn first_violation<'a>(
+    schema: &'a Schema,
+    document: &Node,
+    budget: &mut Budget,
+) -> Result<Option<Box<Violation<'a>>>, Invalid> {
+    Evaluator { schema, budget, scope: Vec::new() }.attempt(0, document, &mut [])
+}
+
+fn violated<'a>(keyword: &'a Keyword, value: &Node, detail: Option<Arc<str>>) -> Verdict<'a> {
+    Err(Failure::Violation(Box::new(Violation { keyword, value: value.clone(), reversed_path: Vec::new(), detail })))
+}
+
+/// In its methods, `evaluated` has a flag for each field or item of the value. It is empty if no keyword needs them.
+struct Evaluator<'a, 'b> {
+    schema: &'a Schema,
+    budget: &'b mut Budget,
+    /// The resources of the subschemas that are being applied, the outermost first.
+    scope: Vec<usize>,
+}
+
+impl<'a> Evaluator<'a, '_> {
+    /// Applies a subschema. It changes `evaluated` only if it succeeds.
+    fn apply(&mut self, target: Target, value: &Node, evaluated: &mut [bool]) -> Verdict<'a> {
+        self.check_nesting(1)?;
+        let subschema = &self.schema.subschemas[target];
+        let is_tracked = !evaluated.is_empty() || matches!(subschema.keywords.last(), Some(Keyword::Unevaluated(..)));
+        let flags = if is_tracked { value.items().len() + value.fields().len() } else { 0 };
+        self.budget.spend(1 + subschema.keywords.len() / 8 + flags / 64)?;
+        self.budget.allocate(flags)?;
+        let mut own = vec![false; flags];
+        self.scope.push(subschema.resource);
+        let verdict = subschema.keywords.iter().try_for_each(|keyword| self.keyword(keyword, value, &mut own));
+        self.scope.pop();
+        self.budget.free(flags);
+        verdict.map(|()| evaluated.iter_mut().zip(own).for_each(|(flag, own)| *flag |= own))
+    }
+
+    /// Applies a subschema that the value may violate.
+    fn attempt(
+        &mut self,
+        target: Target,
+        value: &Node,
+        evaluated: &mut [bool],
+    ) -> Result<Option<Box<Violation<'a>>>, Invalid> {
+        match self.apply(target, value, evaluated) {
+            Ok(()) => Ok(None),
+            Err(Failure::Violation(violation)) => Ok(Some(violation)),
+            Err(Failure::Exhausted(invalid)) => Err(invalid),
+        }
+    }
+
+    /// Applies a subschema to the field or the item at a position.
+    fn descend(&mut self, target: Target, parent: &Node, position: usize, evaluated: &mut [bool]) -> Verdict<'a> {
+        let field = parent.fields().get(position);
+        let child = field.map_or_else(|| &parent.items()[position], |(_, child)| child);
+        if let Some(mut violation) = self.attempt(target, child, &mut [])? {
+            violation.reversed_path.push(field.map_or_else(|| position.to_string().into(), |(name, _)| name.clone()));
+            return Err(Failure::Violation(violation));
+        }
+        if let Some(flag) = evaluated.get_mut(position) {
+            *flag = true;
+        }
+        Ok(())
+    }
+
+    fn check_nesting(&self, more: usize) -> Result<(), Invalid> {
+        if self.scope.len() + more <= MAX_SCHEMA_NESTING {
+            return Ok(());
+        }
+        let cause = format!("it takes more than {MAX_SCHEMA_NESTING} subschemas inside of each other");
+        Err(Invalid::new(1, format!("{cause}: nest less, and let no $ref lead in a circle")))
+    }
+
+    /// Applies the keywords whose subschemas apply to the value itself, and passes the others on.
+    fn keyword(&mut self, keyword: &'a Keyword, value: &Node, evaluated: &mut [bool]) -> Verdict<'a> {
+        let target = match keyword {
+            Keyword::Ref(target) => Some(*target),
+            Keyword::DynamicRef(name, target) => {
+                self.budget.spend(self.scope.len() * (64 + name.len()) / COMPARED_BYTES)?;
+                let outermost = self.scope.iter().find_map(|resource| self.schema.dynamic_anchors[*resource].get(name));
+                Some(*outermost.unwrap_or(target))
+            }
+            Keyword::DependentSchema(trigger, target) => value.field(trigger).map(|_| *target),
+            Keyword::If { condition, then, otherwise } => {
+                self.attempt(*condition, value, evaluated)?.map_or(*then, |_| *otherwise)
+            }
+            Keyword::Not(target) => match self.attempt(*target, value, &mut [])? {
+                None => return violated(keyword, value, None),
+                Some(_) => None,
+            },
+            Keyword::AnyOf(targets) | Keyword::OneOf(targets) => {
+                return self.choose(keyword, targets, value, evaluated);
+            }
+            _ => return self.children(keyword, value, evaluated),
+        };
+        target.map_or(Ok(()), |target| self.apply(target, value, evaluated))
+    }
+
+    /// If no alternative fits, reports the one that got deepest into the value.
+    fn choose(
+        &mut self,
+        keyword: &'a Keyword,
+        targets: &[Target],
+        value: &Node,
+        evaluated: &mut [bool],
+    ) -> Verdict<'a> {
+        let is_exclusive = matches!(keyword, Keyword::OneOf(_));
+        let mut has_match = false;
+        let mut deepest = None::<Box<Violation<'a>>>;
+        for target in targets {
+            match self.attempt(*target, value, evaluated)? {
+                None if is_exclusive && has_match => return violated(keyword, value, None),
+                None if !is_exclusive && evaluated.is_empty() => return Ok(()),
+                None => has_match = true,
+                Some(new) => {
+                    deepest = deepest.filter(|old| old.reversed_path.len() >= new.reversed_path.len()).or(Some(new))
+                }
+            }
+        }
+        deepest.filter(|_| !has_match).map_or(Ok(()), |violation| Err(Failure::Violation(violation)))
+    }
+
+    /// Applies the keywords whose subschemas apply to fields or items, and passes the others on.
+    fn children(&mut self, keyword: &'a Keyword, value: &Node, evaluated: &mut [bool]) -> Verdict<'a> {
+        match (keyword, &value.kind) {
+            (Keyword::Properties { named, patterns, additional }, Kind::Map(fields)) => {
+                self.budget.spend(fields.iter().map(|(name, _)| 16 + name.len()).sum::<usize>() / 64)?;
+                for (position, (name, _)) in fields.iter().enumerate() {
+                    let own = named.get(name);
+                    own.map_or(Ok(()), |target| self.descend(*target, value, position, evaluated))?;
+                    let mut additional = additional.filter(|_| own.is_none());
+                    for (pattern, target) in patterns {
+                        if self.is_match(pattern, name)? {
+                            additional = None;
+                            self.descend(*target, value, position, evaluated)?;
+                        } else {
+                            self.budget.spend(1)?;
+                        }
+                    }
+                    let Some(target) = additional else { continue };
+                    if matches!(self.schema.subschemas[target].keywords[..], [Keyword::False]) {
+                        return violated(keyword, value, Some(name.clone()));
+                    }
+                    self.descend(target, value, position, evaluated)?;
+                }
+            }
+            (Keyword::PropertyNames(target), Kind::Map(fields)) => {
+                for (name, field) in fields.iter() {
+                    if self.attempt(*target, &Node::text(field.line, name.clone()), &mut [])?.is_some() {
+                        return violated(keyword, value, Some(name.clone()));
+                    }
+                }
+            }
+            (Keyword::Items { prefix, rest }, Kind::List(items)) => {
+                for (position, target) in prefix.iter().chain(rest.iter().cycle()).take(items.len()).enumerate() {
+                    self.descend(*target, value, position, evaluated)?;
+                }
+            }
+            (Keyword::Contains { target, count, evaluates }, Kind::List(items)) => {
+                let mut found = 0;
+                for (position, item) in items.iter().enumerate() {
+                    let fits = self.attempt(*target, item, &mut [])?.is_none();
+                    found += usize::from(fits);
+                    if let Some(flag) = evaluated.get_mut(position) {
+                        *flag |= fits && *evaluates;
+                    }
+                }
+                if !count.contains(&found) {
+                    return violated(keyword, value, None);
+                }
+            }
+            (Keyword::Unevaluated(kind, target), _) if *kind == value.type_name() => {
+                for (position, flag) in evaluated.iter_mut().enumerate().filter(|(_, flag)| !**flag) {
+                    self.descend(*target, value, position, &mut [])?;
+                    *flag = true;
+                }
+            }
+            (Keyword::Standard(standard), _) => {
+                self.check_nesting(value.depth() * Standard::NESTING)?;
+                if let Some(pointer) =
+                    standard.first_error(value, self.budget, |it| it.instance_location.to_string())?
+                {
+                    let shortened = &pointer[..pointer.floor_char_boundary(crate::limits::MAX_CAUSE)];
+                    return violated(keyword, value, Some(shortened.into()));
+                }
+                // boon does not tell which fields it has evaluated.
+                evaluated.fill(true);
+            }
+            _ => return self.assert(keyword, value),
+        }
+        Ok(())
+    }
+
+    /// Applies the keywords without subschemas. A keyword for another type holds.
+    fn assert(&mut self, keyword: &'a Keyword, value: &Node) -> Verdict<'a> {
+        let holds = match (keyword, &value.kind) {
+            (Keyword::False, _) => false,
+            (Keyword::Type(names), _) => names.iter().filter_map(Node::as_str).any(|name| {
+                name == value.type_name() || (name == "integer" && value.as_f64().is_some_and(|it| it.fract() == 0.0))
+            }),
+            (Keyword::Enum { values, size }, _) => {
+                self.budget.spend(value.size().min(*size) / COMPARED_BYTES)?;
+                values.binary_search_by(|allowed| allowed.compare(value)).is_ok()
+            }
+            (Keyword::Format(name, format), Kind::Text(text)) => {
+                standard::has_format(text, name, *format, self.budget)?
+            }
+            (Keyword::Bound { limit, side, is_exclusive }, Kind::Number(_)) => {
+                let order = value.as_f64().partial_cmp(&limit.as_f64());
+                order.is_some_and(|order| order == *side || (order.is_eq() && !is_exclusive))
+            }
+            (Keyword::MultipleOf(factor), _) => value.as_f64().zip(factor.as_f64()).is_none_or(is_multiple),
+            (Keyword::Length(kind, range), _) if *kind == value.type_name() => {
+                self.budget.spend(value.as_str().map_or(0, str::len) / COMPARED_BYTES)?;
+                range.contains(&length(value))
+            }
+            (Keyword::Pattern(_, pattern), Kind::Text(text)) => self.is_match(pattern, text)?,
+            (Keyword::UniqueItems, Kind::List(items)) => {
+                self.budget.spend(value.size() / size_of::<serde_json::Value>())?;
+                self.budget.check_room(items.len() * size_of::<usize>())?;
+                let mut sorted = Vec::from_iter(0..items.len());
+                sorted.sort_unstable_by(|a, b| items[*a].compare(&items[*b]).then(a.cmp(b)));
+                let equal = sorted.windows(2).find(|pair| items[pair[0]].compare(&items[pair[1]]).is_eq());
+                return equal.map_or(Ok(()), |pair| violated(keyword, value, Some(pair[1].to_string().into())));
+            }
+            (Keyword::Required { names, trigger }, Kind::Map(_)) => {
+                self.budget.spend(names.size() / COMPARED_BYTES)?;
+                trigger.as_ref().is_some_and(|it| value.field(it).is_none()) || missing(names, value).next().is_none()
+            }
+            _ => true,
+        };
+        if holds { Ok(()) } else { violated(keyword, value, None) }
+    }
+
+    fn is_match(&mut self, pattern: &Pattern, text: &str) -> Result<bool, Invalid> {
+        let (is_match, steps) = pattern.search(text, self.budget.steps() * SEARCH_STEPS).unwrap_or((false, usize::MAX));
+        self.budget.spend(steps / SEARCH_STEPS).map(|()| is_match)
+    }
+}
+
+/// Allows for rounding, because in binary 19.99 is no multiple of 0.01.
+fn is_multiple((number, factor): (f64, f64)) -> bool {
+    let quotient = number / factor;
+    let tolerance = if factor.fract() > 0.0 { quotient.abs() * 2.0 * f64::EPSILON } else { 0.0 };
+    (quotient - quotient.round()).abs() <= tolerance
+}

@@ -1,0 +1,56 @@
+//! The compiled filters of canaries. Each change of a folder makes all its hosts test those of all its drafts.
+
+use std::sync::Arc;
+
+use crate::api::folder::Host;
+use crate::filter::{self, Filter};
+use crate::limits;
+use crate::lru::Lru;
+use crate::sync::{Mutex, MutexExt};
+
+/// What the cache takes for an entry beside its text and its filter.
+const ENTRY_BYTES: usize = 256;
+
+/// `None` if the text is no valid filter, which only a restored backup can have.
+type Compiled = Option<Arc<Filter<Host>>>;
+
+/// By their texts, so a change of a draft needs no invalidation.
+pub(crate) struct Canaries(Mutex<Lru<String, Compiled>>);
+
+impl Default for Canaries {
+    fn default() -> Canaries {
+        Canaries(Mutex::new(Lru::new(usize::MAX, limits::CANARY_CACHE_BYTES)))
+    }
+}
+
+impl Canaries {
+    /// An empty filter selects no host.
+    pub(super) fn selects(&self, text: &str, host: &Host) -> bool {
+        !text.is_empty() && self.compiled(text.to_owned()).is_some_and(|filter| filter.wants(host))
+    }
+
+    fn compiled(&self, text: String) -> Compiled {
+        if let Some(cached) = self.0.locked().get(&text) {
+            return cached.clone();
+        }
+        let compiled = Filter::parse(&text).ok().map(Arc::new);
+        let weight = ENTRY_BYTES + text.len() + filter::memory(&text);
+        let _evicted = self.0.locked().insert(text, compiled.clone(), weight);
+        compiled
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_is_compiled_once_until_others_need_its_memory() {
+        let canaries = Canaries::default();
+        let compiled = |number: usize| canaries.compiled(format!("Host matches `{number}(.{{100}}){{200}}`")).unwrap();
+        let first = compiled(0);
+        assert!(Arc::ptr_eq(&first, &compiled(0)));
+        (1..2 * limits::CANARY_CACHE_BYTES / limits::FILTER_PATTERN).for_each(|number| drop(compiled(number)));
+        assert!(!Arc::ptr_eq(&first, &compiled(0)));
+    }
+}
