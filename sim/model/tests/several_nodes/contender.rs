@@ -132,6 +132,9 @@ impl<'a> Contender<'a> {
     }
 
     async fn lock(&mut self) -> Checked<bool> {
+        if self.id.is_null() && self.session.is_none() {
+            return Err("it has no lease".into());
+        }
         let request = json!({"name": base64(&format!("{:?}", self.recipe)), "lease": self.id});
         let key = self.etcd_key();
         let put = json!({"request_put": {"key": key, "value": base64(&self.name), "lease": self.id}});
