@@ -33,7 +33,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("/v1/catalog/deregister", "", r#"{"Node": "x", "ServiceID": "$"}"#),
     ("/v1/catalog/deregister", "", r#"{"Node": "x", "CheckID": "$"}"#),
     ("/v1/coordinate/update", "", r#"{"Node": "$", "Coord": {"Vec": [0, 0, 0, 0, 0, 0, 0, 0]}}"#),
-    ("/v1/query", "", r#"{"Service": {"Service": "x"}}"#),
+    ("/v1/query", "", r#"{"Session": "$", "Service": {"Service": "x"}}"#),
     ("/v1/query", "", r#"{"Name": "x", "Service": {"Service": "x"}}"#),
     ("/v1/agent/service/register", "", r#"{"Name": "x"}"#),
     ("/v1/agent/check/register", "", r#"{"Name": "x", "TTL": "1h"}"#),
@@ -101,7 +101,9 @@ fn end_session(id: &str) -> Value {
 }
 
 async fn create_query(t: &Testbed) -> Checked<String> {
-    let created = t.at("s1").expect("POST /v1/query", json!({"Service": {"Service": "x"}}), status(200)).await?;
+    let session = t.at("s1").create("/v1/session/create", json!({})).await?;
+    let query = json!({"Session": session, "Service": {"Service": "x"}});
+    let created = t.at("s1").expect("POST /v1/query", query, status(200)).await?;
     Ok(text(&created["ID"]).into())
 }
 
