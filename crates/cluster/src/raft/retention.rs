@@ -206,7 +206,7 @@ impl<'a> Trimmer<'a> {
         let kept = matched.iter().filter(|(id, _)| **id != joining.id).filter_map(|(id, last)| {
             let follower = followers.entry(*id).or_default();
             let position = follower.position.max(last.map(|last| last.index))?;
-            let has_advanced = follower.position.replace(position) < Some(position);
+            let has_advanced = follower.position.replace(position).is_some_and(|before| before < position);
             let backlog = wal.disk_bytes_from(position + 1);
             // Heartbeats do not show this, because they can time out on a link that is full.
             if follower.transfer.strong_count() > 0 || (has_advanced && backlog > retention.limits.checkpoint) {

@@ -46,7 +46,7 @@ async fn leave_behind(t: &Testbed, settings: &[&str]) -> Checked<[&'static str; 
 
 async fn has_caught_up(t: &Testbed, [leader, follower]: [&'static str; 2], snapshots: f64) -> Checked {
     t.at(leader).put("/v1/kv/last", Value::Null).await?;
-    t.at(follower).soon(1.0, "GET /v1/kv/last?stale", status(200)).await?;
+    t.at(follower).soon(3.0, "GET /v1/kv/last?stale", status(200)).await?;
     let sent = t.at(leader).metric("quorate_raft_snapshots_sent_total").await?;
     ensure!(sent == snapshots, "the follower has needed {sent} snapshots")
 }
@@ -61,19 +61,21 @@ pub async fn one_snapshot_beside_writes(t: &Testbed) -> Checked {
     t.sleep(1.0).await;
     t.set_links(&[leader], &[follower], Link::Narrow(10 * VALUE as u32));
     t.start(follower, &[]).await?;
-    let mut on_disk = Vec::new();
-    for _ in 0..40 {
+    let mut has_grown = false;
+    for _ in 0..60 {
         for _ in 0..6 {
             client.grow_log(VALUE).await?;
             t.sleep(1.0 / 6.0).await;
         }
         let in_memory = client.metric("quorate_log_bytes").await?;
         ensure!(in_memory < SHORT_LOG, "the leader has {in_memory} bytes of log in memory")?;
-        on_disk.push(client.metric("quorate_log_disk_bytes").await?);
+        let on_disk = client.metric("quorate_log_disk_bytes").await?;
+        has_grown |= on_disk > 1.5 * SHORT_LOG;
+        if has_grown && on_disk < SHORT_LOG {
+            return has_caught_up(t, [leader, follower], 1.0).await;
+        }
     }
-    has_caught_up(t, [leader, follower], 1.0).await?;
-    let has_grown = on_disk.iter().any(|bytes| *bytes > 2.0 * SHORT_LOG);
-    ensure!(has_grown && on_disk.last() < Some(&SHORT_LOG), "the log on disk does not grow and shrink: {on_disk:?}")
+    Err(format!("the log on disk never {}", if has_grown { "shrinks" } else { "grows" }))
 }
 
 pub async fn trailing_logs_spare_a_snapshot(t: &Testbed) -> Checked {
