@@ -164,9 +164,9 @@ impl<'a> Contender<'a> {
     }
 
     /// Tries until it has the lock, with a new lease whenever its own is not renewed.
-    pub async fn acquire(&mut self) {
+    pub async fn acquire(&mut self, pause: Duration) {
         while !self.try_lock().await {
-            self.testbed.world.sleep(Duration::from_millis(200)).await;
+            self.testbed.world.sleep(pause).await;
             if !self.renew().await {
                 // ZooKeeper's port opens no session during a delay.
                 let _ = self.open().await;

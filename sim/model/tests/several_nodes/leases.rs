@@ -20,6 +20,8 @@ const RULES: &str = r#"key_prefix "" { policy = "write" }
     znode_prefix "/" { policy = "write" }"#;
 /// A quarter more than the time of a lease, and the pauses of a rival.
 const SOON: Duration = Duration::from_secs(8);
+/// A handshake without a token sees a delay end with the next entry, and the leader writes one each second.
+const RESTORE_DELAY: Duration = Duration::from_secs(9);
 const ELECTION: Duration = Duration::from_secs(4);
 const RECOVERY_DELAY: Duration = Duration::from_secs(60);
 
@@ -76,15 +78,16 @@ async fn expect_handover(
 ) -> Checked {
     let column = async |(mut holder, mut rival): (Contender<'_>, Contender<'_>)| {
         let deadline = t.now() + within;
+        let pause = within / 40;
         let holding = async {
             while t.now() < deadline {
                 if habit == Holders::Renewing {
                     holder.renew().await;
                 }
-                t.sleep(0.5).await;
+                t.world.sleep(pause * 2).await;
             }
         };
-        let is_granted = matches!(select(Box::pin(holding), Box::pin(rival.acquire())).await, Either::Right(_));
+        let is_granted = matches!(select(Box::pin(holding), Box::pin(rival.acquire(pause))).await, Either::Right(_));
         ensure!(is_granted && t.now() <= deadline, "the lock does not pass on within {within:?}")?;
         let life = t.now().since(holder.acknowledged);
         ensure!(life >= TIMEOUT, "the lock passes on {life:?} after the holder's last sign of life")
@@ -169,7 +172,7 @@ pub async fn lease_after_a_restore(t: &Testbed) -> Checked {
         let backup = if has_leases { admin.backup().await? } else { empty.clone() };
         lock(&mut holders).await?;
         admin.restore(&backup).await?;
-        expect_handover(t, holders, Holders::Renewing, contenders(t, "s1", MANAGEMENT), SOON).await?;
+        expect_handover(t, holders, Holders::Renewing, contenders(t, "s1", MANAGEMENT), RESTORE_DELAY).await?;
         t.world.sleep(SOON).await;
     }
     Ok(())
@@ -188,7 +191,7 @@ async fn restore_former_holders(t: &Testbed, is_foreign: bool) -> Checked {
         t.at("s1").soon(3.0, "GET /v1/acl/tokens", status(200)).await?;
     }
     t.at("s1").restore(&backup).await?;
-    expect_handover(t, holders, Holders::Renewing, former, SOON).await
+    expect_handover(t, holders, Holders::Renewing, former, RESTORE_DELAY).await
 }
 
 pub async fn lease_that_followed_the_backup(t: &Testbed) -> Checked {
