@@ -8,7 +8,7 @@ use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use quorate::codec::{self, Stored};
 use quorate::state::catalog::{Check, Node, Service};
-use quorate::state::{Command, Entry, Key, LogTime, Registration, State};
+use quorate::state::{Command, Entry, GuardedEntry, Key, LogTime, Registration, State};
 use quorate_fuzz::{edit, sealed, state};
 
 fn commands() -> Vec<Command> {
@@ -47,9 +47,10 @@ fuzz_target!(|data: &[u8]| {
             body
         }
     };
-    if let Ok(entry) = codec::open::<Entry>(&sealed(Entry::VERSION, &body)) {
+    let open = |version| codec::open(&sealed(version, &body));
+    if let Ok(GuardedEntry { entry, guard }) = open(Entry::VERSION).or_else(|_| open(GuardedEntry::VERSION)) {
         let mut state = state.clone();
-        state.apply(1, &entry, &mut Vec::new());
+        state.apply_guarded(1, &entry, guard, &mut Vec::new());
         // The resulting state must be fit for a checkpoint.
         state.pack(&mut drop);
     }

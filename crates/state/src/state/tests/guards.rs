@@ -156,3 +156,16 @@ fn a_guard_follows_the_bytes_of_its_entry() {
         assert_eq!(codec::open(&bytes), Ok(guarded));
     }
 }
+
+#[test]
+fn a_revocation_and_the_refusals_of_an_id_have_pinned_bytes() {
+    let mut state = cluster(STATE_FORMAT);
+    apply_all(&mut state, [rule("a", true)]);
+    let row = state.revocations.stored_after(None).next().unwrap();
+    assert_eq!(codec::hex(&row.key), "00000000000000090000000000000000");
+    assert_eq!(&row.row.unwrap()[5..], b"\x00\x06rule:a");
+    for (refusal, code) in [(Refusal::RequestIdReused, 142), (Refusal::RequestIdOfAnotherToken, 143)] {
+        let bytes = codec::seal(&TypedResponse { revision: 1, reply: Err(refusal) }.encode(STATE_FORMAT)).unwrap();
+        assert_eq!(bytes.last(), Some(&code));
+    }
+}
