@@ -211,7 +211,10 @@ impl Model {
         };
         let mut stranger = request.clone();
         stranger.token = ANONYMOUS.into();
-        if !["session", "query", "catalog"].contains(&family(request)) || self.admit(&stranger).is_err() {
+        // The entry of a bootstrap has no request id, so the checker cannot find it.
+        let may_lack_entry =
+            ["session", "query", "catalog"].contains(&family(request)) || request.route == "/v1/acl/bootstrap";
+        if !may_lack_entry || self.admit(&stranger).is_err() {
             return None;
         }
         let mut after = self.clone();
