@@ -147,6 +147,7 @@ impl State {
         step: &mut Step<'_>,
     ) -> Result<Reply> {
         super::kv::check_key(lock)?;
+        self.check_lockable(lock)?;
         if wait > MAX_LOCK_WAIT {
             return Err(Refusal::LockWaitTooLong { wait });
         }

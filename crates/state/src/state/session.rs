@@ -185,6 +185,7 @@ impl State {
         session: Uuid,
         step: &mut Step<'_>,
     ) -> Result<Reply> {
+        self.check_lockable(key)?;
         self.existing(session)?;
         let held = self.kv.get(key.as_bytes()).is_some_and(|row| row.holder.is_some());
         if !held && !self.may_take(key, session, step) && !self.is_contender(key, flags, session) {

@@ -78,6 +78,11 @@ impl State {
         self.cluster_version() >= ISOLATION_VERSION && key.as_bytes().starts_with(DELAY)
     }
 
+    /// Refuses a lock of Consul's API whose lock-delay would delay claims.
+    pub(in crate::state) fn check_lockable(&self, key: &Key) -> Result<()> {
+        if self.is_claim_delay(key) { Err(refusal::Refusal::ReservedLock) } else { Ok(()) }
+    }
+
     pub(in crate::state) fn change_etcd(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply> {
         let version = self.cluster_version();
         if let Change::Txn(txn) = change

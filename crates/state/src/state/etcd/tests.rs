@@ -353,3 +353,20 @@ fn the_stored_bytes_stay_the_same() {
     state.rows(&mut |row| bytes.extend(row.row.unwrap()));
     assert_eq!((bytes.len(), twox_hash::XxHash3_128::oneshot(&bytes) as u64), (269, 15_071_742_919_641_101_479));
 }
+
+#[test]
+fn no_lock_of_consul_has_the_key_of_a_delay_of_claims() {
+    let mut state = State::default();
+    state.upgrade(crate::state::ISOLATION_VERSION, true);
+    let key = Key::from("\0etcd\0jobs/");
+    let session = uuid::Uuid::max();
+    for command in [
+        Command::KvAcquire { key: key.clone(), value: Default::default(), flags: 0, session },
+        Command::LockQueue { lock: key, session, wait: Default::default() },
+    ] {
+        let entry = Entry { time: LogTime(0), request: None, command, rights: None };
+        let response = state.apply_typed(1, &entry, &mut Vec::new());
+        assert_eq!(response.reply, Err(crate::state::refusal::Refusal::ReservedLock));
+        assert_eq!(crate::codec::seal(&response.encode(state.cluster_version())).unwrap().last(), Some(&179));
+    }
+}

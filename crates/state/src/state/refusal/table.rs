@@ -241,6 +241,7 @@ refusals! {
     135 EtcdRevisionTooHigh => "the revision must be below {MAX_REVISION}";
     136 EtcdImport { key: Key, why: InvalidEtcdKey } => "cannot import the key {key:?}: {why}";
     170 EtcdClaimDelayed => "the lock is delayed after a restore or a recovery: try again later";
+    179 ReservedLock => "a key that begins with %00etcd%00 cannot be locked: choose another key";
 
     // ZooKeeper's key space. What its clients meet in normal use is a `zookeeper::Code`.
     137 InvalidHandshake => "a session needs an id, and a timeout of up to {MAX_ZOOKEEPER_TIMEOUT:?}";

@@ -73,7 +73,14 @@ fn from_format_10_on_each_refusal_has_pinned_bytes() {
     let covered = BTreeSet::from_iter(lines.iter().flat_map(|line| line.split(' ')));
     let without_case = Vec::from_iter(Refusal::NAMES.iter().copied().filter(|name| !covered.contains(name)));
     // No entry of a cluster of version 9 gets these. The tests of their modules pin those that can be stored.
-    let later = ["RequestIdReused", "RequestIdOfAnotherToken", "PartlyApplied", "SessionEnded", "EtcdClaimDelayed"];
+    let later = [
+        "RequestIdReused",
+        "RequestIdOfAnotherToken",
+        "PartlyApplied",
+        "SessionEnded",
+        "EtcdClaimDelayed",
+        "ReservedLock",
+    ];
     assert_eq!(without_case, later);
 }
 
