@@ -209,7 +209,9 @@ impl<'a> Trimmer<'a> {
             let has_advanced = follower.position.replace(position).is_some_and(|before| before < position);
             let backlog = wal.disk_bytes_from(position + 1);
             // Heartbeats do not show this, because they can time out on a link that is full.
-            if follower.transfer.strong_count() > 0 || (has_advanced && backlog > retention.limits.checkpoint) {
+            let is_finishing = now < follower.catches_up_until && !alive.contains(id);
+            let is_behind = backlog > retention.limits.checkpoint || is_finishing;
+            if follower.transfer.strong_count() > 0 || (has_advanced && is_behind) {
                 follower.catches_up_until = now + limits::CATCH_UP_TIMEOUT;
             }
             let budget = if now < follower.catches_up_until {
