@@ -45,7 +45,11 @@ impl AuthorizedStore {
             // A conflict has dropped the parts.
             Err(WriteError::Refused(refusal)) => !refusal.is_conflict(),
             Err(WriteError::Failed(error)) => {
-                matches!(error, AccessError::Denied(_) | AccessError::Failed(Error::Request(_) | Error::Operator(_)))
+                matches!(
+                    error,
+                    AccessError::Denied(_)
+                        | AccessError::Failed(Error::Request(_) | Error::Operator(_) | Error::Busy(_))
+                )
             }
             Err(WriteError::RightsChanged(_)) => true,
             // A repeated request gets the first result, and leaves its own parts.
