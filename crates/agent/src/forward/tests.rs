@@ -163,7 +163,7 @@ struct Script {
 
 /// Runs a test with two servers, the agent's first choice first.
 fn with_two_servers(old: bool, test: impl AsyncFnOnce(&Forwarder, Script, Script)) {
-    with_servers(old, async |forwarder, [first, second]| test(forwarder, first, second).await);
+    with_servers::<2>(old, async |forwarder, [first, second]| test(forwarder, first, second).await);
 }
 
 fn with_servers<const N: usize>(old: bool, test: impl AsyncFnOnce(&Forwarder, [Script; N])) {
@@ -337,20 +337,20 @@ fn a_new_epoch_ends_the_wait_for_a_cached_answer() {
 
 /// How many of three servers end, if each ends as soon as it gets this request.
 fn servers_stopped_by(method: &str, path: &str, body_bytes: usize) -> usize {
+    async fn crash(mut script: Script, stopped: &AtomicUsize) {
+        let _held = script.requests.recv().await;
+        stopped.fetch_add(1, SeqCst);
+        script.server.shutdown().await;
+        std::future::pending::<()>().await;
+    }
     let stopped = AtomicUsize::new(0);
     with_servers::<3>(false, async |forwarder, scripts| {
-        let crash = async |mut script: Script| {
-            let _held = script.requests.recv().await;
-            stopped.fetch_add(1, SeqCst);
-            script.server.shutdown().await;
-            std::future::pending::<()>().await;
-        };
         let (head, ()) = Request::builder().method(method).uri(path).body(()).unwrap().into_parts();
         tokio::select! {
             response = forwarder.send(head, Content::Whole(vec![0; body_bytes].into())) => {
                 assert!(response.unwrap_err().to_string().contains("no further server"));
             }
-            _ = join_all(scripts.map(|script| crash(script))) => {}
+            _ = join_all(scripts.map(|script| crash(script, &stopped))) => {}
         }
     });
     stopped.into_inner()

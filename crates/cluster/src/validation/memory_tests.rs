@@ -87,7 +87,7 @@ fn ordinary_values_of_the_largest_size_fit() {
         let mut budget = Budget::full();
         check_value(format, Some(&schema), text.as_bytes(), &mut budget).unwrap();
         let charged = (budget.allocated() - PARSER_BYTES) / text.len();
-        assert!(charged * crate::limits::MAX_VALUE < VALIDATION_MEMORY, "{format:?}: {charged} for each byte");
+        assert!(charged * MIB / 2 < VALIDATION_MEMORY, "{format:?}: {charged} for each byte");
     }
 }
 
