@@ -34,6 +34,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("members", "members", "s2"),
     ("members -wan", "members -wan", "s1.dc1"),
     ("operator cluster set -enforce-agent-tokens=true", "operator cluster set -enforce-agent-tokens=true", "updated"),
+    ("operator cluster set -lock-delay=0s", "operator cluster set -lock-delay=0s", "updated"),
     ("operator cluster set -quota-bytes", "operator cluster set -quota-bytes=4000000000", "updated"),
     ("operator cluster status", "operator cluster status", "QuotaBytes = 4000000000"),
     ("reload", "reload", "reload"),
