@@ -12,6 +12,9 @@ pub use program::Pattern;
 /// What the parser's trees take for a byte of a pattern, and for a class that it fills from the tables of Unicode.
 const SYNTAX_BYTES: usize = 512;
 const UNICODE_CLASS_BYTES: usize = 96 * limits::KIB;
+/// The work for filling such a class, and for ignoring case in a class, which visits up to a million characters.
+const UNICODE_CLASS_STEPS: usize = 100;
+const FOLDED_CLASS_STEPS: usize = 4_000;
 
 /// Compiles a pattern.
 ///
@@ -46,6 +49,17 @@ impl Pattern {
         }
         Pattern::compile(&translate_ecma(text), false, limit)
     }
+
+    /// The work of [`Pattern::ecma`] that is out of proportion to its text and its result, in the steps of a schema.
+    pub fn ecma_steps(text: &str) -> usize {
+        let count = |parts: &[&str]| parts.iter().map(|part| text.matches(*part).count()).sum::<usize>();
+        let named = count(&[r"\p", r"\P"]);
+        let is_wide =
+            named > 0 || !text.is_ascii() || count(&[r"\x", r"\u", r"\U", r"\D", r"\S", r"\W", "[^", ":^"]) > 0;
+        let folded =
+            if is_wide && ignores_case(text) { named + count(&["[", "&&", "--", "~~", r"\D", r"\W"]) } else { 0 };
+        folded.saturating_mul(FOLDED_CLASS_STEPS).saturating_add(named * UNICODE_CLASS_STEPS)
+    }
 }
 
 /// The cause of an error in one line. The lines before it draw the pattern.
@@ -59,12 +73,17 @@ pub fn cause(error: &regex::Error) -> String {
 /// An upper bound on the memory for parsing a translated pattern. The library's own limit counts only what comes after.
 fn syntax_memory(text: &str) -> usize {
     let named = text.as_bytes().windows(2).filter(|pair| pair[0] == b'\\' && b"pPwWdD".contains(&pair[1])).count();
-    let sets_flag = |rest: &str| rest.chars().take_while(char::is_ascii_alphabetic).any(|flag| flag == 'i');
     // Ignoring case adds a range for each letter of a class. Few letters are ASCII.
     let is_ascii = text.is_ascii() && [r"\x", r"\u", r"\U", r"\7", "[^", ":^"].iter().all(|it| !text.contains(it));
-    let folded = if text.split('?').skip(1).any(sets_flag) { text.matches('[').count() } else { 0 };
+    let folded = if ignores_case(text) { text.matches('[').count() } else { 0 };
     let folded_bytes = if is_ascii { UNICODE_CLASS_BYTES / 12 } else { UNICODE_CLASS_BYTES };
     (text.len() + 8) * SYNTAX_BYTES + named * UNICODE_CLASS_BYTES + folded * folded_bytes
+}
+
+/// Whether a pattern may have the flag `i`.
+fn ignores_case(text: &str) -> bool {
+    let sets_flag = |rest: &str| rest.chars().take_while(char::is_ascii_alphabetic).any(|flag| flag == 'i');
+    text.split('?').skip(1).any(sets_flag)
 }
 
 fn check_syntax_memory(text: &str) -> Result<(), regex::Error> {

@@ -92,6 +92,17 @@ fn ordinary_values_of_the_largest_size_fit() {
 }
 
 #[test]
+fn many_short_lists_of_yaml_are_not_charged_as_a_long_one() {
+    for (template, fits) in [("«- {x: 1, y: 2}\n»", true), ("[«[0,1,0,1,1,0,1,0,1],»]", false)] {
+        let text = repeated(template, 34_000);
+        let mut budget = Budget::full();
+        let measurement = Measurement::start();
+        assert_eq!(check_value(Format::Yaml, None, text.as_bytes(), &mut budget).is_ok(), fits, "{template:?}");
+        assert!(measurement.peak() <= budget.allocated(), "{template:?}");
+    }
+}
+
+#[test]
 fn aliases_are_never_expanded() {
     let level = |n: usize| format!("a{}: &a{} [{{a: *a{n}}}, {{a: *a{n}}}, *a{n}, *a{n}]\n", n + 1, n + 1);
     let text = format!("a0: &a0 {{a: 1}}\n{}", String::from_iter((0..8).map(level)));

@@ -2,6 +2,7 @@
 //!
 //! An alias shares its node and counts with its size, so no small text can expand beyond the bounds.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -11,13 +12,16 @@ use serde_json::Value;
 use super::Invalid;
 use super::cost::{Budget, count};
 use super::tree::{FIELD_BYTES, Field, ITEM_BYTES, Kind, Node, check_bounds};
-use crate::limits::MAX_COMPOUND_NAME;
+use crate::limits::{MAX_COMPOUND_NAME, MAX_DOCUMENT_DEPTH};
 
 /// What the library takes for a token in its queue, and for the shortest scalar without quotes.
 const TOKEN_BYTES: usize = 104;
 const SCALAR_BYTES: usize = 128;
 /// What an anchor takes in the library's table and in ours.
 const ANCHOR_BYTES: usize = 320;
+/// The punctuation between two events that counts as a short lookahead, and [`lookahead_memory`] for twice as many colons.
+const SHORT_LOOKAHEAD: usize = 8_192;
+const SHORT_LOOKAHEAD_BYTES: usize = 2 * SHORT_LOOKAHEAD * (10 * TOKEN_BYTES + SCALAR_BYTES);
 
 /// An upper bound on the library's queue of tokens. It reads all of `[…]` or `{…}` to see whether that is a key.
 fn lookahead_memory(text: &str) -> usize {
@@ -27,6 +31,37 @@ fn lookahead_memory(text: &str) -> usize {
     let indicators = count(flow, b"[]{},:-&*!%?#") + markers;
     let tokens = 2 * indicators + 3 * count(flow, b":") + count(flow, b"\"'");
     (tokens + 8).next_power_of_two() * TOKEN_BYTES + indicators * SCALAR_BYTES
+}
+
+/// Tells many short `[…]` from a long one, by a trial run whose input ends as soon as the library reads far ahead.
+fn has_short_lookahead(text: &str) -> bool {
+    let read = Cell::new(0_usize);
+    let input = text.chars().take_while(|character| {
+        read.set(read.get() + usize::from(character.is_ascii_punctuation()));
+        read.get() <= SHORT_LOOKAHEAD
+    });
+    let mut depth = 0_usize;
+    for event in Parser::new_from_iter(input) {
+        if read.replace(0) > SHORT_LOOKAHEAD || depth > MAX_DOCUMENT_DEPTH {
+            return false;
+        }
+        match event {
+            Ok((Event::SequenceStart(..) | Event::MappingStart(..), _)) => depth += 1,
+            Ok((Event::SequenceEnd | Event::MappingEnd, _)) => depth = depth.saturating_sub(1),
+            Ok(_) => {}
+            // The real run has another reader, which might get further.
+            Err(_) => return false,
+        }
+    }
+    true
+}
+
+fn charge_lookahead(text: &str, budget: &mut Budget) -> Result<(), Invalid> {
+    let worst = lookahead_memory(text);
+    let is_short = worst > 2 * SHORT_LOOKAHEAD_BYTES
+        && budget.check_room(SHORT_LOOKAHEAD_BYTES + count(text, b"&") * ANCHOR_BYTES).is_ok()
+        && has_short_lookahead(text);
+    budget.allocate(if is_short { SHORT_LOOKAHEAD_BYTES } else { worst })
 }
 
 /// A list or a map that has not ended yet.
@@ -42,7 +77,7 @@ pub fn documents(text: &str, budget: &mut Budget) -> Result<Vec<Node>, Invalid> 
     let (mut documents, mut open, mut anchors) = (Vec::new(), Vec::<Open>::new(), BTreeMap::<usize, Node>::new());
     // What all documents expand to.
     let mut size = 0_usize;
-    budget.allocate(lookahead_memory(text))?;
+    charge_lookahead(text, budget)?;
     for event in Parser::new_from_str(text) {
         let (event, span) = event.map_err(|error| Invalid::new(error.marker().line(), error.info()))?;
         let line = span.start.line();

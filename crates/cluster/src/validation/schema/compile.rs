@@ -2,6 +2,7 @@
 //!
 //! It skips a keyword with a value of the wrong type. The standard's schema refuses those before a rule is stored.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
@@ -36,8 +37,11 @@ pub fn holds_subschemas(keyword: &str) -> Option<bool> {
 }
 
 /// All that `budget` has counted, also before this call, becomes [`Schema::memory`].
-pub fn compile(document: &Node, budget: &mut Budget) -> Result<Schema> {
+/// Only a new schema can be refused by the standard or for slow patterns: a stored one would block its folder.
+pub fn compile(document: &Node, is_new: bool, budget: &mut Budget) -> Result<Schema> {
     let mut compiler = Compiler {
+        is_new,
+        draft_address: standard::address(document),
         draft: standard::draft(document).0,
         budget,
         resources: Vec::new(),
@@ -67,6 +71,8 @@ pub fn compile(document: &Node, budget: &mut Budget) -> Result<Schema> {
 }
 
 struct Compiler<'a> {
+    is_new: bool,
+    draft_address: String,
     draft: u16,
     budget: &'a mut Budget,
     resources: Vec<Resource<'a>>,
@@ -83,7 +89,7 @@ struct Compiler<'a> {
 struct Resource<'a> {
     url: Url,
     root: &'a Node,
-    anchors: BTreeMap<&'a str, &'a Node>,
+    anchors: BTreeMap<Cow<'a, str>, &'a Node>,
     /// Those that are not in the queue yet.
     dynamic_anchors: Vec<(&'a str, &'a Node)>,
 }
@@ -159,11 +165,14 @@ impl<'a> Compiler<'a> {
         }
         self.surveyed.insert(schema, resource);
         let dynamic = self.text(schema, "$dynamicAnchor");
-        let anchors = [Some(fragment).filter(|it| !it.is_empty()), self.text(schema, "$anchor"), dynamic];
+        // Generators write a pointer into each id, and people copy it with the subschema. A pointer is no anchor.
+        let fragment = percent_decode_str(fragment).decode_utf8_lossy();
+        let fragment = Some(fragment).filter(|it| !it.is_empty() && !it.starts_with('/'));
+        let anchors = [fragment, self.text(schema, "$anchor").map(Cow::Borrowed), dynamic.map(Cow::Borrowed)];
         let is_recursive = is_true(self.get(schema, "$recursiveAnchor"));
         let own = &mut self.resources[resource];
         for name in anchors.into_iter().flatten() {
-            if own.anchors.insert(name, schema).is_some_and(|earlier| !std::ptr::eq(earlier, schema)) {
+            if own.anchors.insert(name.clone(), schema).is_some_and(|earlier| !std::ptr::eq(earlier, schema)) {
                 return Err(Invalid::new(1, format!("two subschemas have the anchor {name:?}: rename one")));
             }
         }
@@ -220,8 +229,10 @@ impl<'a> Compiler<'a> {
         }
         // A pointer can lead to where the standard's schema has not looked.
         if !self.surveyed.contains_key(&std::ptr::from_ref(found)) {
-            let address = standard::address(self.resources[0].root);
-            self.standard(address)?.check(found, self.budget)?;
+            if self.is_new {
+                let address = self.draft_address.clone();
+                self.standard(address)?.check(found, self.budget)?;
+            }
             self.survey(found, resource)?;
         }
         let anchor = match keyword {
@@ -243,6 +254,7 @@ impl<'a> Compiler<'a> {
 
     fn pattern(&mut self, text: &str) -> Result<Pattern> {
         self.budget.check_room(PATTERN_SYNTAX_BYTES + MAX_SCHEMA_PATTERN)?;
+        self.budget.spend(if self.is_new { Pattern::ecma_steps(text) } else { 0 })?;
         let pattern = Pattern::ecma(text, MAX_SCHEMA_PATTERN).map_err(|error| {
             Invalid::new(1, format!("the pattern '{text:.100}' cannot be used: {}", pattern::cause(&error)))
         })?;

@@ -121,7 +121,10 @@ impl<'a> Evaluator<'a, '_> {
                 let outermost = self.scope.iter().find_map(|resource| self.schema.dynamic_anchors[*resource].get(name));
                 Some(*outermost.unwrap_or(target))
             }
-            Keyword::DependentSchema(trigger, target) => value.field(trigger).map(|_| *target),
+            Keyword::DependentSchema(trigger, target) => {
+                self.budget.spend(trigger.len() / COMPARED_BYTES)?;
+                value.field(trigger).map(|_| *target)
+            }
             Keyword::If { condition, then, otherwise } => {
                 self.attempt(*condition, value, evaluated)?.map_or(*then, |_| *otherwise)
             }
@@ -236,9 +239,14 @@ impl<'a> Evaluator<'a, '_> {
     fn assert(&mut self, keyword: &'a Keyword, value: &Node) -> Verdict<'a> {
         let holds = match (keyword, &value.kind) {
             (Keyword::False, _) => false,
-            (Keyword::Type(names), _) => names.iter().filter_map(Node::as_str).any(|name| {
-                name == value.type_name() || (name == "integer" && value.as_f64().is_some_and(|it| it.fract() == 0.0))
-            }),
+            (Keyword::Type(names), _) => {
+                // The standard allows seven names, but its schema does not look into the keywords of other drafts.
+                self.budget.spend(names.len() / 8)?;
+                names.iter().filter_map(Node::as_str).any(|name| {
+                    name == value.type_name()
+                        || (name == "integer" && value.as_f64().is_some_and(|it| it.fract() == 0.0))
+                })
+            }
             (Keyword::Enum { values, size }, _) => {
                 self.budget.spend(value.size().min(*size) / COMPARED_BYTES)?;
                 values.binary_search_by(|allowed| allowed.compare(value)).is_ok()
@@ -265,7 +273,7 @@ impl<'a> Evaluator<'a, '_> {
                 return equal.map_or(Ok(()), |pair| violated(keyword, value, Some(pair[1].to_string().into())));
             }
             (Keyword::Required { names, trigger }, Kind::Map(_)) => {
-                self.budget.spend(names.size() / COMPARED_BYTES)?;
+                self.budget.spend((names.size() + trigger.as_deref().map_or(0, str::len)) / COMPARED_BYTES)?;
                 trigger.as_ref().is_some_and(|it| value.field(it).is_none()) || missing(names, value).next().is_none()
             }
             _ => true,

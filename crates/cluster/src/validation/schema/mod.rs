@@ -44,7 +44,7 @@ impl Schema {
     /// Compiles the schema of a stored rule.
     pub fn compile(text: &str) -> Result<Schema> {
         let mut budget = Budget::full();
-        parse(text, &mut budget).and_then(|document| compile::compile(&document, &mut budget)).map_err(refusal)
+        parse(text, &mut budget).and_then(|document| compile::compile(&document, false, &mut budget)).map_err(refusal)
     }
 
     /// Checks a new schema against the standard, and that it can check at least the smallest value.
@@ -53,7 +53,7 @@ impl Schema {
         budget.refill(text.len());
         let document = parse(text, &mut budget).map_err(refusal)?;
         standard::check_schema(&document, &mut budget.clone()).map_err(refusal)?;
-        let schema = compile::compile(&document, &mut budget).map_err(refusal)?;
+        let schema = compile::compile(&document, true, &mut budget).map_err(refusal)?;
         evaluate::first_violation(&schema, &Node::scalar(1, Value::Null), &mut Budget::full()).map_err(refusal)?;
         Ok(())
     }

@@ -96,6 +96,9 @@ fn references_and_older_forms_mean_what_they_mean_in_boon() {
             "$defs": {"list": {"$id": "list", "$recursiveAnchor": true, "items": {"$recursiveRef": "#"}}}},
         {"$schema": "http://json-schema.org/draft-07/schema#", "$ref": "#a", "type": "null",
             "definitions": {"a": {"$id": "#a", "items": [{"maximum": 1}], "additionalItems": false}}},
+        {"$schema": "http://json-schema.org/draft-07/schema#", "allOf": [{"$id": "#/a"}, {"$id": "#/a", "maximum": 1}]},
+        {"$schema": "http://json-schema.org/draft-07/schema#", "not": {"$ref": "#a%20b"},
+            "definitions": {"a": {"$id": "#a%20b", "maximum": 1}}},
         {"$schema": "http://json-schema.org/draft-04/schema#", "maximum": 2, "exclusiveMaximum": true},
         {"$ref": "http://json-schema.org/draft-07/schema#/definitions/nonNegativeInteger"}
     ]"##;
@@ -113,6 +116,40 @@ fn a_pattern_for_names_in_any_script_works() {
     Schema::check_new(&text).unwrap();
     let schema = Schema::compile(&text).unwrap();
     assert!(fits(&schema, &json!("Zoë語")) && !fits(&schema, &json!("R2")) && !fits(&schema, &json!("é".repeat(256))));
+}
+
+#[test]
+fn a_long_keyword_costs_steps_at_each_visit() {
+    let name = "a".repeat(100_000);
+    let value = Node::deserialize(json!({})).unwrap();
+    for schema in [
+        json!({"$ref": "#/additionalItems", "additionalItems": {"type": vec!["object"; 1_000]}}),
+        json!({"dependentRequired": {name.as_str(): []}}),
+        json!({"dependentSchemas": {name.as_str(): true}}),
+    ] {
+        let mut budget = Budget::full();
+        Schema::compile(&schema.to_string()).unwrap().check(&value, &mut budget, |_, _| 1).unwrap();
+        assert!(budget.steps() + 100 < Budget::full().steps());
+    }
+}
+
+#[test]
+fn ignoring_case_in_wide_classes_costs_steps() {
+    let compiles = |pattern: &str| {
+        let mut budget = Budget::full();
+        budget.spend(budget.steps() - 1_000).unwrap();
+        compile::compile(&Node::deserialize(json!({"pattern": pattern})).unwrap(), true, &mut budget).is_ok()
+    };
+    assert!(compiles(r"(?i)^[a-z]\d+$") && compiles(r"^[\p{L}\S]+$"));
+    assert!(!compiles(r"(?i)\p{Any}") && !compiles(r"(?i)[\s\S]"));
+}
+
+#[test]
+fn a_stored_schema_is_not_checked_against_the_standard_again() {
+    // That check is charged more memory than there is, and an earlier release has accepted such a schema.
+    let names = Vec::from_iter((0..90_000).map(|number| format!("{number:06}")));
+    let text = json!({"$ref": "#/other", "other": {"enum": names}}).to_string();
+    assert!(fits(&Schema::compile(&text).unwrap(), &json!("000001")));
 }
 
 #[test]
