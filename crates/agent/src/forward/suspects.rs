@@ -18,7 +18,7 @@ use crate::world::Instant;
 /// What a request could do to a server.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Risk {
-    /// It has a large body, or a pattern.
+    /// It has a large body.
     is_costly: bool,
     /// It is a blocking query, which a server parses when it arrives.
     waits: bool,
@@ -27,10 +27,9 @@ pub(super) struct Risk {
 impl Risk {
     pub fn of(head: &Parts, content: &Content) -> Risk {
         let query = percent_decode_str(head.uri.query().unwrap_or_default()).decode_utf8_lossy();
-        let has_pattern = query.split_once("filter=").is_some_and(|(_, filter)| filter.contains("matches"));
         let is_large = matches!(content, Content::Whole(body) if body.len() > limits::COSTLY_BODY);
         let index = query.split('&').find_map(|part| part.strip_prefix("index="));
-        Risk { is_costly: has_pattern || is_large, waits: head.method.is_safe() && index.is_some_and(|it| it != "0") }
+        Risk { is_costly: is_large, waits: head.method.is_safe() && index.is_some_and(|it| it != "0") }
     }
 }
 

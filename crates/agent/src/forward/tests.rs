@@ -362,11 +362,6 @@ fn a_large_write_stops_one_server_of_three() {
 }
 
 #[test]
-fn a_read_with_a_pattern_stops_one_server_of_three() {
-    assert_eq!(servers_stopped_by("GET", "/v1/catalog/nodes?filter=Node+%6datches+a", 0), 1);
-}
-
-#[test]
 fn an_ordinary_request_goes_to_a_second_server_but_not_to_a_third() {
     assert_eq!(servers_stopped_by("GET", "/v1/kv/a", 0), 2);
 }
