@@ -120,7 +120,7 @@ fn an_answer_that_is_too_large_to_remember_is_given_once() {
     let send = || request(agent.http, "PUT", "/v1/txn", &id, body.as_bytes()).unwrap().status;
     assert_eq!(send(), 200);
     let index = agent.get("/v1/kv/k").index();
-    assert_eq!((send(), agent.get("/v1/kv/k").index()), (500, index));
+    assert_eq!((send(), agent.get("/v1/kv/k").index()), (504, index));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! The state machine itself runs it, on a copy that is then dropped. So the response is the one that the log would give,
 //! also to the repeat of a write that the state remembers (R3).
 
+use super::Store;
 use crate::error::{Error, Result};
 use crate::state::refusal::TypedResponse;
 use crate::state::{Command, Entry, GuardedOrigin, State};
@@ -20,4 +21,16 @@ pub(super) fn respond(state: &State, origin: GuardedOrigin, command: Command) ->
         return Err(Error::Request("Nothing was written: use a token that may write what this request changes".into()));
     }
     Ok(response)
+}
+
+impl Store {
+    /// Writes a command that anybody may send, such as a bootstrap. It gets an entry only if it would change the state.
+    ///
+    /// # Errors
+    /// As [`Store::write_typed`].
+    pub async fn write_if_effective(&self, origin: GuardedOrigin, command: Command) -> Result<TypedResponse> {
+        let view = self.inner.raft.linearizable().await?;
+        let predicted = simulate(&view.state, origin, command.clone());
+        if predicted.revision > view.state.revision() { self.write_typed(origin, command).await } else { Ok(predicted) }
+    }
 }

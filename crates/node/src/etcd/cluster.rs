@@ -42,6 +42,9 @@ pub(super) async fn authenticate(call: &Call, request: AuthenticateRequest) -> R
     if !authorized.access().is_on() {
         return Err(status::NO_AUTHENTICATION);
     }
+    if call.service.context.diversion().is_some() {
+        return Err(status::LAGGING);
+    }
     let (agent, datacenter) = call.service.context.names.clone();
     let caller = Caller::client(Secret(token.clone()), call.caller.address(), agent, datacenter);
     authorized.wait_for_token(&caller).await?;

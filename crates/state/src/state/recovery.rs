@@ -52,9 +52,12 @@ impl State {
         Ok(())
     }
 
-    /// How much longer all locks are delayed, counted from the last entry.
+    /// How much longer all locks, or some of etcd's, are delayed, counted from the last entry.
     pub fn lock_delay(&self) -> Duration {
-        self.delays.all().map_or(Duration::ZERO, |until| remaining(until, self.log_time))
+        self.delays
+            .all()
+            .max(self.claims_delayed_until())
+            .map_or(Duration::ZERO, |until| remaining(until, self.log_time))
     }
 
     /// Grants no lock for this long. Holders keep theirs. Zero also ends the delays of etcd's locks, which can be long.

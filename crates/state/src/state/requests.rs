@@ -35,7 +35,7 @@ use self::responses::Responses;
 use super::digest::RowHash;
 use super::refusal::{EncodedResponse, Refusal, TypedResponse};
 use super::table::{self, Row, Table};
-use super::{GROWN, Guard, ISOLATION_VERSION, Key, LogTime, Reply, RequestId, Response};
+use super::{GROWN, Guard, ISOLATION_VERSION, Key, LogTime, Reply, RequestId, Response, State};
 use crate::codec::{self, Grown, Stored, stored};
 use crate::limits::{KIB, MAX_ANSWERS, MAX_INCARNATIONS, OPEN_REQUESTS, REQUEST_MEMORY};
 
@@ -98,6 +98,13 @@ pub(super) struct Requests {
     /// The incarnations by the last entry that used them. Derived from the rows, not stored.
     by_use: OrdMap<u64, Key>,
     forgotten_before: u64,
+}
+
+impl State {
+    /// Whether the state has the response to an earlier request with this id.
+    pub fn remembers(&self, id: &RequestId) -> bool {
+        self.requests.answers.get(id).is_some()
+    }
 }
 
 impl Requests {

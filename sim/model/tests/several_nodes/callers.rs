@@ -80,6 +80,10 @@ pub async fn reused_request_ids(t: &Testbed) -> Checked {
         }
     }
 
+    admin.put("/v1/folder/rule/a/", json!({"Schema": r#"{"type": "string"}"#})).await?;
+    admin.with(&secret).expect(&first, "1".into(), status(400)).await?;
+    admin.with(&secret).request_id(&id).expect(&first, "1".into(), ok(true)).await?;
+
     // The client replaces its token before the retry.
     admin.delete("/v1/kv/a/k").await?;
     admin.delete(&deletion).await?;
@@ -97,9 +101,13 @@ pub async fn repeated_bootstrap(t: &Testbed) -> Checked {
         t.join("s1", &["bootstrap = true", r#"acl { enabled = true default_policy = "deny" }"#]).await?;
         let client = t.at("s1").with("").request_id(&format!("{}/1", t.world.entropy.uuid()));
         let token = client.put("/v1/acl/bootstrap", body.clone()).await?;
+        let admin = t.at("s1").with(text(&token["SecretID"]));
+        let entries = admin.get("/v1/agent/self").await?["Stats"]["state"]["entries"].take();
+        ensure!(entries.is_string(), "no number of entries")?;
         let same = ok(json!({"AccessorID": token["AccessorID"], "SecretID": token["SecretID"]}));
         client.expect("PUT /v1/acl/bootstrap", body.clone(), if body.is_null() { status(403) } else { same }).await?;
         client.expect("PUT /v1/acl/bootstrap", Value::Null, status(403)).await?;
+        admin.shows("/v1/agent/self", json!({"Stats": {"state": {"entries": entries}}})).await?;
         t.destroy("s1").await;
     }
     Ok(())

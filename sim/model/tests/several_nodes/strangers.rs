@@ -131,7 +131,7 @@ pub async fn requests_without_a_token(t: &Testbed) -> Checked {
 
 async fn send_routes(audit: &mut Audit<'_>, names: &[&str]) -> Checked {
     let stranger = audit.testbed.at("s1").with("");
-    for route in routes::all().filter(|route| route.path != "/v1/acl/bootstrap") {
+    for route in routes::all() {
         let path =
             String::from_iter(route.path.split(['{', '}']).zip(0..).map(|(it, n)| if n == 1 { "$" } else { it }));
         let mut is_understood = false;

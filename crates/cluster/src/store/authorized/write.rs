@@ -33,7 +33,7 @@ struct Attempt {
     origin: GuardedOrigin,
     /// The restricted or annotated form that takes the place of the command.
     rewritten: Option<Command>,
-    /// See [`Permitted::unlogged`]. Locks and new sessions always need a permission, so they never have one.
+    /// See [`Permitted::unlogged`]. Locks and new sessions always need a permission, so they ignore it.
     unlogged: Option<Box<State>>,
 }
 
@@ -182,9 +182,18 @@ impl AuthorizedStore {
         propose: impl Fn(Attempt) -> F,
     ) -> Result<T, WriteError> {
         for _ in self.attempts() {
-            let Permitted { token, rights, restricted, unlogged } = self.permit(caller, command, newest).await?;
+            let Permitted { token, rights, restricted, mut unlogged } = self.permit(caller, command, newest).await?;
             let command = restricted.as_deref().unwrap_or(command);
-            let Validated { annotated, index } = self.validate(caller, command, options, newest).await?;
+            let Validated { annotated, index } = match self.validate(caller, command, options, newest).await {
+                Ok(validated) => validated,
+                // A retry gets the first response, also if a newer rule would refuse its values (R3).
+                Err(invalid) => {
+                    let is_retry = |state: &State| request.is_some_and(|key| state.remembers(&key.id));
+                    unlogged =
+                        Some(self.0.store.here(|state| is_retry(state).then(|| state.clone().into())).ok_or(invalid)?);
+                    Validated { annotated: None, index: None }
+                }
+            };
             let rewritten = annotated.or(restricted.map(|command| *command));
             let rights = rights.into_iter().chain(index).min();
             let origin = GuardedOrigin::new(request, token, rights);

@@ -69,7 +69,7 @@ pub fn has_format(text: &str, name: &str, format: SchemaIndex, budget: &mut Budg
 
 /// Spends the steps for checking the format of a text, and returns the memory. boon parses a pattern again for each escape.
 fn charge_text(text: &str, is_regex: bool, budget: &mut Budget) -> Result<usize, Invalid> {
-    budget.spend(if is_regex { text.len().saturating_pow(2) / 64 } else { text.len() / 16 })?;
+    budget.spend(if is_regex { text.len().saturating_pow(2) / 16 } else { text.len() / 16 })?;
     Ok(text.len().saturating_mul(if is_regex { REGEX_BYTES } else { FORMAT_BYTES }))
 }
 

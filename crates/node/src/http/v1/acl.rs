@@ -233,7 +233,7 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     // Nobody has a token yet, so no right is checked.
     let origin = GuardedOrigin::new(request, None, None);
     let TypedResponse { revision, reply } =
-        call.store.unchecked().write_typed(origin, Command::Acl(Box::new(change))).await?;
+        call.store.unchecked().write_if_effective(origin, Command::Acl(Box::new(change))).await?;
     match reply.map_err(|refusal| Failure::refused(&refusal, Failure::internal))? {
         Reply::Done(true) => {
             tokens::has_reset(world, dir).await;
@@ -618,7 +618,8 @@ async fn made<T>(call: &ServerCall, look: impl Fn(&Acl) -> Option<T>) -> Result<
         Ok(found) => found,
         Err(why) => return Err(Error::Unknown(format!("It was changed, but cannot be shown: {why}")).into()),
     };
-    found.ok_or_else(|| Failure::internal("It was changed, and then somebody deleted it"))
+    found
+        .ok_or_else(|| Failure::internal("It was written, but cannot be read back: somebody may have deleted it since"))
 }
 
 /// One policy or role, or 404.

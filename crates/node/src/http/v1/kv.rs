@@ -419,7 +419,8 @@ pub fn done(reply: Reply) -> Outcome {
         | Reply::Folder(_)
         | Reply::ZooKeeper(_)
         | Reply::RightsChanged => Err(Failure::internal("bug: the answer to another kind of write")),
-        Reply::Forgotten => Err(Failure::internal(
+        Reply::Forgotten => Err(Failure::new(
+            StatusCode::GATEWAY_TIMEOUT,
             "Unknown outcome: the request id is too old to be remembered. An earlier attempt may have been applied; this \
              one was not",
         )),

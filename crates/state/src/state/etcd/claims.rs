@@ -13,7 +13,7 @@ use super::{Change, KeySpace, Lease, Op, Put, Refusal, Target, Txn};
 use crate::limits::{ETCD_LOCK_LIFE, MAX_RECOVERY_DELAY};
 use crate::state::lifecycle::Restoring;
 use crate::state::refusal::{self, Result};
-use crate::state::{ISOLATION_VERSION, Key, Reply, Standing, State, Step};
+use crate::state::{ISOLATION_VERSION, Key, LogTime, Reply, Standing, State, Step};
 
 /// The beginning of the key of a directory's delay. Alone, it is the key of the delay of all claims.
 const DELAY: &[u8] = b"\0etcd\0";
@@ -76,6 +76,11 @@ impl State {
     /// Whether a row of the delays belongs to etcd's key space.
     pub(in crate::state) fn is_claim_delay(&self, key: &Key) -> bool {
         self.cluster_version() >= ISOLATION_VERSION && key.as_bytes().starts_with(DELAY)
+    }
+
+    /// When the last delay of claims ends.
+    pub(in crate::state) fn claims_delayed_until(&self) -> Option<LogTime> {
+        self.delays.rows.prefix(DELAY, None).filter_map(|(key, _)| self.delays.until(key)).max()
     }
 
     /// Refuses a lock of Consul's API whose lock-delay would delay claims.
