@@ -51,7 +51,7 @@ impl Store {
     /// As [`Store::write`]. [`Error::Unknown`] is possible only for the last entry. Before that, nothing has changed.
     pub async fn restore(&self, archive: Archive) -> Result<u64> {
         let store = self.clone();
-        let restoring = self.inner.world.spawn(async move { store.bring_in(archive).await });
+        let restoring = self.inner.world.spawn(async move { Box::pin(store.bring_in(archive)).await });
         restoring.await.unwrap_or_else(|_| Err(Error::Unknown("this server has stopped".into())))
     }
 

@@ -276,7 +276,7 @@ async fn versioned(
     let mut answer = call.glance(&call.query.freshness()?, seen).await?;
     let ruled = answer.value.take().filter(|(state, _)| state.rules().of(prefix.as_bytes()).is_some());
     let Some((state, sight)) = ruled else { return Ok(None) };
-    let then = call.edge.offload.run(move || state.keys_at(prefix.as_bytes(), recurse, at).ok()).await?;
+    let then = Box::pin(call.edge.offload.run(move || state.keys_at(prefix.as_bytes(), recurse, at).ok())).await?;
     Ok(then.map(|then| (Answer { value: Some(then), index: at, ..answer.map(|_| None) }, sight)))
 }
 

@@ -259,6 +259,7 @@ fn renewable(state: &State) -> Vec<i64> {
 fn a_restore_condemns_only_the_leases_whose_keys_it_changes() {
     let state = restored_locks(ISOLATION_VERSION);
     assert_eq!(renewable(&state), [1]);
+    assert_eq!(state.lock_delay().as_secs(), 3_600);
     assert!(state.etcd().get(&"a/1".into()).is_some() && state.etcd().get(&"b/2".into()).is_none());
     assert_eq!([claim(&state, "c/1", 1, 0), claim(&state, "c/2", 2, 0)], [Ok(true), Ok(false)]);
     assert_eq!([3_599, 3_600].map(|second| claim(&state, "b/1", 1, second)), [DELAYED, Ok(true)]);
