@@ -18,9 +18,10 @@ use quorate_model::ISOLATION_VERSION;
 use serde_json::{Value, json};
 
 use self::tenant::Tenant;
+use crate::event;
 use crate::reached::{self, Situation};
+use crate::trace;
 use crate::workload::{Calm, Client};
-use crate::{event, trace};
 
 /// This long after a fault, the nodes have given up the connections that it broke.
 const AFTERMATH: Duration = Duration::from_secs(10);
