@@ -20,6 +20,11 @@ pub mod shared;
 #[path = "../../../crates/cluster/src/storage/wal/tail.rs"]
 pub mod tail;
 
+/// The hand-off only stores the index of the entries on disk, and these tests have no disk.
+mod extents {
+    pub struct Extents;
+}
+
 fn entry(index: u64) -> Record {
     Record::Entry(LogEntry { at: Position { term: 1, index }, kind: EntryKind::Command, bytes: Bytes::new() })
 }
@@ -27,7 +32,7 @@ fn entry(index: u64) -> Record {
 /// Callers change the log while its writer takes batches, until it is closed or its disk fails: each caller is told exactly
 /// once, and the writer ends.
 pub fn against_writer(fails: bool) {
-    let shared = Arc::new(Shared::new(Tail::default()));
+    let shared = Arc::new(Shared::new(Tail::default(), extents::Extents));
     let (told, written) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
     let writer = {
         let (shared, written) = (shared.clone(), written.clone());
