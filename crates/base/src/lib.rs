@@ -17,3 +17,5 @@ pub mod opaque;
 pub mod seats;
 pub mod secret;
 pub mod sync;
+#[doc(hidden)]
+pub mod visits;

@@ -13,6 +13,8 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 use std::{mem, slice};
 
+use quorate_base::visits;
+
 use super::Key;
 
 pub(super) trait Dated: Clone + PartialEq {
@@ -286,6 +288,7 @@ impl<V: Dated> Tree<V> {
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&V> {
+        visits::record();
         let (found, value) = self.root.as_ref()?.nearest(key);
         (found.as_bytes() == key).then_some(value)
     }
@@ -379,7 +382,10 @@ impl<V: Dated> Tree<V> {
 /// Takes the next leaf, or replaces the next branch with its children.
 fn take_apart<'a, V>(parts: &mut Vec<&'a Node<V>>) -> Option<(&'a Key, &'a V)> {
     match parts.pop()? {
-        Node::Leaf(key, value) => Some((key, value)),
+        Node::Leaf(key, value) => {
+            visits::record();
+            Some((key, value))
+        }
         Node::Branch(branch) => {
             parts.extend(branch.children.iter().rev());
             None
@@ -408,6 +414,7 @@ impl<'a, V> Iterator for Iter<'a, V> {
     type Item = (&'a Key, &'a V);
 
     fn next(&mut self) -> Option<Self::Item> {
+        visits::record();
         loop {
             let (_, nodes) = self.rest.last_mut()?;
             match nodes.next() {
