@@ -180,6 +180,11 @@ impl<R: Row> Table<R> {
         self.rows.starting_at(key)
     }
 
+    /// The number of rows with a prefix. The cost does not depend on that number.
+    pub fn count(&self, prefix: &[u8]) -> usize {
+        self.rows.count(prefix)
+    }
+
     /// The number of rows from a key on. The cost does not depend on that number.
     pub fn count_from(&self, key: &[u8]) -> usize {
         self.rows.count_from(key)
@@ -199,9 +204,7 @@ impl<R: Row> Table<R> {
     /// Writes a row and returns the old one.
     pub fn insert(&mut self, key: Key, row: impl Into<Arc<R>>) -> Option<Arc<R>> {
         let row = row.into();
-        let hash = hash(key.as_bytes(), &*row);
-        self.bytes += hash.size();
-        self.digest.add(hash.finish());
+        self.add(key.as_bytes(), &row);
         let old = self.rows.insert(key.clone(), row)?;
         self.subtract(key.as_bytes(), &old);
         Some(old)
@@ -211,6 +214,24 @@ impl<R: Row> Table<R> {
         let old = self.rows.remove(key)?;
         self.subtract(key, &old);
         Some(old)
+    }
+
+    /// Removes the rows with a prefix. It hashes these rows or the remaining ones, whichever are fewer.
+    pub fn remove_prefix(&mut self, prefix: &[u8]) {
+        let removed = self.rows.split_off(prefix);
+        if removed.len() <= self.len() {
+            removed.range(b"", None).for_each(|(key, row)| self.subtract(key.as_bytes(), row));
+        } else {
+            let remaining = self.rows.clone();
+            *self = Table { rows: remaining.clone(), ..Table::default() };
+            remaining.range(b"", None).for_each(|(key, row)| self.add(key.as_bytes(), row));
+        }
+    }
+
+    fn add(&mut self, key: &[u8], row: &R) {
+        let hash = hash(key, row);
+        self.bytes += hash.size();
+        self.digest.add(hash.finish());
     }
 
     fn subtract(&mut self, key: &[u8], row: &R) {

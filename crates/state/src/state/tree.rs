@@ -268,18 +268,39 @@ impl<V: Dated> Tree<V> {
             return None;
         }
         let old = old.clone();
-        let mut rest = None;
-        while let Some((branch, step)) = path.pop() {
-            let branch = branch.with(step, rest);
-            // A branch with one child is replaced by this child.
-            rest = Some(match &*branch.children {
-                [only] => only.clone(),
-                _ => Node::Branch(branch),
-            });
-        }
-        self.root = rest;
+        self.root = without(path);
         Some(old)
     }
+
+    /// Removes the values with a prefix, and returns them. The cost does not depend on their number.
+    pub fn split_off(&mut self, prefix: &[u8]) -> Tree<V> {
+        let Some(removed) = self.under(prefix).cloned() else { return Tree::default() };
+        let mut path = Vec::new();
+        let mut node = self.root.as_ref();
+        while let Some(Node::Branch(branch)) = node
+            && branch.place < place_of(prefix.len())
+        {
+            let step = step(prefix, branch.place);
+            path.push((branch, step));
+            node = branch.child(step);
+        }
+        self.root = without(path);
+        Tree { root: Some(removed) }
+    }
+}
+
+/// The root of a tree without the node at the end of a path.
+fn without<V: Dated>(mut path: Vec<(&Branch<V>, u32)>) -> Option<Node<V>> {
+    let mut rest = None;
+    while let Some((branch, step)) = path.pop() {
+        let branch = branch.with(step, rest);
+        // A branch with one child is replaced by this child.
+        rest = Some(match &*branch.children {
+            [only] => only.clone(),
+            _ => Node::Branch(branch),
+        });
+    }
+    rest
 }
 
 impl<V: Dated> Tree<V> {
@@ -326,6 +347,11 @@ impl<V: Dated> Tree<V> {
     pub fn starting_at(&self, key: &[u8]) -> impl Iterator<Item = (&Key, &V)> + use<'_, V> {
         let own = self.root.as_ref().map(|root| root.nearest(key)).filter(|(found, _)| found.as_bytes() == key);
         own.into_iter().chain(self.range(b"", Some(key)))
+    }
+
+    /// The number of values with a prefix. The cost does not depend on that number.
+    pub fn count(&self, prefix: &[u8]) -> usize {
+        self.under(prefix).map_or(0, Node::len)
     }
 
     /// The number of values from a key on. The cost does not depend on that number.

@@ -64,6 +64,14 @@ fn compare(tree: &Tree<Value>, model: &Model, prefix: &[u8], after: &[u8]) {
     assert_eq!(tree.len(), model.len());
 }
 
+fn check_split(whole: &Tree<Value>, model: &Model, prefix: &[u8]) {
+    let (inside, outside): (Model, Model) = model.clone().into_iter().partition(|(key, _)| key.starts_with(prefix));
+    let mut remaining = whole.clone();
+    let removed = remaining.split_off(prefix);
+    assert_eq!(whole.count(prefix), inside.len());
+    assert_eq!(format!("{:?}", [removed, remaining]), format!("{:?}", [tree(&inside), tree(&outside)]));
+}
+
 /// A list that shows only the first of all keys that share `length` bytes.
 fn check_skipping(tree: &Tree<Value>, model: &Model, length: usize) {
     let mut expected: Vec<&[u8]> = model.keys().map(|key| &key[..]).collect();
@@ -114,6 +122,7 @@ proptest! {
         versions.push((now, model));
         for (version, model) in &versions {
             looked_at.iter().for_each(|(prefix, after)| compare(version, model, prefix, after));
+            check_split(version, model, &looked_at[0].0);
             (1..4).for_each(|length| check_skipping(version, model, length));
             // The shape of a tree depends only on its rows, not on the order of changes.
             assert_eq!(format!("{version:?}"), format!("{:?}", tree(model)));
