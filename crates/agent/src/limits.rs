@@ -190,7 +190,7 @@ pub(crate) const ENFORCEMENT_RETRY: Duration = Duration::from_secs(1);
 
 // --- Forwarding ------------------------------------------------------------------------------------------------------
 
-/// Requests of one client agent at a server, including waiting ones. Enough for some thousands of watches on one host.
+/// Requests of one client agent at a server, including waiting ones. A server with a larger budget of waits takes more.
 pub const CARRIED_AT_ONCE: u32 = 32_768;
 /// A forwarded request that may wait counts as this many waits. So the budget ends before [`CARRIED_AT_ONCE`] does.
 pub const FORWARDED_WAIT_WEIGHT: usize = 4;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use crate::api::session::NewSession;
-use crate::budget::{Account, Permit};
+use crate::budget::{Account, Memory, Permit, Resource};
 use crate::error::{Error, Result};
 use crate::raft::Raft;
 use crate::state::etcd::{Change, Executed, OpResult, Txn};
@@ -17,6 +17,13 @@ use crate::state::refusal::Refusal;
 use crate::state::{Command, Key, Origin, Quota, Reply, RequestId, Response};
 use crate::store::etcd::{Candidate, EtcdError, EtcdStore, Transacted, Turn};
 use crate::store::{AccessError, Alive, AuthorizedStore, Caller, Consistency, Store, WriteError, WriteOptions};
+
+impl Resource {
+    /// The capacity on a node with 4 GiB. [`Memory::capacity`] has that of any node.
+    pub fn capacity(self) -> usize {
+        Memory::default().capacity(self)
+    }
+}
 
 /// The refusals that any write can meet are errors, and the others are replies.
 fn as_reply(error: WriteError) -> Result<Reply, AccessError> {

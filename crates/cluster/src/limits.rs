@@ -30,11 +30,12 @@ pub(crate) const SYNC_WARNINGS: usize = 10_000;
 
 // --- Blocking queries ------------------------------------------------------------------------------------------------
 
-/// The budget for blocking queries, event streams and watches on one node. Each takes a few kilobytes.
+/// The budget for blocking queries, event streams and watches, for each 4 GiB of `limits.memory`. Each takes a few
+/// kilobytes. The open calls of etcd's API have a budget of the same size.
 pub const MAX_WAITS: usize = 100_000;
-/// The waits of a store, also of a program that embeds it without budgets. More than [`MAX_WAITS`] and the allowances of
-/// all connections, so that clients never reach it.
-pub const MAX_STORE_WAITS: usize = 1_000_000;
+/// The waits of a store, also of a program that embeds it without budgets. The budget of waits is at most half of it, so
+/// that clients never reach it.
+pub const MAX_STORE_WAITS: usize = 16_000_000;
 /// Recent changes that the watch index remembers. With them, repeating a query of unchanged data costs one comparison.
 pub const WATCH_RECENT: usize = 16_384;
 /// The most of them that a read looks through to save making its answer. The state machine waits meanwhile.
@@ -337,8 +338,7 @@ pub const RPC_STRANGER_CALLS: usize = 32_768;
 pub const RPC_STRANGER_BYTES: usize = 64 * MIB;
 /// Longest error message between nodes, in bytes.
 pub const RPC_ERROR_TEXT: usize = 4 * KIB;
-/// Connections of all peers except the other servers of the cluster. The largest known clusters have a few thousand
-/// clients, each with one or two connections.
+/// Connections of all peers except the other servers of the cluster, however little memory a node has.
 pub const RPC_CONNECTIONS: usize = 8_192;
 /// Connections from one address. Many clients can share an address, but no address may take all connections.
 pub const RPC_CONNECTIONS_PER_ADDRESS: usize = 1_024;
@@ -428,7 +428,7 @@ pub(crate) const SEARCH_PERIOD: Duration = Duration::from_secs(3);
 /// The most recent servers, which each of these attempts includes. Few clusters have more voters.
 pub(crate) const SEARCHED_SERVERS: usize = 5;
 /// Records of members that have failed or left, also of removed ones. The oldest is dropped first.
-pub(crate) const GOSSIP_DEPARTURES: usize = 2 * GOSSIP_MEMBERS;
+pub(crate) const GOSSIP_DEPARTURES: usize = MAX_MEMBERS;
 /// How often a node sends news, while it has any.
 pub const GOSSIP_PERIOD: Duration = Duration::from_millis(200);
 /// How often a node contacts failed nodes, in case only the network had failed.
@@ -443,8 +443,12 @@ pub const EXCHANGE_WAIT: Duration = Duration::from_secs(5);
 pub const LEAVE_REPEATS: usize = 3;
 /// Largest datagram of gossip. It fits into one packet in nearly every network.
 pub const GOSSIP_DATAGRAM: usize = 1400;
-/// Nodes that a node can know. Consul's largest clusters have some thousands in each datacenter.
+/// Nodes that a node can know, however little memory it has.
 pub const GOSSIP_MEMBERS: usize = 20_000;
+/// It can know one for this much of its memory.
+pub(crate) const MEMORY_PER_MEMBER: u64 = 12 * KIB as u64;
+/// The most with any memory, because a full exchange is one frame of [`RPC_BODY`].
+pub(crate) const MAX_MEMBERS: usize = 80_000;
 /// Longest name, datacenter or version of a node, in bytes. Three of them fit into a datagram.
 pub const CARD_TEXT: usize = 255;
 /// Nodes that a node joins at once, and addresses that it stores for its next start.
@@ -506,9 +510,16 @@ pub(crate) const MIN_ETCD_TTL: u64 = 2;
 
 // --- The budgets of clients ------------------------------------------------------------------------------------------
 
-/// Open calls of etcd's API. Each takes a few kilobytes, and up to [`SMALL_REQUEST`] of its request.
-pub(crate) const MAX_STREAMS: usize = 20_000;
-/// Bytes of requests as they arrive. The three budgets of memory fit into a server with 1 GiB.
+/// The budgets here, [`MAX_WAITS`] and [`WATCH_BYTES`] are those of a node with this much memory. `budget::Memory` scales
+/// them.
+pub(crate) const REFERENCE_MEMORY: u64 = 4096 * MIB as u64;
+/// The smallest `limits.memory`. A node with less has the budgets of this much.
+pub const MIN_MEMORY: u64 = 256 * MIB as u64;
+/// Connections of client agents to one port. Each agent has one or two.
+pub(crate) const AGENT_CONNECTIONS: usize = 40_000;
+/// How often the log repeats that a bound refuses clients or members.
+pub(crate) const REFUSAL_LOG_PAUSE: Duration = Duration::from_secs(10);
+/// Bytes of requests as they arrive.
 pub(crate) const REQUEST_BYTES: usize = 128 * MIB;
 /// Bytes of decoded requests, and of events that are not encoded yet.
 pub(crate) const DECODED_BYTES: usize = 192 * MIB;

@@ -146,6 +146,12 @@ async fn launch(
 ) -> Result<Node> {
     // Reports mistakes in watches before anything is started.
     watches::read(&config.watches)?;
+    if let Some(configured) = config.memory {
+        if let Some(available) = world.spawn.memory_limit().filter(|available| *available < configured) {
+            tracing::warn!(configured, available, "limits.memory is more than this process may use: lower it");
+        }
+        world = world.with_memory_limit(configured);
+    }
     // With the disk of the machine, even if the node's data is in memory.
     let machine = world.clone();
     let ui = config.ui.clone().map(|ui| Ui::new(&ui.content_path, ui.dir, machine.disk.clone()));

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use quorate_base::seats::affordable;
 use tokio::sync::Semaphore;
 
 use super::local::{Due, Item, Local, What};
 use super::{Inner, judge, probe};
+use crate::budget::Memory;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::catalog::Status;
@@ -15,7 +17,8 @@ use crate::state::catalog::Status;
 pub(super) async fn run(agent: Opaque<Inner>) {
     // Each running check needs an open file. The listeners may use all files that they are allowed, and the log must
     // still be able to open its next one.
-    let ports = limits::HTTP_CONNECTIONS + limits::DNS_CONNECTIONS + 2 * limits::RPC_CONNECTIONS;
+    let nodes = affordable(agent.world.disk.open_files(), Memory::of(&agent.world).connections(), limits::RPC_FILES);
+    let ports = limits::HTTP_CONNECTIONS + limits::DNS_CONNECTIONS + 2 * nodes;
     let files = agent.world.disk.open_files().saturating_sub(ports + limits::FILES_KEPT);
     let most = limits::PROBES.min(files).max(limits::COMMANDS);
     let (room, commands) = (Arc::new(Semaphore::new(most)), Arc::new(Semaphore::new(limits::COMMANDS)));

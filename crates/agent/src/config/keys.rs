@@ -321,6 +321,7 @@ static TABLE: &[Key] = &[
     key("limits.http_max_conns_per_client", Number, Used),
     key("limits.https_handshake_timeout", Duration, Used),
     key("limits.kv_max_value_size", Number, Used),
+    key("limits.memory", Any, Used),
     key("limits.request_limits", Section, Used),
     key("limits.request_limits.mode", Text, Used),
     key("limits.request_limits.read_rate", Any, Used),

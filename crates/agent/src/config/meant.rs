@@ -127,6 +127,9 @@ pub struct Config {
     pub pid_file: Option<PathBuf>,
     /// How this node finds others.
     pub join: Join,
+    /// `limits.memory`, in bytes. `None` follows the machine.
+    #[doc(hidden)]
+    pub memory: Option<u64>,
     /// `performance.worker_threads`. `None` follows the machine.
     #[doc(hidden)]
     pub worker_threads: Option<usize>,

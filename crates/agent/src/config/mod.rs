@@ -22,6 +22,7 @@ mod gossip;
 pub mod keys;
 mod listeners;
 mod meant;
+mod memory;
 mod merge;
 mod mesh;
 mod protocol;

@@ -108,6 +108,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         log_level: read.parsed("log_level", log_level)?.unwrap_or(LogLevel::Info),
         log_json: read.flag("log_json", false),
         enable_debug: read.flag("enable_debug", false),
+        memory: super::memory::read(&read)?,
         worker_threads: worker_threads(&read)?,
         lease_reads: read.flag("performance.lease_reads", false),
         performance: Performance { raft_multiplier: raft_multiplier(&read)? },

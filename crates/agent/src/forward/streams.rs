@@ -12,6 +12,7 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 
 use super::{Tasks, pipe};
+use crate::budget::{Memory, Resource};
 use crate::limits;
 use crate::rpc::{self, Receiver, Sender};
 use crate::world::World;
@@ -34,12 +35,15 @@ impl Streams {
         let service = service_fn(move |request: Request<hyper::body::Incoming>| {
             answer(request.map(Body::new)).map(Ok::<_, Infallible>)
         });
+        // The budget of waits must end first, so that waits never fill the connection.
+        let waits = Memory::of(world).capacity(Resource::Waits);
+        let streams = limits::CARRIED_AT_ONCE.max(waits as u32);
         {
             let served = http2::Builder::new(Tasks(world.clone()))
                 .auto_date_header(false)
-                .max_concurrent_streams(limits::CARRIED_AT_ONCE)
+                .max_concurrent_streams(streams)
                 // After a pause, this server finds all the requests that the agent has moved to another one cancelled.
-                .max_pending_accept_reset_streams(limits::CARRIED_AT_ONCE as usize)
+                .max_pending_accept_reset_streams(streams as usize)
                 // The agent adds headers, and HTTP/2 counts 32 more bytes for each.
                 .max_header_list_size(2 * limits::MAX_HEAD as u32)
                 .initial_stream_window_size(limits::CARRIED_WINDOW)

@@ -1,7 +1,7 @@
 //! Shares the memory, the streams and the waits of a node between its clients. It knows no protocol.
 //!
-//! Each [`Resource`] has a capacity. A protocol takes a [`Permit`] from the [`Account`] of a request before it
-//! allocates, and dropping the permit gives the amount back.
+//! Each [`Resource`] has a capacity, which follows from the node's [`Memory`]. A protocol takes a [`Permit`] from the
+//! [`Account`] of a request before it allocates, and dropping the permit gives the amount back.
 //!
 //! The shares are dynamic thresholds, as in the buffers of a switch: a holder may take more only while all that it holds
 //! stays within a multiple of what would be left for the others. So one client can use much but never all. The rule
@@ -12,8 +12,10 @@
 //!
 //! Start with [`Account::acquire`] and `Ledger::available`.
 
+mod memory;
 #[cfg(test)]
 mod tests;
+mod throttle;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -24,6 +26,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
+pub use self::memory::Memory;
+pub(crate) use self::throttle::Throttle;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
@@ -63,17 +67,6 @@ impl Resource {
         ["streams", "waits", "request_bytes", "decoded_bytes", "answer_bytes", "watch_bytes"][self as usize]
     }
 
-    pub fn capacity(self) -> usize {
-        match self {
-            Resource::Streams => limits::MAX_STREAMS,
-            Resource::Waits => limits::MAX_WAITS,
-            Resource::Requests => limits::REQUEST_BYTES,
-            Resource::Decoded => limits::DECODED_BYTES,
-            Resource::Answers => limits::ANSWER_BYTES,
-            Resource::Watches => limits::WATCH_BYTES,
-        }
-    }
-
     fn is_memory(self) -> bool {
         !matches!(self, Resource::Streams | Resource::Waits)
     }
@@ -111,10 +104,12 @@ pub struct Budgets {
 
 #[derive(Default)]
 struct Budget {
+    capacity: usize,
     ledger: Mutex<Ledger>,
     /// A copy of [`Ledger::used`] that needs no lock.
     used: AtomicUsize,
     refusals: AtomicU64,
+    warnings: Throttle,
 }
 
 /// The metrics of one resource. Allowances are not in them.
@@ -128,7 +123,13 @@ pub struct Usage {
 
 impl Budgets {
     pub fn new(world: &World) -> Arc<Budgets> {
-        Arc::new(Budgets { world: world.clone(), budgets: Default::default(), connections: 0.into() })
+        let memory = Memory::of(world);
+        let budgets = Resource::ALL.map(|resource| Budget { capacity: memory.capacity(resource), ..Budget::default() });
+        Arc::new(Budgets { world: world.clone(), budgets, connections: 0.into() })
+    }
+
+    pub fn memory(&self) -> Memory {
+        Memory::of(&self.world)
     }
 
     /// For a connection that a port has accepted.
@@ -264,7 +265,7 @@ impl Account {
     /// Whether a piece of unknown size may be made. A connection that holds nothing may always make one.
     pub fn has_room(&self, resource: Resource) -> bool {
         let budget = self.budget(resource);
-        budget.used.load(Relaxed) < resource.capacity() / 16 || budget.lock().admits(self, resource, 0)
+        budget.used.load(Relaxed) < self.capacity(resource) / 16 || budget.lock().admits(self, resource, 0)
     }
 
     /// Waits until [`Account::has_room`].
@@ -279,9 +280,19 @@ impl Account {
         self.budget(resource).lock().available(self, resource)
     }
 
-    /// Counts a refusal, and returns its error.
+    /// Counts and logs a refusal, and returns its error.
     pub fn refuse(&self, resource: Resource) -> Error {
-        self.budget(resource).refusals.fetch_add(1, Relaxed);
+        let budget = self.budget(resource);
+        let refusals = budget.refusals.fetch_add(1, Relaxed) + 1;
+        if budget.warnings.admits(&self.connection.budgets.world) {
+            tracing::warn!(
+                budget = resource.name(),
+                capacity = budget.capacity,
+                client = ?self.client,
+                refusals,
+                "refused a client that has used up its share of a budget, which follows from limits.memory"
+            );
+        }
         let (what, cure) = match resource {
             Resource::Streams => ("open requests", "end some of them"),
             Resource::Waits => ("blocking queries and watches", "end some of them"),
@@ -290,8 +301,17 @@ impl Account {
             Resource::Watches => ("memory for watches", "remove some of them"),
         };
         Error::Busy(format!(
-            "This client has used up its share of this node's {what}: {cure}, or repeat the request later"
+            "This client has used up its share of this node's {what} (limits.memory): {cure}, or repeat the request \
+             later"
         ))
+    }
+
+    pub fn memory(&self) -> Memory {
+        self.connection.budgets.memory()
+    }
+
+    fn capacity(&self, resource: Resource) -> usize {
+        self.budget(resource).capacity
     }
 
     fn budget(&self, resource: Resource) -> &Budget {
@@ -328,7 +348,7 @@ impl Account {
     /// Splits an amount into what counts against the share, and the rest. Otherwise the largest would never fit.
     /// The first part fits beside a client that has used up its share.
     fn split(&self, resource: Resource, amount: usize) -> (usize, usize) {
-        let shared = amount.min(resource.capacity() / if self.is_anonymous() { 64 } else { 32 });
+        let shared = amount.min(self.capacity(resource) / if self.is_anonymous() { 64 } else { 32 });
         (shared, amount - shared)
     }
 
@@ -442,7 +462,7 @@ impl Ledger {
     fn available(&self, account: &Account, resource: Resource) -> usize {
         // The largest n with held + n <= factor * (free - n).
         let share = |free: usize, held: usize, factor: usize| (free * factor).saturating_sub(held) / (factor + 1);
-        let free = resource.capacity().saturating_sub(self.used);
+        let free = account.capacity(resource).saturating_sub(self.used);
         let free = if account.is_anonymous() { share(free, self.anonymous, 1) } else { free };
         let free = share(free, self.clients.get(&account.client).copied().unwrap_or(0), 3);
         share(free, self.held_by_connection(account), 1)
@@ -466,7 +486,7 @@ impl Ledger {
         // One amount of any size passes, so that all data can be read in one answer. With a token, also beside a client
         // that never reads its own.
         (own == 0 && overdrawn.len() <= usize::from(!account.is_anonymous()))
-            || (all + amount <= resource.capacity() / 2 && own + amount <= resource.capacity() / 4)
+            || (all + amount <= account.capacity(resource) / 2 && own + amount <= account.capacity(resource) / 4)
     }
 
     /// Adds an amount to all sums, or takes it off.

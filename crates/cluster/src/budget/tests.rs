@@ -22,7 +22,7 @@ fn fill(account: &Account, resource: Resource, piece: usize) -> Vec<Permit> {
 
 fn with_budgets(test: impl AsyncFnOnce(&Arc<Budgets>) + 'static) {
     block_on(async |world| {
-        let budgets = Budgets::new(&world);
+        let budgets = Budgets::new(&world.with_memory_limit(limits::REFERENCE_MEMORY));
         test(&budgets).await;
         for budget in &budgets.budgets {
             let Ledger { used, anonymous, clients, connections, overdrawn, waiters, .. } = &*budget.lock();
@@ -134,4 +134,17 @@ fn a_connection_beyond_its_share_makes_no_further_piece() {
         drop(charged);
         assert!(room.now_or_never().is_some());
     });
+}
+
+#[test]
+fn the_bounds_follow_the_memory() {
+    block_on(async |world| {
+        let account = |gib: u64| Budgets::new(&world.with_memory_limit(gib << 30)).forwarded().account(token(1));
+        assert_eq!(fill(&account(1), Answers, MIB).len(), 24);
+        assert_eq!(account(16).available(Waits), 150_000);
+        assert!(account(1).memory().members() > 66_000);
+        assert!(account(16).memory().connections() > 2 * 66_000);
+        assert!(account(1).refuse(Waits).text().contains("limits.memory"));
+    })
+    .unwrap();
 }

@@ -203,7 +203,7 @@ impl Core {
     fn suspect(&mut self, member: Known, age: Duration, urgent: bool, now: Instant) {
         let suspects = &mut self.detector.suspects;
         let member = Known::new(member.id().clone(), member.incarnation(), State::Suspect);
-        let full = suspects.len() >= limits::GOSSIP_MEMBERS;
+        let full = suspects.len() >= limits::MAX_MEMBERS;
         match suspects.get_mut(&member.id().id) {
             Some(open) if open.member == member => open.urgent |= urgent,
             None if full => {}

@@ -20,6 +20,7 @@ use super::join::{LOCATE, LOCATE_WAN, locate_response, locate_wan_response};
 use super::ring::Ring;
 use super::swim::{self, Known};
 use super::{Inner, Member, events};
+use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::{Opaque, WeakOpaque};
@@ -154,9 +155,13 @@ impl Inner {
                 Standing::Joining => core.standing = Standing::Joined(self.world.clock.wall().0),
                 Standing::Joined(_) | Standing::Unstated => {}
             }
-            for (member, age) in updates.into_iter().take(limits::GOSSIP_MEMBERS) {
-                let full = core.swim.iter_membership_state().len() >= limits::GOSSIP_MEMBERS;
+            let capacity = Memory::of(&self.world).members();
+            for (member, age) in updates.into_iter().take(limits::MAX_MEMBERS) {
+                let full = core.swim.iter_membership_state().len() >= capacity;
                 if full && core.held(member.id().id).is_none() {
+                    if self.warnings.admits(&self.world) {
+                        tracing::warn!(capacity, "ignored a member beyond the number that limits.memory allows");
+                    }
                     continue;
                 }
                 if member.id().id == self.identity.node && !core.is_twin(&member) {

@@ -52,6 +52,7 @@ use ipnet::IpNet;
 use tokio::sync::watch;
 use uuid::Uuid;
 
+use crate::budget::Throttle;
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::identity::Identity;
@@ -205,6 +206,8 @@ impl Dismissals {
 }
 
 struct Inner {
+    /// Limits the log lines about too many members.
+    warnings: Throttle,
     world: World,
     area: Area,
     identity: rpc::Identity,
@@ -340,6 +343,7 @@ impl Gossip {
         let swim = swim::new(card, &timing, world.entropy.u64(), heard.clone());
         let members = watch::Sender::new(Arc::new(swim::members(&swim)));
         let inner = Opaque::new(Inner {
+            warnings: Throttle::default(),
             world: world.clone(),
             area,
             identity,

@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 use super::{Inner, Life, Member, distance};
 use crate::backoff::Backoff;
+use crate::budget::Memory;
 use crate::limits;
 use crate::opaque::Opaque;
 
@@ -14,11 +15,12 @@ use crate::opaque::Opaque;
 pub(super) async fn receive(inner: Opaque<Inner>) {
     // The buffer has one more byte than a datagram may have, to notice longer ones.
     let mut buffer = vec![0; limits::GOSSIP_DATAGRAM + 1];
+    let capacity = Memory::of(&inner.world).members();
     loop {
         match inner.socket.recv_from(&mut buffer).await {
             Ok((len, from)) => {
                 // Datagrams with ever more names must not fill the memory. Exchanges have their own bound.
-                let full = inner.members.borrow().len() >= limits::GOSSIP_MEMBERS;
+                let full = inner.members.borrow().len() >= capacity;
                 let known = || inner.members.borrow().iter().any(|member| member.address == from);
                 if len > limits::GOSSIP_DATAGRAM || !inner.hears(from.ip()) || (full && !known()) {
                     continue;

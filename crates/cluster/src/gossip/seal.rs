@@ -76,7 +76,7 @@ impl Seal {
     pub fn new(entropy: &dyn Entropy) -> Seal {
         let mut own = Sender::default();
         entropy.fill(&mut own);
-        Seal { own, sent: 0, heard: Lru::counting(limits::GOSSIP_MEMBERS) }
+        Seal { own, sent: 0, heard: Lru::counting(limits::MAX_MEMBERS) }
     }
 
     /// Encrypts a datagram for the node with this `run_id`.

@@ -111,7 +111,7 @@ pub enum Refusal {
         is: Uuid,
     },
     /// A limit of `limits::RPC_CONNECTIONS*` is reached.
-    #[error("it has too many connections")]
+    #[error("it has too many connections from this node or address, or for its limits.memory and its open files")]
     TooManyConnections,
     /// The nodes share a key, and the caller did not encrypt.
     #[error("it accepts only nodes with its key: set encrypt to the key of the other nodes")]

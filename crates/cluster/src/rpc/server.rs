@@ -22,6 +22,7 @@ use super::share::{Seat, Shares};
 use super::stream::{Receiver, Sender, pair};
 use super::tasks::{StopOnDrop, Tasks};
 use super::{Identity, Peer, hold, supersedes};
+use crate::budget::{Memory, Throttle};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{BoxListener, BoxStream, Instant, Task, World};
@@ -88,6 +89,8 @@ struct Node {
     /// When the last warning about a peer without our key was logged.
     complained: Mutex<Option<Instant>>,
     shares: Arc<Shares>,
+    /// Limits the log lines about too many connections.
+    warnings: Throttle,
 }
 
 /// Listens on an address and serves all accepted peers.
@@ -105,7 +108,8 @@ pub async fn serve(world: &World, addr: SocketAddr, identity: &Identity, service
         connections: Tasks::new(),
         greeting: Mutex::default(),
         complained: Mutex::default(),
-        shares: Shares::new(service, world.disk.open_files()),
+        shares: Shares::new(service, world.disk.open_files(), Memory::of(world)),
+        warnings: Throttle::default(),
     });
     let accepting = world.spawn(node.clone().accept(listener));
     Ok(Server { addr, accepting: Some(accepting), node })
@@ -214,7 +218,9 @@ impl Node {
         let (seat, verdict) = match seat {
             Ok(seat) => (Some(seat), Ok(())),
             Err(refusal) => {
-                tracing::warn!(%address, node = %hello.node, %refusal, "refused a connection from a node");
+                if refusal != Refusal::TooManyConnections || self.warnings.admits(&self.world) {
+                    tracing::warn!(%address, node = %hello.node, %refusal, "refused a connection from a node");
+                }
                 (None, Err(refusal))
             }
         };

@@ -16,6 +16,7 @@ use super::error::Refusal;
 use super::frame::Frame;
 use super::queue::Room;
 use super::{Peer, Service, hold};
+use crate::budget::Memory;
 use crate::limits;
 use crate::seats::affordable;
 
@@ -47,7 +48,7 @@ impl Work {
 
 impl Shares {
     /// The limits for a node that can have this many open files.
-    pub(super) fn new(service: Arc<dyn Service>, open_files: usize) -> Arc<Self> {
+    pub(super) fn new(service: Arc<dyn Service>, open_files: usize, memory: Memory) -> Arc<Self> {
         Arc::new(Shares {
             service,
             seats: Mutex::default(),
@@ -55,7 +56,7 @@ impl Shares {
             strangers: Work::new(limits::RPC_STRANGER_CALLS, limits::RPC_STRANGER_BYTES),
             incoming: Arc::new(Semaphore::new(limits::RPC_STRANGER_BYTES)),
             outgoing: Arc::new(Semaphore::new(limits::RPC_STRANGER_BYTES)),
-            connections: affordable(open_files, limits::RPC_CONNECTIONS, limits::RPC_FILES),
+            connections: affordable(open_files, memory.connections(), limits::RPC_FILES),
         })
     }
 
@@ -180,7 +181,7 @@ mod tests {
     #[test]
     fn strangers_that_take_all_connections_leave_the_members_theirs() {
         let from = |ip: u32| SocketAddr::from((ip.to_be_bytes(), 1000));
-        let shares = Shares::new(Arc::new(Known(from(1).ip())), usize::MAX);
+        let shares = Shares::new(Arc::new(Known(from(1).ip())), usize::MAX, Memory::new(0));
         let take = |node: u128, ip: u32| {
             Seat::take(&shares, Peer { node: Uuid::from_u128(node), cluster: None, address: from(ip), server: true })
         };

@@ -10,6 +10,7 @@ mod address;
 mod clock;
 mod disk;
 mod entropy;
+mod limited;
 mod machine;
 mod memory;
 mod net;

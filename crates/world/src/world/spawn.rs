@@ -68,6 +68,10 @@ pub trait Spawn: Send + Sync {
     fn processors(&self) -> usize {
         1
     }
+    /// How many bytes of memory this process may use, if the world knows it.
+    fn memory_limit(&self) -> Option<u64> {
+        None
+    }
     /// Starts a program with its arguments. It inherits no open files. Some test worlds have no programs.
     async fn program(&self, _words: &[String], _given: &Given) -> io::Result<Box<dyn Program>> {
         Err(io::ErrorKind::Unsupported.into())

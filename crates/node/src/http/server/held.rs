@@ -140,7 +140,7 @@ mod tests {
     #[tokio::test]
     async fn large_answers_wait_for_each_other_and_not_for_ever() {
         let (world, clock) = test_world();
-        let budgets = Budgets::new(&world);
+        let budgets = Budgets::new(&world.with_memory_limit(4 << 30));
         let (account, held) = (account(&budgets), || budgets.usage(Answers).used);
         let memory = Arc::new(vec![7; limits::HELD_ANSWERS]);
         struct Shared(Arc<Vec<u8>>);
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn a_stream_pauses_while_its_unsent_pieces_fill_the_share() {
-        let budgets = Budgets::new(&test_world().0);
+        let budgets = Budgets::new(&test_world().0.with_memory_limit(4 << 30));
         let (account, piece) = (account(&budgets), Bytes::from(vec![0; limits::MIB]));
         let large = || Response::new(Body::from(piece.clone()));
         let endless = Body::from_stream(stream::repeat(Ok::<_, Infallible>(piece.clone())));

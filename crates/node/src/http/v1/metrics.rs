@@ -212,7 +212,7 @@ fn of_agent(edge: &Edge) -> Vec<Metric> {
     ]
 }
 
-fn of_budgets(budgets: &budget::Budgets) -> [Metric; 4] {
+fn of_budgets(budgets: &budget::Budgets) -> [Metric; 5] {
     let usages = budget::Resource::ALL.map(|resource| (resource, budgets.usage(resource)));
     let metric = |name, help, value: &dyn Fn(budget::Resource, budget::Usage) -> Value| {
         let sample = |(resource, usage): (budget::Resource, _)| {
@@ -221,7 +221,10 @@ fn of_budgets(budgets: &budget::Budgets) -> [Metric; 4] {
         Metric { name, help, samples: usages.map(sample).into() }
     };
     [
-        metric("quorate_budget_capacity", "What clients share.", &|resource, _| Gauge(resource.capacity() as u64)),
+        Metric::one("quorate_memory_limit_bytes", "The value of limits.memory.", Gauge(budgets.memory().bytes())),
+        metric("quorate_budget_capacity", "What clients share.", &|resource, _| {
+            Gauge(budgets.memory().capacity(resource) as u64)
+        }),
         metric("quorate_budget_used", "What they hold of it.", &|_, usage| Gauge(usage.used as u64)),
         metric("quorate_budget_waiting", "Requests that wait for room.", &|_, usage| Gauge(usage.waiting as u64)),
         metric("quorate_budget_refusals_total", "Requests beyond the share of their client.", &|_, usage| {

@@ -25,7 +25,7 @@ mod wake;
 use std::future::Future;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use async_trait::async_trait;
 
@@ -95,6 +95,12 @@ impl Spawn for RealSpawn {
     fn processors(&self) -> usize {
         // Follows the affinity and the quota of the cgroup.
         std::thread::available_parallelism().map_or(1, usize::from)
+    }
+
+    fn memory_limit(&self) -> Option<u64> {
+        // Read once, so that all parts of a node divide the same amount.
+        static LIMIT: LazyLock<Option<u64>> = LazyLock::new(platform::memory_limit);
+        *LIMIT
     }
 
     fn usage(&self) -> Option<Usage> {

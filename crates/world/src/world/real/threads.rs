@@ -91,6 +91,10 @@ impl Spawn for Threads {
         RealSpawn.machine(dir).await
     }
 
+    fn memory_limit(&self) -> Option<u64> {
+        RealSpawn.memory_limit()
+    }
+
     fn usage(&self) -> Option<Usage> {
         RealSpawn.usage()
     }

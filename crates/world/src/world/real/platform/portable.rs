@@ -48,6 +48,12 @@ pub fn describe(disk: Space) -> io::Result<Machine> {
     })
 }
 
+/// The memory of the machine.
+pub fn memory_limit() -> Option<u64> {
+    let wanted = RefreshKind::nothing().with_memory(MemoryRefreshKind::everything());
+    Some(System::new_with_specifics(wanted).ok()?.total_memory()).filter(|bytes| *bytes > 0)
+}
+
 fn named<T, const N: usize>(pairs: [(&str, T); N]) -> BTreeMap<String, T> {
     pairs.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }

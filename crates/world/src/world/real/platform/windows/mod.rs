@@ -12,7 +12,9 @@ pub mod signals;
 pub mod supervise;
 pub mod syslog;
 
-pub use super::portable::{cpu_of, default_interface, lower_thread_priority, notify_ready, reap_orphans, usage};
+pub use super::portable::{
+    cpu_of, default_interface, lower_thread_priority, memory_limit, notify_ready, reap_orphans, usage,
+};
 pub use calls::since_boot;
 pub use supervise::CAVEAT;
 

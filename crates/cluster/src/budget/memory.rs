@@ -1,0 +1,58 @@
+//! How a node divides its memory (`limits.memory`).
+
+use super::Resource;
+use crate::limits;
+use crate::world::World;
+
+/// The memory of a node. Every bound that grows with the machine follows from it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Memory(u64);
+
+impl Default for Memory {
+    /// For a world that knows no limit.
+    fn default() -> Memory {
+        Memory(limits::REFERENCE_MEMORY)
+    }
+}
+
+impl Memory {
+    pub fn of(world: &World) -> Memory {
+        world.spawn.memory_limit().map_or_else(Memory::default, Memory::new)
+    }
+
+    pub(crate) fn new(bytes: u64) -> Memory {
+        Memory(bytes.max(limits::MIN_MEMORY))
+    }
+
+    pub fn bytes(self) -> u64 {
+        self.0
+    }
+
+    /// What all clients share of a resource.
+    pub fn capacity(self, resource: Resource) -> usize {
+        match resource {
+            Resource::Streams | Resource::Waits => self.scale(limits::MAX_WAITS).min(limits::MAX_STORE_WAITS / 2),
+            // More requests would only wait longer for the log.
+            Resource::Requests => self.scale(limits::REQUEST_BYTES).min(limits::REQUEST_BYTES),
+            Resource::Decoded => self.scale(limits::DECODED_BYTES),
+            Resource::Answers => self.scale(limits::ANSWER_BYTES),
+            Resource::Watches => self.scale(limits::WATCH_BYTES),
+        }
+    }
+
+    /// The connections of other nodes to one port, if the process has the open files for them.
+    pub fn connections(self) -> usize {
+        self.scale(limits::AGENT_CONNECTIONS).max(limits::RPC_CONNECTIONS)
+    }
+
+    /// The members that gossip can know.
+    pub(crate) fn members(self) -> usize {
+        (self.0 / limits::MEMORY_PER_MEMBER).clamp(limits::GOSSIP_MEMBERS as u64, limits::MAX_MEMBERS as u64) as usize
+    }
+
+    /// Scales a bound that is given for [`limits::REFERENCE_MEMORY`]. The ledger can multiply the result by three.
+    fn scale(self, bound: usize) -> usize {
+        let scaled = bound as u128 * u128::from(self.0) / u128::from(limits::REFERENCE_MEMORY);
+        scaled.min(usize::MAX as u128 / 3) as usize
+    }
+}

@@ -1,0 +1,83 @@
+//! How much memory this process may use.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use rustix::process::{Resource, getrlimit};
+
+/// The lowest limit among the machine, the cgroups of the process, and its resource limits.
+pub fn memory_limit() -> Option<u64> {
+    let read = |path: &Path| fs::read_to_string(path).ok();
+    let data = getrlimit(Resource::Data).current;
+    let address_space = getrlimit(Resource::As).current;
+    [machine_limit(&read), cgroup_limit(&read), data, address_space].into_iter().flatten().min()
+}
+
+type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
+
+fn machine_limit(read: ReadFile<'_>) -> Option<u64> {
+    let text = read(Path::new("/proc/meminfo"))?;
+    let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+    total.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
+}
+
+/// A machine can mount both versions of cgroups at once. A file without a limit says `max`, or a huge number.
+fn cgroup_limit(read: ReadFile<'_>) -> Option<u64> {
+    let groups = read(Path::new("/proc/self/cgroup"))?;
+    let mounts = read(Path::new("/proc/self/mountinfo"))?;
+    let files = mounts.lines().filter_map(|mount| limit_files(mount, &groups)).flatten();
+    files.filter_map(|file| read(&file)?.trim().parse().ok()).min()
+}
+
+/// The files of a mount with the limits of this process's group and of its ancestors. See proc_pid_mountinfo(5).
+fn limit_files(mount: &str, groups: &str) -> Option<Vec<PathBuf>> {
+    let (paths, filesystem) = mount.split_once(" - ")?;
+    let (controller, names): (_, &[_]) = match filesystem.split(' ').next()? {
+        "cgroup" => ("memory", &["memory.limit_in_bytes"]),
+        "cgroup2" => ("", &["memory.max", "memory.high"]),
+        _ => return None,
+    };
+    let mut groups = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
+    let (_, group) = groups.find(|(controllers, _)| controllers.split(',').any(|name| name == controller))?;
+    let mut paths = paths.split(' ').skip(3).map(|path| path.replace(r"\040", " ").replace(r"\134", r"\"));
+    // A container mounts only its own part of the hierarchy.
+    let group = Path::new(group).strip_prefix(paths.next()?).ok()?;
+    let mount_point = PathBuf::from(paths.next()?);
+    let directories = group.ancestors().map(|group| mount_point.join(group));
+    Some(directories.flat_map(|directory| names.iter().map(move |name| directory.join(name))).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limit(groups: &str, mounts: &str, files: &[(&str, &str)]) -> Option<u64> {
+        let files = [files, &[("/proc/self/cgroup", groups), ("/proc/self/mountinfo", mounts)]].concat();
+        cgroup_limit(&|path| {
+            files.iter().find(|(name, _)| Path::new(name) == path).map(|(_, text)| format!("{text}\n"))
+        })
+    }
+
+    #[test]
+    fn the_lowest_limit_of_a_group_and_its_ancestors_counts() {
+        let mount = "42 36 0:38 / /cg rw shared:9 - cgroup2 cgroup2 rw";
+        let files = [("/cg/a/b/memory.max", "max"), ("/cg/a/memory.max", "700"), ("/cg/a/c/memory.high", "500")];
+        assert_eq!(limit("0::/a/b", mount, &files), Some(700));
+        assert_eq!(limit("0::/a/c", mount, &files), Some(500));
+        assert_eq!(limit("0::/other", mount, &files), None);
+        assert_eq!(limit("0::/", mount, &[("/cg/memory.max", "300")]), Some(300));
+    }
+
+    #[test]
+    fn a_container_finds_its_group_of_version_1_at_the_mount_point() {
+        let mounts =
+            "40 36 0:36 /pod/x /cg/memory rw - cgroup cgroup rw,memory\n46 36 0:42 / /cg/2 rw - cgroup2 none rw";
+        let files = [("/cg/memory/memory.limit_in_bytes", "900")];
+        assert_eq!(limit("5:cpu:/\n4:memory:/pod/x\n0::/", mounts, &files), Some(900));
+    }
+
+    #[test]
+    fn the_memory_of_the_machine_is_in_bytes() {
+        assert_eq!(machine_limit(&|_| Some("MemTotal:    16 kB\nMemFree: 1 kB\n".into())), Some(16_384));
+    }
+}
