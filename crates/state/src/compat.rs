@@ -1,10 +1,24 @@
 //! Released functions whose signatures the product no longer uses.
 
-use crate::state::{Entry, Response, State, Touched};
+use crate::limits::TOUCHED_KEYS;
+use crate::state::{Entry, Response, State, Subject, Touched};
 
 impl State {
-    /// [`State::apply_typed`] with the sentence of a refusal, at every cluster version.
+    /// [`State::apply_typed`] with the sentence of a refusal, at every cluster version, and with each key of a
+    /// deleted tree in `touched`.
     pub fn apply(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> Response {
-        self.apply_typed(term, entry, touched).into()
+        let before = (self.work(entry, TOUCHED_KEYS) == TOUCHED_KEYS).then(|| self.kv().clone());
+        let start = touched.len();
+        let response = self.apply_typed(term, entry, touched).into();
+        let Some(before) = before else { return response };
+        for change in touched.split_off(start) {
+            if change.subject == Subject::KvTree {
+                let keys = before.prefix(change.key.as_bytes()).map(|(key, _)| key.clone());
+                touched.extend(keys.map(|key| Touched { revision: change.revision, subject: Subject::Kv, key }));
+            } else {
+                touched.push(change);
+            }
+        }
+        response
     }
 }

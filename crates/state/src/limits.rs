@@ -33,6 +33,10 @@ pub const HISTORY_REVISIONS: u64 = 100_000;
 pub const HISTORY_BYTES: u64 = 64 * MIB as u64;
 /// Bytes of a change beside its key and value. Measured: 100,000 overwritten values of 256 bytes take 103 MB.
 pub const HISTORY_OVERHEAD: usize = 768;
+/// Dropping a revision with more changes from a history is heavy work. A small write drops fewer changes before it.
+pub(crate) const LARGE_REVISION: usize = 4096;
+/// The deletion of more keys under a prefix is reported as one change. It also wakes the reads of missing keys there.
+pub(crate) const TOUCHED_KEYS: usize = 256;
 /// Bytes of one part of a backup in the log. Less than the smallest log admits at once.
 pub const RESTORE_PART: usize = MIB;
 /// No part has more rows, because the version and the checksum of a row take five bytes.

@@ -202,11 +202,16 @@ impl Scope {
 
     fn holds(&self, change: &Touched) -> bool {
         let here = match self {
+            Scope::Key(_, inner) | Scope::Prefix(_, inner)
+                if change.subject == Subject::KvTree && inner.as_bytes().starts_with(change.key.as_bytes()) =>
+            {
+                true
+            }
             Scope::Key(_, own) => *own == change.key,
             Scope::Prefix(Subject::Folder, inner) if inner.as_bytes().starts_with(change.key.as_bytes()) => true,
             Scope::Prefix(_, prefix) => change.key.as_bytes().starts_with(prefix.as_bytes()),
         };
-        here && change.subject == self.subject()
+        here && change.subject.watched() == self.subject()
     }
 }
 
@@ -221,8 +226,13 @@ impl Waiting {
             wake(waits);
         }
         let bytes = key.as_bytes();
-        if *subject == Subject::Folder {
-            let inner = self.prefixes.range(key.clone()..).take_while(|(inner, _)| inner.as_bytes().starts_with(bytes));
+        let nested: &[_] = match subject {
+            Subject::Folder => &[&self.prefixes],
+            Subject::KvTree => &[&self.prefixes, &self.keys],
+            _ => &[],
+        };
+        for scopes in nested {
+            let inner = scopes.range(key.clone()..).take_while(|(inner, _)| inner.as_bytes().starts_with(bytes));
             inner.for_each(|(_, waits)| wake(waits));
         }
         for (length, _) in self.lengths.range((Bound::Unbounded, Bound::Included(bytes.len()))) {
@@ -239,7 +249,7 @@ impl Inner {
     }
 
     fn wake(&self, change: &Touched) {
-        if let Some(waiting) = self.subjects.get(&change.subject) {
+        if let Some(waiting) = self.subjects.get(&change.subject.watched()) {
             // A change does not say which of etcd's revisions it has. It is not before the first new one.
             let revision = if change.subject == Subject::Etcd { self.told_etcd + 1 } else { change.revision };
             waiting.wake(change, revision, self.round);
@@ -267,7 +277,8 @@ impl Inner {
 
     fn remember(&mut self, touched: &[Touched]) {
         let recent = &mut self.recent;
-        recent.changes.extend(touched.iter().cloned());
+        // One more than fits, so that `since` moves past those that are left out.
+        recent.changes.extend(touched[touched.len().saturating_sub(recent.most + 1)..].iter().cloned());
         while recent.changes.len() > recent.most {
             if let Some(oldest) = recent.changes.pop_front() {
                 recent.since = oldest.revision;
@@ -404,6 +415,19 @@ mod tests {
         assert!(woken(&own) && prefixes.iter().all(woken));
         assert!(!woken(&longer) && !beside.iter().any(woken));
         assert!(!woken(&own), "a change wakes once");
+    }
+
+    #[test]
+    fn a_deleted_tree_wakes_the_waits_in_it_and_above_it() {
+        let index = Arc::new(WatchIndex::default());
+        let concerned = [key("a/"), key("a/b"), prefix(""), prefix("a/"), prefix("a/b/")].map(|scope| (scope, true));
+        let others = [key("a"), prefix("a0"), Scope::Key(Subject::Lock, "a/b".into())].map(|scope| (scope, false));
+        let scopes = concerned.into_iter().chain(others);
+        let waits = Vec::from_iter(scopes.map(|(scope, wakes)| (index.wait(scope).unwrap(), wakes)));
+        index.published(&Arc::default(), Some(&[Touched { revision: 1, subject: Subject::KvTree, key: "a/".into() }]));
+        for (wait, wakes) in waits {
+            assert_eq!((woken(&wait), index.changed_since(&wait.scope, 0)), (wakes, Some(wakes)), "{:?}", wait.scope);
+        }
     }
 
     #[test]

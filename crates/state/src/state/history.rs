@@ -19,7 +19,7 @@ use super::digest::{Digest, RowHash};
 use super::table::{self, Row, Table, seal};
 use super::{Key, KvRow, StoredRow};
 use crate::codec::Stored;
-use crate::limits::{HISTORY_BYTES, HISTORY_OVERHEAD, HISTORY_REVISIONS};
+use crate::limits::{HISTORY_BYTES, HISTORY_OVERHEAD, HISTORY_REVISIONS, LARGE_REVISION};
 
 /// A row of a table with a history.
 pub(super) trait Recorded: Row + Clone {
@@ -177,6 +177,29 @@ impl<R: Recorded> History<R> {
         let ordinal = last.map_or(0, |last| last.ordinal + 1);
         self.append(Change { revision, ordinal, key, before, after });
         self.shrink();
+    }
+
+    /// Adds the deletion of the rows with a prefix. If they alone exceed the bounds, they would displace all changes and
+    /// then themselves, so the history begins after them.
+    pub(super) fn note_deleted_tree(&mut self, revision: u64, prefix: &[u8], rows: &Table<R>) {
+        let deleted = || rows.prefix(prefix, None).map(|(key, row)| (key.clone(), Some(row.clone())));
+        let mut sizes =
+            deleted().map(|(key, before)| Change { revision, ordinal: 0, key, before, after: None }.bytes());
+        if sizes.try_fold(self.frame.bounds.bytes, u64::checked_sub).is_some() {
+            deleted().for_each(|(key, before)| self.note(revision, key, before, None));
+        } else {
+            *self = History::beginning(revision.max(self.frame.floor), self.frame.bounds);
+        }
+    }
+
+    /// Whether a small write may drop a large revision, because the history is full or forgets up to `forgotten`.
+    pub(super) fn may_drop_large_revision(&self, forgotten: u64) -> bool {
+        let Bounds { revisions, bytes } = self.frame.bounds;
+        let is_full = self.revisions >= revisions || self.bytes + (LARGE_REVISION * HISTORY_OVERHEAD) as u64 > bytes;
+        let is_due = |change: &Arc<Change<R>>| {
+            change.ordinal as usize >= LARGE_REVISION && (is_full || change.revision <= forgotten)
+        };
+        self.changes.get(2 * LARGE_REVISION).is_some_and(is_due)
     }
 
     pub(super) fn bind(&mut self, bounds: Bounds) {

@@ -5,7 +5,10 @@
 use uuid::Uuid;
 
 use super::catalog::Status;
-use super::{Key, State, Subject, Touched};
+use super::{Command, Key, LeaseEnds, State, Subject, Touched};
+
+/// How many sessions of a changed node are checked.
+const SAMPLED_SESSIONS: usize = 4;
 
 impl State {
     /// Panics if an entry has left the state in disorder. `before` is the revision before the entry.
@@ -25,6 +28,29 @@ impl State {
                 Subject::Node => self.assert_node(&String::from_utf8_lossy(key.as_bytes())),
                 Subject::Etcd => self.etcd.assert_key(key),
                 _ => {}
+            }
+        }
+    }
+
+    pub(super) fn has_leases(&self) -> bool {
+        self.sessions.len() + self.etcd.lease_count() + self.zookeeper.counts().sessions > 0
+    }
+
+    /// Panics if a command has ended or condemned a lease of `before` that the leader would renew ahead of it.
+    pub(super) fn assert_lease_ends(&self, before: &State, command: &Command, touched: &[Touched]) {
+        let mut ends = LeaseEnds::default();
+        ends.add(before, command);
+        let assert = |subject, id| {
+            let lives = LeaseEnds::default().spares(self, subject, id);
+            assert!(lives || !ends.spares(before, subject, id), "G1.1: the end of {subject:?} {id} was not foreseen");
+        };
+        for Touched { subject, key, .. } in touched {
+            if matches!(subject, Subject::Node | Subject::Check) {
+                let key = key.to_string();
+                let sessions = before.sessions.on_node(key.split('\0').next().unwrap_or_default());
+                sessions.take(SAMPLED_SESSIONS).for_each(|(id, _)| assert(Subject::Session, id));
+            } else if let Ok(id) = Uuid::from_slice(key.as_bytes()) {
+                assert(*subject, id);
             }
         }
     }

@@ -19,7 +19,7 @@ use super::tombstones::Tombstones;
 use super::txn::KvVerb;
 use super::{Key, Step, Subject};
 use crate::codec::stored;
-use crate::limits::{MAX_KEY, MAX_VALUE_CEILING};
+use crate::limits::{MAX_KEY, MAX_VALUE_CEILING, TOUCHED_KEYS};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct KvRow {
@@ -304,8 +304,12 @@ impl KvTable {
     }
 
     pub fn held_by(&self, session: Uuid) -> Vec<Key> {
+        self.locks_of(session).cloned().collect()
+    }
+
+    pub(super) fn locks_of(&self, session: Uuid) -> impl Iterator<Item = &Key> {
         let from = (session, Key::from(""));
-        self.held.range(from..).take_while(|(id, _)| *id == session).map(|(_, key)| key.clone()).collect()
+        self.held.range(from..).take_while(move |(id, _)| *id == session).map(|(_, key)| key)
     }
 
     /// Deletes a key, with `cas` only if this is its ModifyIndex. A missing key counts as deleted.
@@ -330,25 +334,40 @@ impl KvTable {
     /// Deletes every key with a prefix. Only the prefix gets a tombstone.
     pub(super) fn delete_tree(&mut self, prefix: &Key, step: &mut Step<'_>) -> Result<bool> {
         check_length(prefix)?;
-        let doomed: Vec<Key> = self.prefix(prefix.as_bytes()).map(|(key, _)| key.clone()).collect();
-        if doomed.is_empty() {
+        let bytes = prefix.as_bytes();
+        let count = self.rows.count(bytes);
+        if count == 0 {
             return Ok(true);
         }
-        if prefix.as_bytes().is_empty() {
-            let Self { rows, history, .. } = self;
-            rows.prefix(b"", None)
-                .for_each(|(key, row)| history.note(step.revision, key.clone(), Some(row.clone()), None));
-            doomed.iter().for_each(|key| Tracking::changed(&mut self.tracking, key, None, step));
-            self.held.iter().for_each(|(_, key)| step.free(key));
-            (self.rows, self.held) = (Table::default(), OrdSet::new());
+        for (session, key) in self.holds_under(bytes) {
+            step.free(&key);
+            self.held.remove(&(session, key));
+        }
+        let before = self.rows.clone();
+        self.rows.remove_prefix(bytes);
+        Tracking::deleted_tree(&mut self.tracking, prefix, &before, step);
+        self.history.note_deleted_tree(step.revision, bytes, &before);
+        if bytes.is_empty() {
             self.tombstones.bury_all(step.revision);
         } else {
-            doomed.iter().for_each(|key| self.forget(key, step));
             self.tombstones.bury(prefix.clone(), step.revision, step.time);
         }
         self.newest = step.revision;
-        doomed.into_iter().for_each(|key| step.touch(Subject::Kv, key));
+        if count > TOUCHED_KEYS {
+            step.touch(Subject::KvTree, prefix.clone());
+        } else {
+            before.prefix(bytes, None).for_each(|(key, _)| step.touch(Subject::Kv, key.clone()));
+        }
         Ok(true)
+    }
+
+    /// The locks under a prefix. It visits all locks or all these keys, whichever are fewer.
+    fn holds_under(&self, prefix: &[u8]) -> Vec<(Uuid, Key)> {
+        if self.held.len() < self.rows.count(prefix) {
+            self.held.iter().filter(|(_, key)| key.as_bytes().starts_with(prefix)).cloned().collect()
+        } else {
+            self.prefix(prefix).filter_map(|(key, row)| Some((row.holder?.session, key.clone()))).collect()
+        }
     }
 
     fn put(&mut self, key: &Key, row: KvRow, step: &mut Step<'_>) {

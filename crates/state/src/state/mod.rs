@@ -29,6 +29,7 @@ pub mod history;
 mod invariants;
 mod key;
 mod kv;
+mod lease_ends;
 mod lifecycle;
 pub mod query;
 mod queue;
@@ -48,6 +49,7 @@ mod tables;
 mod tombstones;
 mod tree;
 pub mod txn;
+mod work;
 pub mod zookeeper;
 
 #[cfg(test)]
@@ -68,6 +70,7 @@ pub use guard::{Guard, GuardedEntry, GuardedOrigin, IdempotencyKey};
 pub use history::{Change, History};
 pub use key::Key;
 pub use kv::{Holder, KvRow, KvTable};
+pub use lease_ends::LeaseEnds;
 pub use query::{Query, QueryRow, QueryTable};
 pub use queue::{Queues, Waiter};
 pub use quota::Quota;
@@ -214,7 +217,7 @@ impl State {
     /// same answers on every node.
     ///
     /// The work does not grow with the state. Only commands that delete a tree, a node or a session take as long as
-    /// these are large.
+    /// these are large, which [`State::work`] estimates.
     pub fn apply_guarded(
         &mut self,
         term: u64,
@@ -260,6 +263,7 @@ impl State {
         // and wakes a client that waits for a change after 1.
         let revision = self.revision.max(1) + 1;
         let (before, previous) = (touched.len(), self.revision);
+        let checked = (cfg!(debug_assertions) && self.has_leases()).then(|| Box::new(self.clone()));
         let mut step = Step::new(revision, term, self.log_time, touched);
         let dispatched = self.dispatch_reviewed(command, &mut step);
         debug_assert!(dispatched.is_ok() || !step.changed, "a refused command must change nothing");
@@ -269,6 +273,9 @@ impl State {
             let revoked = self.indexes.of(Subject::Revoked);
             touched[before..].iter().for_each(|change| self.indexes.raise(change.subject, change.revision));
             self.record_revocations(revoked, &touched[before..]);
+        }
+        if let Some(older) = checked {
+            self.assert_lease_ends(&older, command, &touched[before..]);
         }
         if cfg!(debug_assertions) {
             self.assert_invariants(previous, &touched[before..]);

@@ -57,6 +57,12 @@ pub struct Queues {
 }
 
 impl Queues {
+    /// The keys of the rows with which a session waits.
+    pub(super) fn waits_of(&self, session: Uuid) -> impl Iterator<Item = &Key> {
+        let from = (session, Key::from(""));
+        self.by_session.range(from..).take_while(move |(id, _)| *id == session).map(|(_, key)| key)
+    }
+
     /// The waiters for a lock in their order, with their places.
     pub fn of(&self, lock: &Key) -> impl Iterator<Item = (u64, &Arc<Waiter>)> {
         self.rows.under(prefix(lock)).map(|(key, waiter)| (place(key), waiter))
@@ -212,9 +218,7 @@ impl State {
 
     /// Removes an ended session from all queues.
     pub(super) fn leave_all(&mut self, session: Uuid, step: &mut Step<'_>) {
-        let from = (session, Key::from(""));
-        let waiting = self.queues.by_session.range(from..).take_while(|(id, _)| *id == session);
-        let keys: Vec<Key> = waiting.map(|(_, key)| key.clone()).collect();
+        let keys: Vec<Key> = self.queues.waits_of(session).cloned().collect();
         keys.iter().for_each(|key| self.leave(key, step));
     }
 

@@ -64,7 +64,7 @@ impl Session {
     }
 
     /// The checks that the session depends on.
-    fn checks(&self) -> impl Iterator<Item = &String> + Clone {
+    pub(super) fn checks(&self) -> impl Iterator<Item = &String> + Clone {
         self.node_checks.iter().chain(&self.service_checks)
     }
 }

@@ -55,9 +55,19 @@ pub enum Subject {
     Znode,
     /// Its sessions, by their [timer](super::zookeeper::Session::timer).
     ZooKeeperSession,
+    /// The deletion of many keys, by their prefix. It is a change of [`Subject::Kv`] for each key with this prefix.
+    KvTree,
 }
 
-/// All subjects. The position in this list is the number of the subject in stored data, so add new ones at the end.
+impl Subject {
+    /// The subject whose index and whose waits a change of this one concerns.
+    pub fn watched(self) -> Subject {
+        if self == Subject::KvTree { Subject::Kv } else { self }
+    }
+}
+
+/// All subjects with an index. The position in this list is the number of the subject in stored data, so add new ones at
+/// the end.
 const ALL: [Subject; 21] = [
     Subject::Kv,
     Subject::Session,
@@ -99,11 +109,11 @@ impl Indexes {
     }
 
     pub fn of(&self, subject: Subject) -> u64 {
-        self.0[subject as usize]
+        self.0[subject.watched() as usize]
     }
 
     pub fn raise(&mut self, subject: Subject, revision: u64) {
-        self.0[subject as usize] = revision;
+        self.0[subject.watched() as usize] = revision;
     }
 
     pub fn fields(&self, hash: &mut RowHash) {

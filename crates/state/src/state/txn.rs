@@ -255,7 +255,7 @@ impl State {
         Box::new(encoded.into_iter().flatten().map(|row| row.len()))
     }
 
-    fn keys_in<'a>(&'a self, ranges: &'a [KeyRange]) -> impl Iterator<Item = (&'a Key, &'a Arc<KvRow>)> {
+    pub(super) fn keys_in<'a>(&'a self, ranges: &'a [KeyRange]) -> impl Iterator<Item = (&'a Key, &'a Arc<KvRow>)> {
         ranges.iter().flat_map(|range| {
             self.kv.rows.starting_at(range.from.as_bytes()).take_while(|(key, _)| range.contains(key.as_bytes()))
         })

@@ -285,6 +285,11 @@ impl Catalog {
         self.nodes.prefix(b"", None).map(|(_, row)| row)
     }
 
+    /// The nodes whose names follow this one, in any case.
+    pub fn nodes_after(&self, name: &str) -> impl Iterator<Item = &Arc<NodeRow>> + use<'_> {
+        self.nodes.prefix(b"", Some(node_key(name).as_bytes())).map(|(_, row)| row)
+    }
+
     pub fn services_on(&self, node: &str) -> impl Iterator<Item = &Arc<ServiceRow>> {
         self.services.under(inner_key(node, "")).map(|(_, row)| row)
     }

@@ -226,6 +226,10 @@ impl KeySpace {
         self.rows.len()
     }
 
+    pub(super) fn count_within(&self, range: &KeyRange) -> usize {
+        self.rows.count_within(range)
+    }
+
     /// The size of the keys, the leases and the history.
     pub fn bytes(&self) -> u64 {
         self.rows.bytes() + self.leases.bytes() + self.history.bytes()

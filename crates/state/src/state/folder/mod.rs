@@ -112,6 +112,17 @@ impl Tracking {
         }
     }
 
+    /// Notes that the rows with a prefix are deleted. Without a rule, only those with an expiry matter.
+    pub fn deleted_tree(this: &mut Arc<Tracking>, prefix: &Key, rows: &Table<KvRow>, step: &mut Step<'_>) {
+        if KeyWrite::DeleteTree(prefix).has_rule(&this.rules) {
+            rows.under(prefix.clone()).for_each(|(key, _)| Tracking::changed(this, key, None, step));
+        } else {
+            let expiries = this.expiries.rows.clone();
+            let expiring = expiries.under(prefix.clone()).filter(|(key, _)| rows.get(key.as_bytes()).is_some());
+            expiring.for_each(|(key, _)| Tracking::changed(this, key, None, step));
+        }
+    }
+
     /// Notes that a write has left a key as it was. That still ends its expiry.
     pub fn rewritten(this: &mut Arc<Tracking>, key: &Key, step: &mut Step<'_>) {
         if Tracking::keep(this, key) {

@@ -5,6 +5,7 @@ mod bounds;
 mod folder;
 mod format;
 mod guards;
+mod heavy;
 mod lifecycle;
 mod model;
 mod past;

@@ -1,0 +1,151 @@
+//! Which leases some commands may end or condemn, without applying them (G1.1).
+//!
+//! Naming too many only makes a renewal wait. Missing one would acknowledge the renewal of a session that has ended, so
+//! every command is listed here.
+
+use std::collections::BTreeSet;
+
+use uuid::Uuid;
+
+use super::catalog::{Check, Node, Status, node_key};
+use super::restore::Stage;
+use super::session::SERF_HEALTH;
+use super::txn::Operation;
+use super::{Command, Key, Standing, State, Subject, etcd, zookeeper};
+
+/// The leases of one state that the commands after it may end. All calls must pass that state.
+#[derive(Debug, Clone, Default)]
+pub struct LeaseEnds {
+    all: bool,
+    /// The ids of Consul's sessions, and the timers of the other leases.
+    ids: BTreeSet<Uuid>,
+    etcd: BTreeSet<i64>,
+    zookeeper: BTreeSet<i64>,
+    /// The nodes that may be removed.
+    nodes: BTreeSet<Key>,
+    /// The nodes on which a check may fail or be removed.
+    checks: BTreeSet<Key>,
+}
+
+impl LeaseEnds {
+    /// Whether a lease can be renewed in the state, and still after each of the commands.
+    pub fn spares(&self, state: &State, subject: Subject, id: Uuid) -> bool {
+        match subject {
+            _ if self.all || self.ids.contains(&id) => false,
+            Subject::Session => state.sessions.get(id).is_some_and(|row| {
+                let node = node_key(&row.session.node);
+                let needs_checks = match state.standing(id) {
+                    Standing::Renewable(_) => row.session.checks().any(|check| check != SERF_HEALTH),
+                    Standing::Endless => true,
+                    Standing::Gone | Standing::Condemned(_) => return false,
+                };
+                !(self.nodes.contains(&node) || (needs_checks && self.checks.contains(&node)))
+            }),
+            Subject::EtcdLease => {
+                matches!(state.etcd_standing(id), Standing::Renewable(_))
+                    && state.etcd.lease_of(id).is_some_and(|lease| !self.etcd.contains(&lease.id))
+            }
+            Subject::ZooKeeperSession => state.zookeeper.session(id).is_some_and(|it| !self.zookeeper.contains(&it.id)),
+            _ => false,
+        }
+    }
+
+    /// Adds the next command.
+    pub fn add(&mut self, state: &State, command: &Command) {
+        match &*command.without_annotation() {
+            Command::SessionDestroy { id } | Command::SessionExpire { id, .. } => self.ids.extend([*id]),
+            Command::Txn(operations) => operations.iter().for_each(|operation| self.add_operation(state, operation)),
+            Command::Register(all) => {
+                self.put_node(state, &all.node);
+                all.checks.iter().for_each(|check| self.put_check(&all.node.name, check));
+            }
+            Command::Deregister { node, service: None, check: None } => self.nodes.extend([node_key(node)]),
+            Command::Deregister { node, .. } => self.checks.extend([node_key(node)]),
+            Command::Etcd(change) => self.add_etcd(change),
+            Command::ZooKeeper(change) => self.add_zookeeper(change),
+            Command::Restore { stage: Stage::Begin { .. } | Stage::Part { .. } | Stage::Abandon, .. } => {}
+            Command::Restore { .. } | Command::Cluster(_) => self.all = true,
+            Command::KvSet { .. }
+            | Command::KvDelete { .. }
+            | Command::KvDeleteTree { .. }
+            | Command::KvAcquire { .. }
+            | Command::KvRelease { .. }
+            | Command::KvFenced { .. }
+            | Command::SessionCreate { .. }
+            | Command::SessionCreateWithin { .. }
+            | Command::LockQueue { .. }
+            | Command::LockCallOff { .. }
+            | Command::LockRelease { .. }
+            | Command::LockPass
+            | Command::KeepHistory(_)
+            | Command::KeepRoot(_)
+            | Command::InstallRoot { .. }
+            | Command::Authority(_)
+            | Command::QuerySet { .. }
+            | Command::QueryDelete { .. }
+            | Command::Acl(_)
+            | Command::AutopilotSet { .. }
+            | Command::Places(_)
+            | Command::Replica { .. }
+            | Command::Config(_)
+            | Command::Folder(_)
+            | Command::Annotated(_) => {}
+        }
+    }
+
+    fn add_operation(&mut self, state: &State, operation: &Operation) {
+        match operation {
+            _ if operation.only_reads() => {}
+            Operation::SessionDelete(id) => self.ids.extend([*id]),
+            Operation::Node { node, .. } if operation.deletes() => self.replace_node(state, node),
+            Operation::Node { node, .. } => self.put_node(state, node),
+            Operation::Service { node, .. } | Operation::Check { node, .. } if operation.deletes() => {
+                self.checks.insert(node_key(node));
+            }
+            Operation::Check { node, check, .. } => self.put_check(node, check),
+            Operation::Service { .. } | Operation::Kv { .. } | Operation::GetRanges(_) => {}
+        }
+    }
+
+    /// An id that moves removes its old node. The new one counts too, because a later command can move the id again.
+    fn put_node(&mut self, state: &State, node: &Node) {
+        if node.id.is_some() && state.catalog.node(&node.name).is_none_or(|row| row.node.id != node.id) {
+            self.replace_node(state, node);
+        }
+    }
+
+    fn replace_node(&mut self, state: &State, node: &Node) {
+        self.nodes.insert(node_key(&node.name));
+        self.nodes.extend(node.id.and_then(|id| state.catalog.node_by_id(id)).map(|row| node_key(&row.node.name)));
+    }
+
+    fn put_check(&mut self, node: &str, check: &Check) {
+        if check.status == Status::Critical {
+            self.checks.insert(node_key(node));
+        }
+    }
+
+    fn add_etcd(&mut self, change: &etcd::Change) {
+        use etcd::Change;
+        match change {
+            Change::Revoke(lease) => self.etcd.extend([*lease]),
+            Change::Expire { timer, .. } => self.ids.extend([*timer]),
+            Change::Import(import) => self.etcd.extend(import.leases.iter().map(|(lease, _)| *lease)),
+            Change::Txn(_)
+            | Change::Compact(_)
+            | Change::Grant { .. }
+            | Change::KeepHistory(_)
+            | Change::Advertise { .. } => {}
+        }
+    }
+
+    fn add_zookeeper(&mut self, change: &zookeeper::Change) {
+        use zookeeper::{Change, Request};
+        match change {
+            Change::Resume(handshake) => self.zookeeper.extend([handshake.session]),
+            Change::Write(batch) if batch.requests.contains(&Request::Close) => self.ids.extend([batch.timer]),
+            Change::Expire { timer, .. } | Change::Condemn(timer) => self.ids.extend([*timer]),
+            Change::Open(..) | Change::Write(_) | Change::Reap | Change::Import(_) => {}
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! How much work an entry is, before it is applied.
+//!
+//! The estimate only decides which thread applies the entry, so servers need not agree on it. It errs on the high side: a
+//! rare command whose work is hard to count is simply [`UNBOUNDED`].
+
+use uuid::Uuid;
+
+use super::catalog::{Check, Node, Status, inner_key};
+use super::folder::FolderChange;
+use super::txn::{CatalogVerb, KvVerb, Operation};
+use super::{Command, Entry, Key, State, acl, etcd, zookeeper};
+use crate::limits::{DUE_ZNODES, ETCD_COMPACTION_GRACE};
+
+const UNBOUNDED: usize = usize::MAX;
+
+impl State {
+    /// About how many rows the entry changes or visits, up to `most`. The estimate takes far less time than that.
+    pub fn work(&self, entry: &Entry, most: usize) -> usize {
+        if self.staging.until().is_some_and(|until| until <= entry.time) {
+            return most;
+        }
+        Estimate { state: self, most }.command(&entry.command.without_annotation()).max(1).min(most)
+    }
+}
+
+struct Estimate<'a> {
+    state: &'a State,
+    most: usize,
+}
+
+impl Estimate<'_> {
+    fn command(&self, command: &Command) -> usize {
+        match command {
+            Command::KvSet { .. }
+            | Command::KvDelete { .. }
+            | Command::KvAcquire { .. }
+            | Command::KvRelease { .. }
+            | Command::LockQueue { .. }
+            | Command::LockRelease { .. }
+            | Command::LockPass => self.keys(1),
+            Command::KvDeleteTree { prefix } => self.verb(prefix, &KvVerb::DeleteTree),
+            Command::KvFenced { key, verb, .. } => self.verb(key, verb),
+            Command::Txn(operations) => self.sum(operations.iter().map(|operation| self.operation(operation))),
+            Command::SessionDestroy { id } | Command::SessionExpire { id, .. } => self.session(*id),
+            Command::Register(all) => {
+                let node = if all.skip_node { 1 } else { self.put_node(&all.node) };
+                self.sum(all.checks.iter().map(|check| self.put_check(&all.node.name, check)).chain([node]))
+            }
+            Command::Deregister { node, service: Some(id), check: None } => self.remove_service(node, id),
+            Command::Deregister { node, .. } => self.whole_node(node),
+            Command::Places(places) => places.len(),
+            Command::Etcd(change) => self.etcd(change),
+            Command::ZooKeeper(change) => self.zookeeper(change),
+            Command::Folder(change) if matches!(**change, FolderChange::Report { .. }) => 1,
+            Command::Acl(change) => self.acl(change),
+            Command::Folder(_)
+            | Command::KeepHistory(_)
+            | Command::Restore { .. }
+            | Command::Cluster(_)
+            | Command::Replica { .. } => UNBOUNDED,
+            Command::SessionCreate { .. }
+            | Command::SessionCreateWithin { .. }
+            | Command::LockCallOff { .. }
+            | Command::KeepRoot(_)
+            | Command::InstallRoot { .. }
+            | Command::Authority(_)
+            | Command::QuerySet { .. }
+            | Command::QueryDelete { .. }
+            | Command::AutopilotSet { .. }
+            | Command::Config(_)
+            | Command::Annotated(_) => 1,
+        }
+    }
+
+    /// Each part counts at least 1. It stops at `most`.
+    fn sum(&self, parts: impl IntoIterator<Item = usize>) -> usize {
+        let add = |sum: usize, part: usize| sum.checked_add(part.max(1)).filter(|sum| *sum < self.most);
+        parts.into_iter().try_fold(0, add).unwrap_or(UNBOUNDED)
+    }
+
+    fn count(&self, rows: impl Iterator) -> usize {
+        rows.take(self.most).count()
+    }
+
+    /// A change of so many keys.
+    fn keys(&self, count: usize) -> usize {
+        if self.state.kv.history.may_drop_large_revision(0) { UNBOUNDED } else { count }
+    }
+
+    fn verb(&self, key: &Key, verb: &KvVerb) -> usize {
+        let is_tree = matches!(verb, KvVerb::DeleteTree | KvVerb::GetTree);
+        self.keys(if is_tree { self.state.kv.rows.count(key.as_bytes()) } else { 1 })
+    }
+
+    fn operation(&self, operation: &Operation) -> usize {
+        use CatalogVerb::{Cas, Get, Set};
+        match operation {
+            Operation::Kv { key, verb } => self.verb(key, verb),
+            Operation::GetRanges(ranges) => self.count(self.state.keys_in(ranges)),
+            Operation::SessionDelete(id) => self.session(*id),
+            Operation::Node { verb: Get, .. }
+            | Operation::Check { verb: Get, .. }
+            | Operation::Service { verb: Get | Set | Cas(_), .. } => 1,
+            Operation::Node { node, verb: Set | Cas(_) } => self.put_node(node),
+            Operation::Node { node, .. } => self.replace_node(node),
+            Operation::Service { node, service, .. } => self.remove_service(node, &service.id),
+            Operation::Check { node, check, verb: Set | Cas(_) } => self.put_check(node, check),
+            Operation::Check { node, .. } => self.whole_node(node),
+        }
+    }
+
+    fn session(&self, id: Uuid) -> usize {
+        self.keys(self.count(self.state.kv.locks_of(id).chain(self.state.queues.waits_of(id))))
+    }
+
+    /// The sessions that can end with a check of their node.
+    fn sessions_on(&self, node: &str) -> usize {
+        let sessions = self.state.sessions.on_node(node);
+        self.sum(sessions.map(|(id, row)| if row.session.ttl.is_zero() { self.session(id) } else { 1 }))
+    }
+
+    fn instances_on(&self, node: &str) -> usize {
+        self.state.catalog.services.count(inner_key(node, "").as_bytes())
+    }
+
+    fn whole_node(&self, node: &str) -> usize {
+        let checks = self.state.catalog.checks.count(inner_key(node, "").as_bytes());
+        self.sum([self.instances_on(node), checks, self.sessions_on(node)])
+    }
+
+    /// The node with this name, and the one with this id.
+    fn replace_node(&self, node: &Node) -> usize {
+        let renamed = node.id.and_then(|id| self.state.catalog.node_by_id(id)).filter(|row| row.node.name != node.name);
+        self.sum([self.whole_node(&node.name), renamed.map_or(0, |row| self.whole_node(&row.node.name))])
+    }
+
+    fn put_node(&self, node: &Node) -> usize {
+        let is_unchanged = self.state.catalog.node(&node.name).is_some_and(|row| row.node == *node);
+        if is_unchanged { 1 } else { self.replace_node(node) }
+    }
+
+    fn put_check(&self, node: &str, check: &Check) -> usize {
+        let instances = if check.service_id.is_empty() { self.instances_on(node) } else { 1 };
+        if check.status == Status::Critical { self.sum([instances, self.sessions_on(node)]) } else { instances }
+    }
+
+    fn remove_service(&self, node: &str, id: &str) -> usize {
+        self.sum(self.state.catalog.checks_of(node, id).map(|_| self.sessions_on(node)))
+    }
+
+    /// Only changes of single tokens are frequent. Others, such as the end of an auth method, can concern all tokens.
+    fn acl(&self, change: &acl::Change) -> usize {
+        use acl::Change::{DropToken, SetExtendedToken, SetToken};
+        if matches!(change, SetToken { .. } | SetExtendedToken { .. } | DropToken(_)) { 1 } else { UNBOUNDED }
+    }
+
+    fn etcd(&self, change: &etcd::Change) -> usize {
+        use etcd::{Change, End, Op, Query};
+        let space = &self.state.etcd;
+        let range = |range: &etcd::KeyRange| if range.end == End::Single { 1 } else { space.count_within(range) };
+        match change {
+            Change::Grant { .. } | Change::Advertise { .. } => 1,
+            _ if space.history.may_drop_large_revision(space.compacted().saturating_sub(ETCD_COMPACTION_GRACE)) => {
+                UNBOUNDED
+            }
+            Change::Txn(txn) => {
+                let operations = txn.operations().map(|operation| match operation {
+                    Op::Range(Query { revision: Some(_), .. }) => UNBOUNDED,
+                    Op::Range(Query { range: keys, .. }) | Op::Delete { range: keys, .. } => range(keys),
+                    Op::Put(_) | Op::Txn(_) => 1,
+                });
+                self.sum(operations.chain(txn.comparisons().map(|compare| range(&compare.range))))
+            }
+            Change::Revoke(lease) => self.count(space.keys_of(*lease)),
+            Change::Expire { timer, .. } => space.lease_of(*timer).map_or(1, |it| self.count(space.keys_of(it.id))),
+            _ => UNBOUNDED,
+        }
+    }
+
+    fn zookeeper(&self, change: &zookeeper::Change) -> usize {
+        use zookeeper::{Change, Request};
+        let namespace = &self.state.zookeeper;
+        let close = |timer| namespace.session(timer).map_or(1, |session| self.count(namespace.ephemerals(session.id)));
+        match change {
+            Change::Write(batch) => self.sum(batch.requests.iter().map(|request| match request {
+                Request::Ops(operations) => operations.len(),
+                Request::Close => close(batch.timer),
+            })),
+            Change::Expire { timer, .. } => close(*timer),
+            Change::Open(..) | Change::Resume(_) | Change::Condemn(_) => 1,
+            Change::Reap => DUE_ZNODES,
+            Change::Import(_) => UNBOUNDED,
+        }
+    }
+}
