@@ -111,6 +111,22 @@ pub const READ_QUEUE: usize = 65_536;
 pub const READ_ROUND: Duration = Duration::from_secs(3);
 /// How long a linearizable read waits for its read-index round.
 pub const READ_WAIT: Duration = Duration::from_secs(10);
+/// The rows that raft's thread changes without a pause, which takes some milliseconds. An entry with more is heavy, and
+/// another thread applies it.
+pub(crate) const APPLY_ROWS: usize = 2_000;
+/// So many bytes of an entry count as one row.
+pub(crate) const APPLY_ROW_BYTES: usize = 2 * KIB;
+/// The commits that can wait for a heavy entry. Each takes a few words, and a full queue would stop the heartbeats.
+pub(crate) const APPLY_QUEUE: u64 = 1 << 20;
+/// How long a renewal waits for committed entries, before the leader reads ahead whether they concern it.
+pub(crate) const APPLY_WAIT: Duration = Duration::from_millis(10);
+/// After a longer wait for entries, the renewals that have waited too get this time before their leases expire.
+pub(crate) const EXPIRY_GRACE: Duration = Duration::from_millis(50);
+/// How long the state before a heavy entry is kept, so that none of its readers is the one who frees its rows.
+pub(crate) const RETIRED_STATE: Duration = Duration::from_secs(2);
+/// The nodes that the leader compares with the members in one step, and the pause before the next step.
+pub(crate) const HOSTS_AT_ONCE: usize = 128;
+pub(crate) const HOSTS_PAUSE: Duration = Duration::from_millis(10);
 
 // --- The state -------------------------------------------------------------------------------------------------------
 
@@ -449,6 +465,9 @@ pub const GOSSIP_MEMBERS: usize = 20_000;
 pub(crate) const MEMORY_PER_MEMBER: u64 = 12 * KIB as u64;
 /// The most with any memory, because a full exchange is one frame of [`RPC_BODY`].
 pub(crate) const MAX_MEMBERS: usize = 80_000;
+/// Gossip shares its thread with raft. It pauses after so many updates of an exchange, and with more members than this
+/// after each datagram.
+pub(crate) const GOSSIP_STEP: usize = 256;
 /// Longest name, datacenter or version of a node, in bytes. Three of them fit into a datagram.
 pub const CARD_TEXT: usize = 255;
 /// Nodes that a node joins at once, and addresses that it stores for its next start.

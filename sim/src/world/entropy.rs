@@ -44,6 +44,10 @@ impl Entropy for SimEntropy {
         })
     }
 
+    fn computation_time(&self) -> Duration {
+        if self.small_portions { hold(&self.rng).within(Duration::from_millis(60)) } else { Duration::ZERO }
+    }
+
     /// The square root suits counts and bytes alike: 64 messages become 1 to 8, and 1 MiB becomes 128 to 1,024 bytes.
     fn portion(&self, most: usize) -> usize {
         let root = most.isqrt() as u64;

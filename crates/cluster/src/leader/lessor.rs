@@ -31,7 +31,7 @@ use crate::limits;
 use crate::raft::{Observer, Raft, View};
 use crate::state::{self, Command, SessionRow, Standing, State, Subject, Touched, etcd, zookeeper};
 use crate::sync::MutexExt;
-use crate::world::World;
+use crate::world::{Instant, World};
 
 /// A row that ends unless it is renewed.
 pub(super) trait Leased: Sized + Send + Sync + 'static {
@@ -167,7 +167,9 @@ impl<R: Leased> Lessor<R> {
     /// [`Error::Retry`] if this server does not lead, if no majority confirms it, or if the log does not decide about
     /// the end of the session in time.
     pub(super) async fn renew(&self, raft: &Raft, session: Uuid) -> Result<Renewed<R>> {
-        raft.confirmed().await?;
+        if !raft.confirm_renewals().await?.covers(R::SUBJECT, session) {
+            raft.confirmed().await?;
+        }
         let deciding = async {
             loop {
                 let mut decided = pin!(self.decided.notified());
@@ -190,8 +192,9 @@ impl<R: Leased> Lessor<R> {
     /// # Errors
     /// [`Error::Retry`] if this server does not lead, or if no majority confirms it.
     pub(super) async fn renew_all(&self, raft: &Raft, sessions: &[Uuid]) -> Result<Vec<bool>> {
-        raft.confirmed().await?;
-        Ok(sessions.iter().map(|session| matches!(self.step(raft, *session).0, Renewal::Granted(_))).collect())
+        let confirmation = raft.confirm_renewals().await?;
+        let renew = |id| confirmation.covers(R::SUBJECT, id) && matches!(self.step(raft, id).0, Renewal::Granted(_));
+        Ok(sessions.iter().copied().map(renew).collect())
     }
 
     /// Reads the state and extends the lease under one lock, so that nothing happens in between (G1.1).
@@ -232,13 +235,19 @@ impl<R: Leased> Lessor<R> {
     /// Proposes the end of every session whose lease runs out. Never returns.
     async fn expire(&self, raft: &Raft) {
         let mut proposed = FuturesUnordered::new();
+        // No renewal from before this moment waits for the state.
+        let mut drained = Instant::default();
         loop {
+            let now = self.world.clock.now();
+            if self.hold().next().is_some_and(|next| drained < next && next <= now) {
+                raft.drain_renewals().await;
+                drained = now;
+            }
             let writable = raft.is_writable();
             let room = if writable { limits::EXPIRIES_IN_FLIGHT - proposed.len() } else { 0 };
-            let now = self.world.clock.now();
             let (expired, next) = {
                 let mut leases = self.hold();
-                (leases.expire(now, room), leases.next())
+                (leases.expire(drained, room), leases.next())
             };
             let full = expired.len() == room;
             proposed.extend(expired.into_iter().map(|expiry| self.end(raft, expiry)));

@@ -134,12 +134,7 @@ impl Checkpointer {
     async fn replace(&self, view: &View) {
         let older = self.stored.swap(Arc::new(view.clone()));
         debug_assert!(older.applied <= view.applied, "a checkpoint is replaced by an older one");
-        self.free(older).await;
-    }
-
-    /// Frees the rows that only an old state holds. This can take long, so it runs on a blocking thread.
-    pub(super) async fn free(&self, older: impl Send + 'static) {
-        // Fails only while the process ends.
+        // Freeing the rows that only the old state holds can take long. This fails only while the process ends.
         let _ = self.world.blocking(move || drop(older)).await;
     }
 

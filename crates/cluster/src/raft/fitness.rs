@@ -147,11 +147,15 @@ impl Raft {
 
     /// Waits for a forwarded write, and notes if it stalls.
     pub(super) async fn forwarded<T>(&self, leader: Uuid, mut write: Pin<&mut impl Future<Output = T>>) -> T {
-        let world = &self.inner.world;
+        let Inner { world, offload, fitness, .. } = &*self.inner;
+        let busy = offload.busy_time();
         if let Some(answer) = world.timeout(limits::FORWARD_STALL, &mut write).await {
             return answer;
         }
-        *self.inner.fitness.stalled() = Some((leader, world.clock.now()));
+        // The leader applies the same heavy entries, and a write waits for them at any server.
+        if offload.busy_time().saturating_sub(busy) < limits::FORWARD_STALL / 4 {
+            *fitness.stalled() = Some((leader, world.clock.now()));
+        }
         write.await
     }
 

@@ -17,7 +17,8 @@
 //! `fitness.rs` keeps a server with a lasting fault from leading, and `retention.rs` keeps the log for a slow one.
 //! `upgrade.rs` raises the cluster version, and `recovery` continues without a majority. `profiles.rs` compares
 //! the settings and the clocks of the servers. `failover.rs` replaces a dead leader at once, and `lease.rs` lets a leader
-//! read alone. `lag.rs` says whether this server is current.
+//! read alone. `lag.rs` says whether this server is current. `offload.rs` runs heavy entries on another thread, and
+//! `lookahead.rs` answers renewals meanwhile.
 
 mod backlog;
 mod campaign;
@@ -36,9 +37,11 @@ mod lease;
 mod links;
 mod log_clock;
 mod log_store;
+mod lookahead;
 mod membership;
 mod message;
 mod network;
+mod offload;
 mod profiles;
 mod reads;
 pub mod recovery;
@@ -151,6 +154,8 @@ struct Inner {
     activity: Arc<Activity>,
     fitness: fitness::Fitness,
     lag: lag::Signal,
+    offload: Arc<offload::Offload>,
+    lookahead: lookahead::Lookahead,
     failover: failover::Failover,
     grants: lease::Grants,
     profiles: profiles::Profiles,
@@ -206,7 +211,15 @@ impl Raft {
         let published = Arc::new(Published::new(stored, observers));
         let unreadable = Unreadable::default();
         let digests = Arc::<Digests>::default();
-        let state_machine = StateMachine::new(published.clone(), checkpointer, unreadable.clone(), digests.clone());
+        let offload = Arc::new(offload::Offload::new(world));
+        let state_machine = StateMachine::new(
+            published.clone(),
+            checkpointer,
+            unreadable.clone(),
+            digests.clone(),
+            offload.clone(),
+            world.entropy.portion(limits::APPLY_ROWS),
+        );
         let config = Arc::new(config(options.multiplier)?);
         let terms = Terms::new(world.clock.clone(), wal.clone());
         let links = Arc::new(Links::new(world, options.cluster.clone(), terms, published.clone()));
@@ -249,6 +262,8 @@ impl Raft {
             activity,
             fitness: Default::default(),
             lag: Default::default(),
+            offload,
+            lookahead: Default::default(),
             failover: Default::default(),
             profiles: Default::default(),
             installing: Arc::default(),
@@ -549,6 +564,7 @@ fn config(multiplier: u32) -> Result<Config> {
         election_timeout_min: millis(limits::ELECTION),
         election_timeout_max: millis(limits::ELECTION) * 2,
         max_payload_entries: limits::APPEND_ENTRIES as u64,
+        state_machine_channel_size: Some(limits::APPLY_QUEUE),
         enable_pre_vote: Some(true),
         // Otherwise a restarted leader campaigns at once and without a pre-vote, which can depose its successor.
         enable_leader_restore: Some(false),

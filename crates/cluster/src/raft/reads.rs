@@ -85,6 +85,15 @@ impl Reads {
         round.map(|round| round.index)
     }
 
+    /// The same, but this server must be the leader.
+    ///
+    /// # Errors
+    /// As [`Reads::confirmed`].
+    pub(super) async fn confirmed_index(&self) -> Result<u64> {
+        let round = self.world.timeout(limits::READ_WAIT, self.queued()).await.ok_or_else(unconfirmed)??;
+        if round.led { Ok(round.index) } else { Err(super::no_leader()) }
+    }
+
     async fn queued(&self) -> Result<Round> {
         let (send, answer) = oneshot::channel();
         self.queue.send(send).await.map_err(|_| stopping())?;

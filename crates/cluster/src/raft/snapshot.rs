@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::Inner;
 use super::message::{self, SnapshotHead, SnapshotRows, SnapshotTaken, Ticket};
+use super::offload::Large;
 use super::types::{TypeConfig, Vote};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -33,7 +34,10 @@ pub(super) async fn send(
     sender: Sender,
     mut receiver: Receiver,
 ) -> Result<Vote> {
-    let head = SnapshotHead::of(&vote, &snapshot.meta).map_err(|e| Error::Bug(e.to_string()))?;
+    // Declared first, so that it is the last owner.
+    let _state = Large::new(world, snapshot.snapshot.clone());
+    let Snapshot { meta, snapshot: state } = snapshot;
+    let head = SnapshotHead::of(&vote, &meta).map_err(|e| Error::Bug(e.to_string()))?;
     let put = async |body: Bytes| {
         world.timeout(limits::SNAPSHOT_WAIT, sender.send(body)).await.ok_or_else(late)?.map_err(Error::from)
     };
@@ -42,7 +46,7 @@ pub(super) async fn send(
         let mut done = None;
         loop {
             // A window limits the memory.
-            let state = snapshot.snapshot.clone();
+            let state = state.clone();
             let [chunk_bytes, window_bytes] =
                 [limits::SNAPSHOT_CHUNK, limits::SNAPSHOT_WINDOW].map(|most| world.entropy.portion(most));
             let filling = Filling { chunk_bytes, window_bytes, ..Filling::default() };
@@ -148,26 +152,33 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     let (vote, meta) = head.check(peer, committed)?;
     terms.believe(&vote)?;
     tracing::info!(from = %peer, at = ?meta.last_log_id, "receiving a snapshot");
-    let mut loader = State::loader();
+    let mut loading = Large::new(world, State::loader());
     while let Some(chunk) = next(&mut incoming).await? {
+        let owner = world.clone();
         let load = move || {
+            let mut loader = loading.into_inner();
             for (table, key, row) in message::open::<SnapshotRows>(&chunk)?.rows {
                 loader.row(StoredRow { table, key: key.into(), row: Some(row.into()) })?;
             }
-            Ok::<_, Error>(loader)
+            Ok::<_, Error>(Large::new(&owner, loader))
         };
-        loader = world.blocking(load).await.map_err(|e| Error::Retry(e.to_string()))??;
+        loading = world.blocking(load).await.map_err(|e| Error::Retry(e.to_string()))??;
     }
-    let state = world.blocking(move || loader.finish()).await.map_err(|e| Error::Retry(e.to_string()))??;
+    let owner = world.clone();
+    let finish = move || loading.into_inner().finish().map(|state| Large::new(&owner, state));
+    let state = world.blocking(finish).await.map_err(|e| Error::Retry(e.to_string()))??;
     let (turn, raft) = (installing.clone().lock_owned().await, raft.clone());
     // The leader counts the answer like that to any message, and a snapshot does not say whether it wants a lease.
     server.admit_message(&vote, true)?;
     // A snapshot has its own queue, and must not overtake a vote that was admitted before.
     raft.with_raft_state(|_| ()).await.map_err(|e| Error::Retry(e.to_string()))?;
+    let state = Arc::new(state.into_inner());
+    // openraft drops a snapshot that it does not need.
+    let last_owner = Large::new(world, state.clone());
     // A task keeps the turn also when the leader has given up.
     let installed = world.spawn(async move {
-        let _turn = turn;
-        raft.install_full_snapshot(vote, Snapshot { meta, snapshot: Arc::new(state) }).await
+        let _held = (turn, last_owner);
+        raft.install_full_snapshot(vote, Snapshot { meta, snapshot: state }).await
     });
     let response = installed.await.map_err(|e| Error::Retry(e.to_string()))?;
     let response = response.map_err(|e| Error::Retry(e.to_string()))?;

@@ -1,26 +1,45 @@
 //! Connects openraft with the pure [`State`]: decodes, applies and publishes entries.
 //!
+//! Small entries are applied on raft's thread, which pauses after [`limits::APPLY_ROWS`]. A heavy entry is applied and
+//! published on another thread. Later entries wait for it, but heartbeats, commits and renewals do not.
+//!
 //! If an entry cannot be decoded, or fails for a reason outside the entry, the node stops. Otherwise the servers' data
 //! could differ (R6).
 
-use std::io;
 use std::sync::Arc;
+use std::{io, mem};
 
 use futures_util::{Stream, TryStreamExt};
-use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 
 use super::checkpointer::Checkpointer;
 use super::integrity::digests::Digests;
 use super::integrity::unreadable::Unreadable;
-use super::types::{LogId, Membership, Proposal, SnapshotMeta, StoredMembership, TypeConfig};
+use super::offload::Offload;
+use super::types::{LogId, Membership, Proposal, RaftEntry, SnapshotMeta, StoredMembership, TypeConfig};
 use super::view::{Published, View};
-use crate::codec;
 use crate::state::refusal::{Refusal, TypedResponse};
 use crate::state::{GuardedEntry, Reply, State, Touched};
+use crate::{codec, limits};
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Arc<State>>;
 
+/// A decoded entry.
+enum Payload {
+    Command(GuardedEntry),
+    Blank,
+    Membership(Membership),
+}
+
+/// The applied entries that are not published yet.
+#[derive(Default)]
+struct Batch {
+    answers: Vec<(ApplyResponder<TypeConfig>, TypedResponse)>,
+    touched: Vec<Touched>,
+}
+
+#[derive(Clone)]
 pub(super) struct StateMachine {
     /// The newest state. Only this task changes it. All others read the published one.
     view: View,
@@ -28,6 +47,11 @@ pub(super) struct StateMachine {
     checkpointer: Arc<Checkpointer>,
     unreadable: Unreadable,
     digests: Arc<Digests>,
+    offload: Arc<Offload>,
+    /// See [`limits::APPLY_ROWS`].
+    max_work: usize,
+    /// The work since the last pause.
+    work: usize,
 }
 
 impl StateMachine {
@@ -37,13 +61,55 @@ impl StateMachine {
         checkpointer: Arc<Checkpointer>,
         unreadable: Unreadable,
         digests: Arc<Digests>,
+        offload: Arc<Offload>,
+        max_work: usize,
     ) -> Self {
-        StateMachine { view: View::clone(&published.view()), published, checkpointer, unreadable, digests }
+        let view = View::clone(&published.view());
+        StateMachine { view, published, checkpointer, unreadable, digests, offload, max_work, work: 0 }
+    }
+
+    /// Returns the entry with its work.
+    fn decode(&self, entry: RaftEntry) -> io::Result<(Payload, usize)> {
+        Ok(match entry.payload {
+            EntryPayload::Normal(Proposal(bytes)) => {
+                let command: GuardedEntry = codec::open(&bytes).map_err(|e| self.unreadable.note(&entry.log_id, e))?;
+                let work = self.view.state.work(&command.entry, self.max_work) + bytes.len() / limits::APPLY_ROW_BYTES;
+                (Payload::Command(command), work)
+            }
+            EntryPayload::Blank => (Payload::Blank, 0),
+            EntryPayload::Membership(membership) => (Payload::Membership(membership), 0),
+        })
+    }
+
+    /// Publishes before it answers. So a writer finds its write in any later read.
+    fn publish(&self, Batch { answers, touched }: Batch) {
+        let older = self.published.view();
+        if older.applied != self.view.applied {
+            let is_replaced = older.state.epoch() != self.view.state.epoch();
+            self.published.publish(self.view.clone(), (!is_replaced).then_some(&touched[..]));
+        }
+        for (responder, response) in answers {
+            responder.send(response);
+        }
+    }
+
+    /// Applies and publishes an entry on another thread. The entries before it must be published.
+    async fn apply_heavy(&mut self, payload: Payload, log_id: LogId) -> io::Result<TypedResponse> {
+        let mut machine = Box::new(self.clone());
+        let step = move || {
+            let mut batch = Batch::default();
+            let response = machine.apply_entry(payload, log_id, &mut batch.touched)?;
+            machine.publish(batch);
+            io::Result::Ok((machine, response))
+        };
+        let (machine, response) = self.offload.run(step).await??;
+        self.offload.retire(mem::replace(&mut self.view, machine.view));
+        Ok(response)
     }
 
     fn apply_entry(
         &mut self,
-        payload: EntryPayload<Proposal, Membership>,
+        payload: Payload,
         log_id: LogId,
         touched: &mut Vec<Touched>,
     ) -> io::Result<TypedResponse> {
@@ -53,16 +119,14 @@ impl StateMachine {
             "entry {log_id} is applied after {before:?}"
         );
         let response = match payload {
-            EntryPayload::Normal(proposal) => {
-                let GuardedEntry { entry, guard } =
-                    codec::open(&proposal.0).map_err(|e| self.unreadable.note(&log_id, e))?;
+            Payload::Command(GuardedEntry { entry, guard }) => {
                 let (term, state) = (log_id.committed_leader_id().term, &mut self.view.state);
                 state.apply_guarded(term, &entry, guard, touched).inspect_untyped(|response| {
                     self.published.observers().iter().for_each(|own| own.applied(term, &entry, response, state));
                 })
             }
-            EntryPayload::Blank => self.unchanged(),
-            EntryPayload::Membership(membership) => {
+            Payload::Blank => self.unchanged(),
+            Payload::Membership(membership) => {
                 if membership.get_joint_config().len() > 1 {
                     tracing::info!(index = log_id.index, "the first step of a change of the voters is committed");
                 }
@@ -100,22 +164,24 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        let mut answers = Vec::new();
-        let mut touched = Vec::new();
+        let mut batch = Batch::default();
         while let Some((entry, responder)) = entries.try_next().await? {
-            let response = self.apply_entry(entry.payload, entry.log_id, &mut touched)?;
-            answers.extend(responder.map(|responder| (responder, response)));
+            let log_id = entry.log_id;
+            let (payload, work) = self.decode(entry)?;
+            self.work += work;
+            if self.work >= self.max_work {
+                self.publish(mem::take(&mut batch));
+                self.work = work;
+                tokio::task::yield_now().await;
+            }
+            let response = if work >= self.max_work {
+                Box::pin(self.apply_heavy(payload, log_id)).await?
+            } else {
+                self.apply_entry(payload, log_id, &mut batch.touched)?
+            };
+            batch.answers.extend(responder.map(|responder| (responder, response)));
         }
-        // Publishes before it answers. So a writer finds its write in any later read.
-        let older = self.published.view();
-        let replaced = older.state.epoch() != self.view.state.epoch();
-        self.published.publish(self.view.clone(), Some(&touched[..]).filter(|_| !replaced));
-        if replaced {
-            self.checkpointer.free(older).await;
-        }
-        for (responder, response) in answers {
-            responder.send(response);
-        }
+        self.publish(batch);
         Ok(())
     }
 
@@ -129,10 +195,11 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let state = Arc::unwrap_or_clone(state);
         let view = View { state, applied: meta.last_log_id, membership: meta.last_membership.clone() };
         self.checkpointer.install(&view).await;
-        let older = (self.published.view(), std::mem::replace(&mut self.view, view));
+        let older = Box::new(mem::replace(&mut self.view, view));
         self.digests.replaced();
-        self.published.publish(self.view.clone(), None);
-        self.checkpointer.free(older).await;
+        let machine = Box::new(self.clone());
+        self.offload.run(move || machine.published.publish(machine.view.clone(), None)).await?;
+        self.offload.retire(older);
         Ok(())
     }
 

@@ -48,6 +48,11 @@ pub trait Entropy: Send + Sync {
         None
     }
 
+    /// The time to add to a long computation. In the real world it takes its own time, and in a simulated one none.
+    fn computation_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// A random UUID, version 4.
     fn uuid(&self) -> Uuid {
         let mut bytes = [0; 16];

@@ -1,0 +1,101 @@
+//! Lets the leader answer renewals while committed entries wait to be applied (G1.1).
+//!
+//! A renewal counts at the index of its read-index round. If the state is slow to get there, the leader reads the entries
+//! in between from its log. A lease that none of them can end has the same standing before and after them. All other
+//! renewals wait.
+
+use std::sync::Arc;
+
+use openraft::async_runtime::WatchReceiver;
+use tokio::sync::Mutex;
+use uuid::Uuid;
+
+use super::{Raft, View};
+use crate::error::Result;
+use crate::state::{GuardedEntry, LeaseEnds, State, Subject};
+use crate::storage::wal::{EntryKind, LogEntry};
+use crate::{codec, limits};
+
+/// The last result, so that the renewals beside one heavy entry decode each later entry once.
+#[derive(Default)]
+pub(super) struct Lookahead(Mutex<Scanned>);
+
+/// What the entries after `applied` and up to `last` may end.
+#[derive(Default)]
+struct Scanned {
+    applied: u64,
+    last: u64,
+    ends: Arc<LeaseEnds>,
+}
+
+/// A majority has confirmed this leader. It has the published view and what the entries after it may end, unless all
+/// entries of the round are applied.
+pub(crate) struct Confirmation(Option<(Arc<View>, Arc<LeaseEnds>)>);
+
+impl Confirmation {
+    /// Whether the published state may decide about the renewal of this lease.
+    pub(crate) fn covers(&self, subject: Subject, id: Uuid) -> bool {
+        self.0.as_ref().is_none_or(|(view, ends)| ends.spares(&view.state, subject, id))
+    }
+}
+
+impl Raft {
+    /// [`Raft::confirmed`] that does not wait for a heavy entry.
+    ///
+    /// # Errors
+    /// As that function.
+    pub(crate) async fn confirm_renewals(&self) -> Result<Confirmation> {
+        let index = self.inner.reads.confirmed_index().await?;
+        if self.applies_soon(index).await {
+            return Ok(Confirmation(None));
+        }
+        match Box::pin(self.look_ahead(index)).await {
+            Some(confirmation) => Ok(confirmation),
+            None => Box::pin(self.confirmed()).await.map(|_| Confirmation(None)),
+        }
+    }
+
+    /// Waits for the entries that are committed now, and for the renewals that they have held up.
+    pub(crate) async fn drain_renewals(&self) {
+        let committed = self.inner.raft.data_metrics().borrow_watched().local_committed;
+        if let Some(committed) = committed
+            && !self.applies_soon(committed.index).await
+        {
+            self.inner.published.applied(committed.index).await;
+            self.inner.world.sleep(limits::EXPIRY_GRACE).await;
+        }
+    }
+
+    async fn applies_soon(&self, index: u64) -> bool {
+        self.inner.world.timeout(limits::APPLY_WAIT, self.inner.published.applied(index)).await.is_some()
+    }
+
+    /// `None` if an entry cannot be read.
+    async fn look_ahead(&self, index: u64) -> Option<Confirmation> {
+        let mut scanned = self.inner.lookahead.0.lock().await;
+        let view = self.view();
+        let applied = view.applied_index()?;
+        if scanned.applied != applied {
+            *scanned = Scanned { applied, last: applied, ends: Arc::default() };
+        }
+        if scanned.last < index {
+            let entries = self.inner.wal.entries(scanned.last + 1, index + 1);
+            if entries.len() as u64 != index - scanned.last {
+                return None;
+            }
+            let ends = scanned.ends.clone();
+            let view = view.clone();
+            scanned.ends = self.inner.world.blocking(move || scan(&ends, &view.state, &entries)).await.ok()??.into();
+            scanned.last = index;
+        }
+        Some(Confirmation(Some((view, scanned.ends.clone()))))
+    }
+}
+
+fn scan(before: &LeaseEnds, state: &State, entries: &[LogEntry]) -> Option<LeaseEnds> {
+    let mut ends = before.clone();
+    for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Command) {
+        ends.add(state, &codec::open::<GuardedEntry>(&entry.bytes).ok()?.entry.command);
+    }
+    Some(ends)
+}
