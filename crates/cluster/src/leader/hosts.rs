@@ -2,7 +2,8 @@
 //! check. A failed host keeps its services, but its check is critical. A host that has left is removed with everything
 //! on it, and so is a failed one after `reconnect_timeout`.
 //!
-//! [`Hosts`] is a value that gets the facts and returns the commands to propose.
+//! [`Hosts`] is a value that gets the facts and returns the commands to propose. It compares a name only when its member or
+//! its node has changed, or its time has come, and only a [`Batch`] of names at once. All names here are in lower case.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
+use super::changed_nodes::Changed;
 use super::registrar::{has_failed, health, is_server};
 use crate::gossip::{Life, Member, Members};
 use crate::identity::Identity;
@@ -22,14 +24,38 @@ use crate::world::Instant;
 /// What a leader remembers of the hosts.
 #[derive(Debug, Default)]
 pub(super) struct Hosts {
-    /// Nodes in the catalog that had an agent, but are not members, and since when.
-    unknown: BTreeMap<String, Instant>,
-    /// The members and the catalog's index at the last look. If both are the same, there is nothing to do.
-    seen: Option<(Members, u64)>,
-    /// The hosts that have failed according to this leader.
-    failed: BTreeSet<Uuid>,
+    members: Members,
+    /// The position of each member in that list.
+    positions: BTreeMap<Uuid, usize>,
+    /// The members without a server, by name.
+    by_name: BTreeSet<(String, Uuid)>,
+    /// The names to compare in this pass, and in the next one.
+    pass: BTreeSet<String>,
+    next_pass: BTreeSet<String>,
+    /// While all nodes are compared: the last name so far.
+    cursor: Option<String>,
+    /// Nodes in the catalog that had an agent, but are not members.
+    unknown: BTreeMap<String, Unknown>,
+    /// The same by [`Unknown::due`].
+    timers: BTreeSet<(Instant, String)>,
+    /// The nodes whose hosts have failed according to this leader.
+    failed: BTreeMap<String, Uuid>,
     /// `reconnect_timeout`, if the node gossips.
     reconnect: Option<Duration>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Unknown {
+    since: Instant,
+    /// When it fails, or is removed.
+    due: Instant,
+}
+
+/// The names of one step, and the hosts that have them.
+#[derive(Debug, Default)]
+pub(super) struct Batch {
+    names: BTreeSet<String>,
+    pub hosts: Vec<Member>,
 }
 
 impl Hosts {
@@ -37,58 +63,134 @@ impl Hosts {
         Hosts { reconnect, ..Hosts::default() }
     }
 
-    /// A command has failed, so the next look compares again although nothing has changed.
-    pub(super) fn retry(&mut self) {
-        self.seen = None;
+    /// Whether another batch should follow soon.
+    pub(super) fn has_more(&self) -> bool {
+        !self.pass.is_empty() || self.cursor.is_some()
     }
 
-    /// The commands that make the catalog equal to the members. `registrar.rs` registers the servers. The list can be
-    /// wrong, so what it says of a host only counts once it is `confirmed`.
+    /// Takes the changes, and returns what to compare now.
+    pub(super) fn next_batch(&mut self, members: &Members, changed: Changed, catalog: &Catalog, now: Instant) -> Batch {
+        self.set_members(members, catalog);
+        self.next_pass.extend(changed.names);
+        if changed.all {
+            self.cursor = Some(String::new());
+            // A restore can have removed their nodes.
+            self.next_pass.extend(self.by_name.iter().map(|(name, _)| name).chain(self.unknown.keys()).cloned());
+        }
+        if self.pass.is_empty() {
+            self.pass = std::mem::take(&mut self.next_pass);
+        }
+        while self.pass.len() <= limits::HOSTS_AT_ONCE && self.timers.first().is_some_and(|(due, _)| *due <= now) {
+            self.pass.extend(self.timers.pop_first().map(|(_, name)| name));
+        }
+        let mut names = BTreeSet::new();
+        if let Some(last) = &self.cursor {
+            let nodes = catalog.nodes_after(last).take(limits::HOSTS_AT_ONCE);
+            names.extend(nodes.map(|row| row.node.name.to_ascii_lowercase()));
+            self.cursor = names.last().filter(|_| names.len() == limits::HOSTS_AT_ONCE).cloned();
+        }
+        names.extend(std::iter::from_fn(|| self.pass.pop_first()).take(limits::HOSTS_AT_ONCE));
+        Batch { hosts: names.iter().flat_map(|name| self.hosts_called(name)).collect(), names }
+    }
+
+    /// Notes the names of the members that differ from the last list.
+    fn set_members(&mut self, members: &Members, catalog: &Catalog) {
+        if Arc::ptr_eq(&self.members, members) {
+            return;
+        }
+        let positions: BTreeMap<Uuid, usize> = members.iter().map(|member| member.id).zip(0..).collect();
+        let removed = self.members.iter().filter(|old| positions.get(&old.id).is_none_or(|at| members[*at] != **old));
+        let added =
+            members.iter().filter(|new| self.positions.get(&new.id).is_none_or(|at| self.members[*at] != **new));
+        for (member, is_listed) in removed.map(|old| (old, false)).chain(added.map(|new| (new, true))) {
+            let name = member.name.to_ascii_lowercase();
+            self.next_pass.insert(name.clone());
+            self.next_pass.extend(catalog.node_by_id(member.id).map(|row| row.node.name.to_ascii_lowercase()));
+            if is_listed && member.server_port.is_none() {
+                self.by_name.insert((name, member.id));
+            } else {
+                self.by_name.remove(&(name, member.id));
+            }
+        }
+        self.members = members.clone();
+        self.positions = positions;
+    }
+
+    /// In the order of the list, so the newest one is last.
+    fn hosts_called(&self, name: &str) -> Vec<Member> {
+        let ids = self.by_name.range((name.to_string(), Uuid::nil())..).take_while(|(own, _)| own == name);
+        let positions = BTreeSet::from_iter(ids.filter_map(|(_, id)| self.positions.get(id)));
+        positions.into_iter().map(|at| self.members[*at].clone()).collect()
+    }
+
+    /// For each name of the batch, the commands that make the catalog equal to the members. `registrar.rs` registers the
+    /// servers. The list can be wrong, so what it says of a host only counts once it is `confirmed`.
     pub(super) fn reconcile(
         &mut self,
         own: &Identity,
-        (members, confirmed): (&Members, impl Fn(&Member) -> bool),
-        (catalog, index): (&Catalog, u64),
+        (batch, confirmed): (Batch, impl Fn(&Member) -> bool),
+        catalog: &Catalog,
         now: Instant,
-    ) -> Vec<Command> {
-        let same = self.seen.as_ref().is_some_and(|(seen, at)| Arc::ptr_eq(seen, members) && *at == index);
-        if same && self.unknown.is_empty() {
-            return Vec::new();
-        }
-        self.seen = Some((members.clone(), index));
-        let mut commands = Vec::new();
-        for host in members.iter().filter(|one| one.server_port.is_none()) {
-            let (command, failed) = (follow(own, host, catalog), host.life == Life::Failed);
-            self.failed.remove(&host.id);
-            if command.is_some() && !confirmed(host) {
-                self.seen = None;
-                continue;
+    ) -> Vec<Vec<Command>> {
+        let compare = |name: String| {
+            let mut commands = Vec::new();
+            let mut undecided = Vec::new();
+            for host in self.hosts_called(&name) {
+                match follow(own, &host, catalog) {
+                    Some(command) if confirmed(&host) => commands.push(command),
+                    // A change of the node that has its id would not name this host.
+                    None if host.life != Life::Alive || !has_other_name(&host, catalog) => {}
+                    _ => undecided.push(host.id),
+                }
             }
-            self.failed.extend(failed.then_some(host.id));
-            commands.extend(command);
-        }
-        self.failed.retain(|id| catalog.node_by_id(*id).is_some());
-        let by_id: BTreeMap<Uuid, &Member> = members.iter().map(|member| (member.id, member)).collect();
-        let with_agent = |name: &str| {
-            // Servers are left out, because raft's membership knows more about them.
-            catalog.check(name, SERF_HEALTH).is_some() && !is_server(catalog, name)
+            commands.extend(self.follow_node(&name, &undecided, catalog, now));
+            // A command can fail, so only the next comparison settles its name.
+            if !commands.is_empty() || !undecided.is_empty() {
+                self.next_pass.insert(name);
+            }
+            commands
         };
-        let unknown = catalog.nodes().map(|row| &row.node).filter(|node| with_agent(&node.name));
-        let unknown: Vec<&Node> = unknown.filter(|node| node.id.is_none_or(|id| !by_id.contains_key(&id))).collect();
-        self.unknown.retain(|name, _| unknown.iter().any(|node| node.name == *name));
-        for node in unknown {
-            let since = *self.unknown.entry(node.name.clone()).or_insert(now);
-            // A leader that has just started does not know all members yet.
-            let silent = now.since(since);
-            let reaped = node.id.is_some_and(|id| self.failed.contains(&id));
-            if reaped || silent >= self.reconnect.unwrap_or(limits::RECONNECT).max(limits::UNKNOWN_NODE_GRACE) {
-                commands.push(gone(node));
-            } else if silent >= limits::UNKNOWN_NODE_GRACE {
-                commands.extend(register(node.clone(), false, catalog));
-            }
-        }
-        commands
+        batch.names.into_iter().map(compare).filter(|commands| !commands.is_empty()).collect()
     }
+
+    /// Fails a node that had an agent and is no member, and later removes it.
+    fn follow_node(&mut self, name: &str, undecided: &[Uuid], catalog: &Catalog, now: Instant) -> Option<Command> {
+        let failed = self.failed.remove(name);
+        let unknown = self.unknown.remove(name);
+        if let Some(Unknown { due, .. }) = unknown {
+            self.timers.remove(&(due, name.into()));
+        }
+        let node = &catalog.node(name)?.node;
+        if let Some(member) = node.id.and_then(|id| self.positions.get(&id)).map(|at| &self.members[*at]) {
+            if member.life == Life::Failed && member.server_port.is_none() && !undecided.contains(&member.id) {
+                self.failed.insert(name.into(), member.id);
+            }
+            return None;
+        }
+        // Servers are left out, because raft's membership knows more about them.
+        if catalog.check(name, SERF_HEALTH).is_none() || is_server(catalog, name) {
+            return None;
+        }
+        if let Some(reaped) = failed.filter(|id| node.id == Some(*id)) {
+            self.failed.insert(name.into(), reaped);
+            return Some(gone(node));
+        }
+        // A leader that has just started does not know all members yet.
+        let since = unknown.map_or(now, |unknown| unknown.since);
+        let fails = since + limits::UNKNOWN_NODE_GRACE;
+        let ends = fails.max(since + self.reconnect.unwrap_or(limits::RECONNECT));
+        let due = if now < fails { fails } else { ends };
+        self.unknown.insert(name.into(), Unknown { since, due });
+        if now >= ends {
+            return Some(gone(node));
+        }
+        self.timers.insert((due, name.into()));
+        if now < fails { None } else { register(node.clone(), false, catalog) }
+    }
+}
+
+fn has_other_name(host: &Member, catalog: &Catalog) -> bool {
+    catalog.node_by_id(host.id).is_some_and(|row| !row.node.name.eq_ignore_ascii_case(&host.name))
 }
 
 /// The hosts that are listed as left, and still have their node.
@@ -145,6 +247,7 @@ fn register(node: Node, lives: bool, catalog: &Catalog) -> Option<Command> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::leader::changed_nodes::ChangedNodes;
     use crate::state::catalog::Service;
     use crate::state::{Entry, LogTime, State};
 
@@ -160,12 +263,39 @@ mod tests {
         }
     }
 
-    fn apply(state: &mut State, commands: Vec<Command>) -> usize {
-        let count = commands.len();
-        for command in commands {
-            state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+    #[derive(Default)]
+    struct Leader {
+        hosts: Hosts,
+        changed: ChangedNodes,
+        state: State,
+        /// The number of names in all batches.
+        compared: usize,
+    }
+
+    impl Leader {
+        fn apply(&mut self, command: Command) {
+            let mut touched = Vec::new();
+            self.state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut touched);
+            self.changed.published(Some(&touched));
         }
-        count
+
+        fn plan(&mut self, members: &[Member], confirmed: bool, secs: u64) -> Vec<Command> {
+            let now = Instant(0) + Duration::from_secs(secs);
+            let batch = self.hosts.next_batch(&members.to_vec().into(), self.changed.take(), self.state.catalog(), now);
+            self.compared += batch.names.len();
+            self.hosts.reconcile(&identity(), (batch, |_| confirmed), self.state.catalog(), now).concat()
+        }
+
+        /// Executes the commands of one batch, and returns their number.
+        fn look(&mut self, members: &[Member], confirmed: bool, secs: u64) -> usize {
+            let commands = self.plan(members, confirmed, secs);
+            commands.iter().for_each(|command| self.apply(command.clone()));
+            commands.len()
+        }
+
+        fn status(&self) -> Option<Status> {
+            self.state.catalog().check("c", SERF_HEALTH).map(|row| row.check.status)
+        }
     }
 
     fn identity() -> Identity {
@@ -182,12 +312,10 @@ mod tests {
 
     #[test]
     fn a_failure_counts_once_it_is_confirmed_and_a_reaped_host_goes() {
-        let (mut hosts, mut state) = (Hosts::default(), State::default());
+        let mut leader = Leader::default();
         let mut look = |members: &Members, confirmed: bool| {
-            let catalog = (state.catalog(), state.revision());
-            let commands = hosts.reconcile(&identity(), (members, |_| confirmed), catalog, Instant(0));
-            apply(&mut state, commands);
-            state.catalog().check("c", SERF_HEALTH).map(|row| row.check.status)
+            leader.look(members, confirmed, 0);
+            leader.status()
         };
         let [alive, failed] = [Life::Alive, Life::Failed].map(|life| Arc::new(vec![member(2, "c", life)]));
         assert_eq!(look(&alive, true), Some(Status::Passing));
@@ -200,64 +328,72 @@ mod tests {
 
     #[test]
     fn a_command_that_has_failed_is_proposed_again() {
-        let (mut hosts, state, members) =
-            (Hosts::default(), State::default(), vec![member(2, "c", Life::Alive)].into());
-        let look = |hosts: &mut Hosts| {
-            hosts.reconcile(&identity(), (&members, |_| true), (state.catalog(), 0), Instant(0)).len()
-        };
-        assert_eq!([look(&mut hosts), look(&mut hosts)], [1, 0]);
-        hosts.retry();
-        assert_eq!(look(&mut hosts), 1);
+        let mut leader = Leader::default();
+        let members = [member(2, "c", Life::Alive)];
+        assert_eq!(leader.plan(&members, true, 0).len(), 1);
+        assert_eq!([leader.look(&members, true, 0), leader.look(&members, true, 0)], [1, 0]);
     }
 
     #[test]
     fn a_member_neither_takes_nor_removes_an_external_node() {
         for (name, id) in [("C", None), ("other", Some(Uuid::from_u128(2)))] {
-            let mut state = State::default();
+            let mut leader = Leader::default();
             let node = Node { id, name: name.into(), address: "10.0.0.9".into(), ..Node::default() };
-            apply(&mut state, vec![Command::Register(Registration { node, ..Registration::default() }.into())]);
-            for life in [Life::Alive, Life::Failed, Life::Left] {
-                assert_eq!(follow(&identity(), &member(2, "c", life), state.catalog()), None);
+            leader.apply(Command::Register(Registration { node: node.clone(), ..Registration::default() }.into()));
+            for life in [Life::Failed, Life::Left, Life::Alive] {
+                assert_eq!(leader.look(&[member(2, "c", life)], true, 0), 0);
             }
+            leader.apply(gone(&node));
+            assert_eq!(leader.look(&[member(2, "c", Life::Alive)], true, 0), 1, "its name and its id are free");
+        }
+    }
+
+    #[test]
+    fn absent_nodes_fail_in_batches_and_cost_nothing_before_and_after() {
+        let mut leader = Leader::default();
+        let nodes = 2 * limits::HOSTS_AT_ONCE + 1;
+        for number in 0..nodes {
+            let node = Node { name: format!("N{number}"), address: "10.0.0.9".into(), ..Node::default() };
+            leader.apply(register(node, true, leader.state.catalog()).unwrap());
+        }
+        for (secs, expected) in [(0, 0), (limits::UNKNOWN_NODE_GRACE.as_secs(), nodes)] {
+            let commands = [(); 8].map(|()| leader.look(&[], true, secs));
+            assert!(commands.iter().all(|count| *count <= limits::HOSTS_AT_ONCE));
+            assert_eq!(commands.iter().sum::<usize>(), expected);
+            leader.compared = 0;
+            leader.look(&[], true, secs + 1);
+            assert_eq!((leader.compared, leader.hosts.has_more()), (0, false));
         }
     }
 
     #[test]
     fn the_catalog_follows_the_members() {
-        let own = identity();
-        let (mut hosts, mut state) = (Hosts::default(), State::default());
-        let mut look = |state: &mut State, members: Vec<Member>, secs: u64| {
-            let now = Instant(0) + Duration::from_secs(secs);
-            let index = state.revision();
-            let commands = hosts.reconcile(&own, (&Arc::new(members), |_| true), (state.catalog(), index), now);
-            apply(state, commands)
-        };
-        let status = |state: &State| state.catalog().check("c", SERF_HEALTH).map(|row| row.check.status);
-
-        assert_eq!(look(&mut state, vec![member(2, "c", Life::Alive)], 0), 1);
-        assert_eq!(status(&state), Some(Status::Passing));
-        assert_eq!(look(&mut state, vec![member(2, "c", Life::Alive)], 1), 0, "nothing has changed");
-        let node = state.catalog().node("c").unwrap().node.clone();
+        let mut leader = Leader::default();
+        let [alive, failed, left] = [Life::Alive, Life::Failed, Life::Left].map(|life| [member(2, "c", life)]);
+        assert_eq!(leader.look(&alive, true, 0), 1);
+        assert_eq!(leader.status(), Some(Status::Passing));
+        assert_eq!(leader.look(&alive, true, 1), 0, "nothing has changed");
+        let node = leader.state.catalog().node("c").unwrap().node.clone();
+        leader.apply(register(node.clone(), false, leader.state.catalog()).unwrap());
+        assert_eq!(leader.look(&alive, true, 1), 1, "only the catalog has changed");
         let web = Service { id: "web".into(), name: "web".into(), ..Service::default() };
         let registration = Registration { node, skip_node: false, service: Some(web), checks: Vec::new() };
-        apply(&mut state, vec![Command::Register(registration.into())]);
+        leader.apply(Command::Register(registration.into()));
 
-        look(&mut state, vec![member(2, "c", Life::Failed)], 2);
-        assert_eq!(status(&state), Some(Status::Critical));
-        assert!(state.catalog().service("c", "web").is_some(), "its services stay");
-        look(&mut state, vec![member(2, "c", Life::Alive)], 3);
-        assert_eq!(status(&state), Some(Status::Passing));
+        leader.look(&failed, true, 2);
+        assert_eq!(leader.status(), Some(Status::Critical));
+        assert!(leader.state.catalog().service("c", "web").is_some(), "its services stay");
+        leader.look(&alive, true, 3);
+        assert_eq!(leader.status(), Some(Status::Passing));
 
         // A leader that does not know the members yet must not mark nodes as failed.
         let strangers = limits::UNKNOWN_NODE_GRACE.as_secs();
-        assert_eq!(look(&mut state, vec![], 10), 0);
-        assert_eq!(look(&mut state, vec![], 9 + strangers), 0);
-        assert_eq!(look(&mut state, vec![], 10 + strangers), 1);
-        assert_eq!(status(&state), Some(Status::Critical));
+        assert_eq!([10, 9 + strangers, 10 + strangers].map(|secs| leader.look(&[], true, secs)), [0, 0, 1]);
+        assert_eq!(leader.status(), Some(Status::Critical));
 
-        look(&mut state, vec![member(3, "c", Life::Left)], 100);
-        assert!(state.catalog().node("c").is_some(), "another node of that name has left");
-        look(&mut state, vec![member(2, "c", Life::Left)], 101);
-        assert!(state.catalog().node("c").is_none() && state.catalog().service("c", "web").is_none());
+        leader.look(&[member(3, "c", Life::Left)], true, 100);
+        assert!(leader.state.catalog().node("c").is_some(), "another node of that name has left");
+        leader.look(&left, true, 101);
+        assert!(leader.state.catalog().node("c").is_none() && leader.state.catalog().service("c", "web").is_none());
     }
 }

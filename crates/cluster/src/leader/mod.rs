@@ -9,6 +9,7 @@
 
 pub mod authority;
 mod autopilot;
+mod changed_nodes;
 mod contact;
 mod hosts;
 pub mod leases;
@@ -40,6 +41,7 @@ pub use autopilot::{Condition, Report};
 pub use lessor::Renewed;
 pub use questions::{Alive, Granted, Left, Noted, Question, ask};
 
+use changed_nodes::ChangedNodes;
 use contact::Contact;
 use lessor::Lessor;
 use places::Places;
@@ -70,6 +72,7 @@ pub struct News {
     lessors: Lessors,
     /// Notified when locks have changed.
     locks: Arc<Notify>,
+    nodes: Arc<ChangedNodes>,
 }
 
 /// The leases of each protocol.
@@ -91,7 +94,7 @@ impl News {
     pub fn new(world: &World) -> Arc<Self> {
         let (sessions, etcd, zookeeper) =
             (Lessor::new(world).into(), Lessor::new(world).into(), Lessor::new(world).into());
-        Arc::new(News { lessors: Lessors { sessions, etcd, zookeeper }, locks: Arc::default() })
+        Arc::new(News { lessors: Lessors { sessions, etcd, zookeeper }, locks: Arc::default(), nodes: Arc::default() })
     }
 }
 
@@ -100,6 +103,7 @@ impl Observer for News {
         self.lessors.sessions.published(view, touched);
         self.lessors.etcd.published(view, touched);
         self.lessors.zookeeper.published(view, touched);
+        self.nodes.published(touched);
         if queues::concerns(touched) {
             self.locks.notify_one();
         }
@@ -125,6 +129,7 @@ struct Inner {
     reported: autopilot::Reported,
     raft: Raft,
     lessors: Lessors,
+    changed_nodes: Arc<ChangedNodes>,
     places: Places,
     /// The tasks, which run until the node stops.
     tasks: OnceLock<[Task<()>; 5]>,
@@ -164,6 +169,7 @@ impl Leader {
             reported: autopilot::Reported::default(),
             raft,
             lessors: news.lessors.clone(),
+            changed_nodes: news.nodes.clone(),
             places: Places::default(),
             tasks: OnceLock::new(),
         });
@@ -208,6 +214,7 @@ async fn upkeep(inner: Arc<Inner>) {
             () = contact.monitor(world, raft) => {}
             () = reconcile(&inner, term, &contact) => {}
         }
+        inner.changed_nodes.stop();
     }
 }
 
@@ -222,7 +229,7 @@ async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
             tracing::debug!(%error, "cannot create the first tokens and policies; trying again");
         }
         let there = members.as_mut().map(|members| members.borrow_and_update().clone());
-        registrar.look(identity, there, world, raft, (term, contact)).await;
+        registrar.look(identity, (there, &inner.changed_nodes), world, raft, (term, contact)).await;
         if let Err(error) = keep_settings(inner, term).await {
             tracing::debug!(%error, "cannot write the settings of the cluster; trying again");
         }
@@ -230,7 +237,7 @@ async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
             tracing::debug!(%error, "cannot write the root certificate; trying again");
         }
         tokio::select! {
-            () = world.sleep(limits::RECONCILE) => {}
+            () = world.sleep(if registrar.has_more() { limits::HOSTS_PAUSE } else { limits::RECONCILE }) => {}
             () = changed(&mut members) => {}
             () = raft.leads_no_more_in(Some(term)) => {}
         }

@@ -11,8 +11,9 @@ use std::net::SocketAddr;
 use futures_util::future::join_all;
 use uuid::Uuid;
 
+use super::changed_nodes::ChangedNodes;
 use super::contact::Contact;
-use super::hosts::{Hosts, has_new_failure, leavers, recoveries};
+use super::hosts::{Batch, Hosts, has_new_failure, leavers, recoveries};
 use super::versions::Versions;
 use crate::gossip::{self, Dismissals, Life, Members};
 use crate::identity::Identity;
@@ -190,8 +191,7 @@ pub(super) fn health(lives: bool) -> Check {
 
 impl Registrar {
     /// Probes the hosts that are listed as left, and returns those that have left.
-    async fn confirm_leaves(&self, members: Option<&Members>, raft: &Raft) -> BTreeSet<Uuid> {
-        let Some(members) = members else { return BTreeSet::new() };
+    async fn confirm_leaves(&self, members: &[gossip::Member], raft: &Raft) -> BTreeSet<Uuid> {
         let ids: Vec<Uuid> = leavers(members, raft.view().state.catalog()).take(limits::TCP_PROBES).collect();
         let Some(gossip) = &self.gossip else { return ids.into_iter().collect() };
         let left = join_all(ids.iter().map(|id| gossip.confirm_leave(*id))).await;
@@ -210,11 +210,16 @@ impl Registrar {
         ids.into_iter().zip(alive).filter_map(|(id, alive)| (!alive).then_some(id)).collect()
     }
 
-    /// Compares the servers and the other hosts with the catalog, and proposes what is missing.
+    /// Whether hosts are left for the next look.
+    pub(super) fn has_more(&self) -> bool {
+        self.hosts.has_more()
+    }
+
+    /// Compares the servers and a batch of the other hosts with the catalog, and proposes what is missing.
     pub(super) async fn look(
         &mut self,
         own: &Identity,
-        members: Option<Members>,
+        (members, changed): (Option<Members>, &ChangedNodes),
         world: &World,
         raft: &Raft,
         (term, contact): (u64, &Contact),
@@ -224,18 +229,23 @@ impl Registrar {
             None => members,
         });
         let listed = members.as_deref().map(Vec::as_slice).unwrap_or_default();
-        let unconfirmed = self.unconfirmed_recoveries(listed, raft).await;
-        let failure = members.as_ref().is_some_and(|members| has_new_failure(members, raft.view().state.catalog()));
+        let batch = members.as_ref().map_or_else(Batch::default, |members| {
+            let now = contact.gaps().clock(world.clock.now());
+            self.hosts.next_batch(members, changed.take(), raft.view().state.catalog(), now)
+        });
+        let unconfirmed = self.unconfirmed_recoveries(&batch.hosts, raft).await;
+        let failure = has_new_failure(&batch.hosts, raft.view().state.catalog());
         // Fast gossip can fail all hosts before this server has missed its majority.
         let connected = !failure || raft.confirmed().await.is_ok();
         let servers = raft.servers(true).await.unwrap_or_default();
         let (now, alive) = (world.clock.now(), raft.alive());
         self.versions.look(raft, &servers, &alive, now).await;
-        let left = self.confirm_leaves(members.as_ref(), raft).await;
+        let left = self.confirm_leaves(&batch.hosts, raft).await;
         let (view, gaps) = (raft.view(), contact.gaps());
         let now = gaps.clock(now);
         let catalog = (view.state.catalog(), index(&view.state));
         let mut commands = self.reconcile(own, &servers, (&alive, listed), catalog, now);
+        let mut hosts = Vec::new();
         if let Some(members) = members {
             commands.retain(|command| !registers_host(command, own, &members));
             commands.iter_mut().for_each(|command| spare_host(command, &members));
@@ -245,24 +255,33 @@ impl Registrar {
                 // While this server was cut off, also before its election, all hosts seemed to fail.
                 _ => connected && self.gossip.as_ref().is_none_or(|gossip| gossip.confirm_failure(id, gaps.last)),
             };
-            let hosts = self.hosts.reconcile(own, (&members, confirmed), catalog, now);
-            commands.extend(hosts.into_iter().filter(|command| !self.was_refused(command)));
+            hosts = self.hosts.reconcile(own, (batch, confirmed), catalog.0, now);
+            hosts.iter_mut().for_each(|commands| commands.retain(|command| !self.was_refused(command)));
         }
-        for command in commands {
-            match raft.propose_in(term, command.clone()).await.map(|response| response.reply) {
-                // For example because two servers have the same name.
-                Ok(Reply::Refused(why)) => {
-                    tracing::warn!(%why, "cannot register a node");
-                    self.learn(command, catalog.1);
-                }
-                Ok(_) => {}
-                Err(error) => {
-                    tracing::debug!(%error, "cannot register a node; trying again");
-                    self.hosts.retry();
-                }
+        let index = catalog.1;
+        // It must not outlast a heavy entry, or this thread would free its rows.
+        drop(view);
+        let of_servers = propose(raft, term, commands).await;
+        let of_hosts = join_all(hosts.into_iter().map(|commands| propose(raft, term, commands))).await;
+        of_servers.into_iter().chain(of_hosts.into_iter().flatten()).for_each(|refused| self.learn(refused, index));
+    }
+}
+
+/// Proposes one command after the other, and returns those that the catalog refuses.
+async fn propose(raft: &Raft, term: u64, commands: Vec<Command>) -> Vec<Command> {
+    let mut refused = Vec::new();
+    for command in commands {
+        match raft.propose_in(term, command.clone()).await.map(|response| response.reply) {
+            // For example because two servers have the same name.
+            Ok(Reply::Refused(why)) => {
+                tracing::warn!(%why, "cannot register a node");
+                refused.push(command);
             }
+            Ok(_) => {}
+            Err(error) => tracing::debug!(%error, "cannot register a node; trying again"),
         }
     }
+    refused
 }
 
 #[cfg(test)]

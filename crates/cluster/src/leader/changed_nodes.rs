@@ -1,0 +1,50 @@
+//! Collects the nodes of the catalog that the leader must compare with the members again.
+
+use std::collections::BTreeSet;
+
+use super::registrar::SERVICE;
+use crate::state::session::SERF_HEALTH;
+use crate::state::{Subject, Touched};
+use crate::sync::{Mutex, MutexExt};
+
+/// `None` while nobody follows the changes.
+#[derive(Default)]
+pub(super) struct ChangedNodes(Mutex<Option<Changed>>);
+
+#[derive(Debug, Default)]
+pub(super) struct Changed {
+    /// Whether any node can have changed.
+    pub all: bool,
+    /// In lower case.
+    pub names: BTreeSet<String>,
+}
+
+impl ChangedNodes {
+    pub(super) fn published(&self, touched: Option<&[Touched]>) {
+        if let Some(changed) = &mut *self.0.locked() {
+            changed.all |= touched.is_none();
+            changed.names.extend(touched.unwrap_or_default().iter().filter_map(node_of).map(String::from));
+        }
+    }
+
+    /// The changes since the last call. The first call begins to collect them.
+    pub(super) fn take(&self) -> Changed {
+        self.0.locked().replace(Changed::default()).unwrap_or(Changed { all: true, names: BTreeSet::new() })
+    }
+
+    pub(super) fn stop(&self) {
+        *self.0.locked() = None;
+    }
+}
+
+/// The node whose own row has changed, or its check `serfHealth`, or its instance of the servers' service.
+fn node_of(change: &Touched) -> Option<&str> {
+    let key = || str::from_utf8(change.key.as_bytes()).ok();
+    let (instance, wanted) = match change.subject {
+        Subject::Node => return key(),
+        Subject::Check => (key()?, SERF_HEALTH),
+        Subject::Service => (key()?.split_once('\0')?.1, SERVICE),
+        _ => return None,
+    };
+    instance.split_once('\0').filter(|(_, id)| id.eq_ignore_ascii_case(wanted)).map(|(node, _)| node)
+}
