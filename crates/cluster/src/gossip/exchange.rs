@@ -1,7 +1,7 @@
 //! Two nodes exchange everything that they know, over a connection. Nodes join this way, and learn what lost datagrams
 //! contained.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -148,6 +148,25 @@ impl Inner {
         let mut updates: Vec<_> = others.map(|member| (member, Duration::ZERO)).chain(departed).collect();
         let admission = self.identity.admission();
         updates.retain(|(member, _)| admission.admits_datacenter(&peer.datacenter, &member.id().datacenter));
+        updates.truncate(limits::MAX_MEMBERS);
+        self.retain_news(&mut updates);
+        while updates.len() > limits::GOSSIP_STEP {
+            self.merge(&peer, cluster, updates.drain(..limits::GOSSIP_STEP).collect()).await?;
+            tokio::task::yield_now().await;
+        }
+        self.merge(&peer, cluster, updates).await
+    }
+
+    /// Drops what this node knows already of others, because foca searches all members for each update.
+    fn retain_news(&self, updates: &mut Vec<(Known, Duration)>) {
+        let core = self.core();
+        let others = core.swim.iter_membership_state().filter(|known| known.id().id != self.identity.node);
+        let held = BTreeMap::from_iter(others.map(|known| (known.id().id, known)));
+        updates.retain(|(member, _)| held.get(&member.id().id) != Some(&member));
+    }
+
+    /// Applies some updates of an exchange.
+    async fn merge(&self, peer: &Card, cluster: Option<Uuid>, updates: Vec<(Known, Duration)>) -> Result<()> {
         self.update(|core, now, wishes| {
             self.check_cluster(cluster)?;
             match core.standing {
@@ -156,7 +175,7 @@ impl Inner {
                 Standing::Joined(_) | Standing::Unstated => {}
             }
             let capacity = Memory::of(&self.world).members();
-            for (member, age) in updates.into_iter().take(limits::MAX_MEMBERS) {
+            for (member, age) in updates {
                 let full = core.swim.iter_membership_state().len() >= capacity;
                 if full && core.held(member.id().id).is_none() {
                     if self.warnings.admits(&self.world) {

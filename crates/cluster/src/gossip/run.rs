@@ -35,6 +35,9 @@ pub(super) async fn receive(inner: Opaque<Inner>) {
                 {
                     tracing::trace!(%from, %error, "ignored an invalid datagram");
                 }
+                if inner.members.borrow().len() > limits::GOSSIP_STEP {
+                    tokio::task::yield_now().await;
+                }
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot receive gossip");

@@ -77,6 +77,21 @@ async fn knows(gossip: &Gossip, wanted: &[(&str, Life)]) {
 }
 
 #[test]
+fn an_exchange_with_more_members_than_one_step_brings_all() {
+    real::block_on(|world: World| async move {
+        let one = start(&world, 0, &[]).await;
+        let address = one.address();
+        let left = |number| Card { id: Uuid::from_u64_pair(1, number), gone: Gone::Left, address, ..card(9) };
+        let others = (0..=limits::GOSSIP_STEP as u64).map(left).map(swim::Known::down);
+        one.inner.act(|swim, wishes| swim.apply_many(others, false, wishes)).await.unwrap();
+        let two = start(&world, 1, &[]).await;
+        two.join(&[address.to_string()]).await.unwrap();
+        assert_eq!(two.members().len(), limits::GOSSIP_STEP + 3);
+    })
+    .unwrap();
+}
+
+#[test]
 fn whoever_joins_one_knows_all_and_is_known_by_all() {
     real::block_on(|world: World| async move {
         let one = start(&world, 0, &[]).await;
