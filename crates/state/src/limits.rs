@@ -190,9 +190,13 @@ pub const MAX_ETCD_TTL: u64 = 9_000_000_000;
 pub(crate) const ETCD_LOCK_LIFE: Duration = Duration::from_secs(600);
 /// Longest URL of a server.
 pub const MAX_ETCD_URL: usize = 512;
-/// Bytes of the history, counted like [`HISTORY_BYTES`]. `etcd.history_bytes` changes it. Kubernetes compacts every
-/// five minutes, and a small cluster writes less than this in that time.
+/// Bytes of the history before cluster version 10, counted like [`HISTORY_BYTES`]. `etcd.history_bytes` changes it.
 pub const ETCD_HISTORY_BYTES: u64 = 256 * MIB as u64;
+/// In a full cluster, the history still has this fraction of the quota, within these sizes. Watches read from it.
+pub(crate) const ETCD_HISTORY_RESERVE_DIVISOR: u64 = 8;
+pub(crate) const ETCD_HISTORY_RESERVE: std::ops::RangeInclusive<u64> = 16 * MIB as u64..=ETCD_HISTORY_BYTES;
+/// Changes that one entry drops to make space for data. Each put adds one, and the deletion of its key another.
+pub(crate) const EVICTED_ETCD_CHANGES: usize = 2 * MAX_ETCD_NESTED_OPERATIONS;
 /// Revisions before a compaction that the history keeps, for watches and answers that are under way.
 pub(crate) const ETCD_COMPACTION_GRACE: u64 = 1_000;
 /// Compacted changes that one entry drops. The others go with the next entries.

@@ -9,7 +9,9 @@ use super::rules::Read;
 use crate::error::Result;
 use crate::limits;
 use crate::secret::Secret;
+use crate::state::etcd::KeySpace;
 
+const HISTORY: &str = "etcd.history_bytes";
 const URL: &str = "etcd.advertise_url";
 
 #[derive(Debug, Clone)]
@@ -23,6 +25,7 @@ pub struct Etcd {
     pub certificate_tokens: BTreeMap<String, Secret>,
     /// Where clients reach this server, if not at the address that it listens on.
     pub advertise_url: Option<String>,
+    /// [`KeySpace::HISTORY_WITHIN_QUOTA`] if it is not set.
     pub history_bytes: u64,
     /// The most comparisons of a transaction, and the most operations in each of its branches.
     pub max_txn_ops: usize,
@@ -35,7 +38,11 @@ pub(super) fn read(read: &Read, server: bool, warnings: &mut Vec<String>) -> Res
     else {
         return Ok(None);
     };
-    let [default, most] = [limits::ETCD_HISTORY_BYTES, limits::MAX_HISTORY_BYTES].map(u64::cast_signed);
+    let most = limits::MAX_HISTORY_BYTES.cast_signed();
+    let history_bytes = match read.value(HISTORY) {
+        Some(_) => read.number(HISTORY, most, limits::MIN_ETCD_HISTORY_BYTES, most)?.unsigned_abs(),
+        None => KeySpace::HISTORY_WITHIN_QUOTA,
+    };
     // The default is also the least, because locks and other recipes of clients need several operations.
     let [fewest_ops, most_ops] = [limits::MAX_ETCD_OPERATIONS, limits::MAX_ETCD_NESTED_OPERATIONS].map(|it| it as i64);
     Ok(Some(Etcd {
@@ -44,7 +51,7 @@ pub(super) fn read(read: &Read, server: bool, warnings: &mut Vec<String>) -> Res
         tls,
         certificate_tokens,
         advertise_url: read.parsed(URL, url)?,
-        history_bytes: read.number("etcd.history_bytes", default, limits::MIN_ETCD_HISTORY_BYTES, most)?.unsigned_abs(),
+        history_bytes,
         max_txn_ops: read.number("etcd.max_txn_ops", fewest_ops, fewest_ops, most_ops)? as usize,
     }))
 }

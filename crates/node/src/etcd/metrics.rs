@@ -64,7 +64,7 @@ pub(super) fn collect(service: &Service) -> Vec<Metric> {
         ("quorate_etcd_leases", "Its leases.", Gauge(keys.lease_count() as u64)),
         (
             "quorate_etcd_history_bytes",
-            "The size of its history, up to etcd.history_bytes.",
+            "The size of its history, up to the free quota or etcd.history_bytes.",
             Gauge(keys.history().bytes()),
         ),
         (

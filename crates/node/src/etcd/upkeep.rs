@@ -5,13 +5,24 @@ use tokio::sync::watch;
 use super::{Health, Service};
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::state::etcd::Change;
-use crate::state::{Command, SETTINGS_VERSION, State};
+use crate::state::etcd::{Change, KeySpace};
+use crate::state::{Command, ISOLATION_VERSION, SETTINGS_VERSION, State};
 
 pub(super) struct Settings {
     pub url: Option<String>,
     /// It counts while this server leads.
     pub history_bytes: u64,
+}
+
+impl Settings {
+    /// The change that gives the history its configured size, if it has another.
+    fn history_change(&self, state: &State) -> Option<Change> {
+        let bytes = match self.history_bytes {
+            KeySpace::HISTORY_WITHIN_QUOTA if state.cluster_version() < ISOLATION_VERSION => limits::ETCD_HISTORY_BYTES,
+            bytes => bytes,
+        };
+        (state.etcd().history().bounds().bytes != bytes).then_some(Change::KeepHistory(bytes))
+    }
 }
 
 /// `settings` is `None` if the port is off. Runs until the server stops.
@@ -43,20 +54,22 @@ async fn monitor(service: &Service) {
 async fn publish(service: &Service, settings: Option<&Settings>) {
     let store = service.store();
     let (server, url) = (store.identity().id, settings.and_then(|settings| settings.url.clone()));
-    let missing = |state: &State| match (state.etcd(), settings) {
-        _ if state.cluster_version() < SETTINGS_VERSION => None,
-        (keys, _) if keys.endpoint(server) != url.as_deref() => Some(Change::Advertise { server, url: url.clone() }),
-        (keys, Some(own)) if store.leads() && keys.history().bounds().bytes != own.history_bytes => {
-            Some(Change::KeepHistory(own.history_bytes))
+    let missing = |state: &State| {
+        if state.cluster_version() < SETTINGS_VERSION {
+            return [None, None];
         }
-        _ => None,
+        let history = settings.filter(|_| store.leads()).and_then(|own| own.history_change(state));
+        let has_moved = state.etcd().endpoint(server) != url.as_deref();
+        [history, has_moved.then(|| Change::Advertise { server, url: url.clone() })]
     };
     loop {
         service.world.sleep(if settings.is_some() { limits::ETCD_UPKEEP } else { limits::ETCD_WITHDRAW }).await;
-        if let Some(change) = store.here(missing).filter(|_| store.knows_leader())
-            && let Err(error) = Box::pin(store.write_typed(None, Command::Etcd(change.into()))).await
-        {
-            tracing::debug!(%error, "cannot store the settings of etcd's API; trying again");
+        for change in store.here(missing) {
+            if let Some(change) = change.filter(|_| store.knows_leader())
+                && let Err(error) = Box::pin(store.write_typed(None, Command::Etcd(change.into()))).await
+            {
+                tracing::debug!(%error, "cannot store the settings of etcd's API; trying again");
+            }
         }
     }
 }

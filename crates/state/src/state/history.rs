@@ -230,6 +230,14 @@ impl<R: Recorded> History<R> {
         }
     }
 
+    /// Drops revisions until this many bytes are left, but stops when about `most` changes are dropped.
+    pub(super) fn shrink_towards(&mut self, bytes: u64, most: usize) {
+        let least = self.len().saturating_sub(most);
+        while self.len() > least && self.bytes > bytes {
+            self.drop_oldest();
+        }
+    }
+
     fn drop_oldest(&mut self) {
         let Some(oldest) = self.changes.front().map(|change| change.revision) else { return };
         while let Some(change) = self.changes.front().filter(|change| change.revision == oldest).cloned() {

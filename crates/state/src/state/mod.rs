@@ -288,6 +288,7 @@ impl State {
     fn conclude(&mut self, dispatched: Result<Reply>, step: &mut Step<'_>) -> Result<Reply> {
         self.hand_over_or_defer(step);
         self.bound_tombstones();
+        self.bound_etcd_history();
         // A refusal after a change is a bug, but the same on all servers. A panic would stop them all, at every start.
         dispatched.map_err(|refusal| if step.changed { Refusal::PartlyApplied } else { refusal })
     }

@@ -9,6 +9,7 @@ mod claims;
 mod execute;
 mod lease;
 mod range;
+mod retention;
 #[cfg(test)]
 mod tests;
 mod txn;
@@ -156,6 +157,7 @@ impl Change {
             Change::Txn(txn) if txn.check_shape(MAX_ETCD_OPERATIONS) == Err(Invalid::TooManyOperations) => {
                 FACTS_VERSION
             }
+            Change::KeepHistory(KeySpace::HISTORY_WITHIN_QUOTA) => super::ISOLATION_VERSION,
             _ => SETTINGS_VERSION,
         }
     }

@@ -177,6 +177,28 @@ fn a_full_history_counts_as_a_compaction_and_a_compaction_frees_the_history() {
 }
 
 #[test]
+fn the_history_takes_the_free_quota_and_yields_to_the_data_of_any_protocol() {
+    let mut state = state();
+    run(&mut state, Command::Cluster(ClusterChange::Upgrade { version: ISOLATION_VERSION, new: true }));
+    let quota = ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota: Some(24 << 20) };
+    run(&mut state, Command::Cluster(quota));
+    apply(&mut state, Change::KeepHistory(KeySpace::HISTORY_WITHIN_QUOTA)).unwrap();
+    let value = Bytes::from(vec![7; 1 << 20]);
+    let mebibytes = |state: &State| state.etcd().history().bytes() >> 20;
+    for written in 1..=26 {
+        write(&mut state, put(b"a", &value, 0));
+        assert_eq!(read(&state, at(2)).is_ok(), written <= 23, "after {written} writes");
+    }
+    assert_eq!(mebibytes(&state), 22);
+    for stored in 1..=9 {
+        let set = Command::KvSet { key: stored.to_string().as_str().into(), value: value.clone(), flags: 0, cas: None };
+        assert_eq!(run(&mut state, set), Reply::Done(true));
+        assert_eq!(mebibytes(&state), u64::max(22 - stored, 15), "the reserve stays");
+    }
+    assert_eq!(reloaded(&state).etcd().compacted(), state.etcd().revision() - 14);
+}
+
+#[test]
 fn an_expiry_hits_neither_a_later_lease_with_the_same_id_nor_a_later_term() {
     let mut state = state();
     let grant = Change::Grant { lease: 7, ttl: 5 };

@@ -346,7 +346,7 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::ANSWERS, "MAX_ANSWER_BYTES"),
     (id::REVOCATIONS, "MAX_REVOCATIONS short rows"),
     (id::HISTORY, "history.bytes"),
-    (id::ETCD_HISTORY, "etcd.history_bytes"),
+    (id::ETCD_HISTORY, "the free quota, or etcd.history_bytes"),
     (id::PARTS, "MAX_RESTORE"),
     (id::UPLOADS, "MAX_UPLOADS"),
     (id::REPLICAS, "MAX_REPLICAS rows"),
