@@ -51,7 +51,7 @@ pub const AUDIT_FILES: usize = 15;
 
 // --- The log ---------------------------------------------------------------------------------------------------------
 
-/// Smallest segment in a configuration. [`MAX_ENTRY`] must fit, whatever the other servers admit.
+/// Smallest segment in a configuration. [`MAX_ENTRY`] fits, and a larger entry gets a segment of its own.
 pub const MIN_SEGMENT_BYTES: usize = 8 * MIB;
 
 // --- Backups ---------------------------------------------------------------------------------------------------------

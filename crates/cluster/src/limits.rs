@@ -140,6 +140,8 @@ pub const RESTORE_RETRY: Duration = Duration::from_millis(100);
 pub const SEGMENT_BYTES: usize = 32 * MIB;
 /// Largest segment that is read. It limits how much memory a damaged file can make us allocate.
 pub const MAX_SEGMENT_BYTES: usize = 8 * SEGMENT_BYTES;
+/// Largest record in a log with small segments. One that is larger than a segment gets a segment of its own.
+pub(crate) const MAX_LOG_RECORD: usize = crate::codec::MAX_SEALED + KIB;
 /// Zeros that are written and synced at once while a segment is prepared. A batch in the meantime waits only for these.
 pub const PREPARE_STEP_BYTES: usize = 256 * KIB;
 /// Largest batch for one sync. A larger entry is a batch by itself.

@@ -225,7 +225,7 @@ impl Wal {
                 (shared, writer)
             }
             None => {
-                let segment = keeper.prepare(1).await?;
+                let segment = keeper.prepare(1, capacity).await?;
                 let mut ledger = Ledger::default();
                 ledger.begin(1);
                 let shared = Arc::new(Shared::new(Tail::default(), Extents::default()));
@@ -243,7 +243,7 @@ impl Wal {
             // The keeper ends when nobody can send it orders. After that, the directory is free.
             let _ = keeper.await;
         });
-        let max_entry = writer::max_record(capacity);
+        let max_entry = writer::max_record(capacity).max(limits::MAX_LOG_RECORD);
         let segment_bytes = usize::try_from(capacity).unwrap_or(usize::MAX);
         let writer = Mutex::new(Some(writer));
         let handle = Handle {
@@ -295,7 +295,8 @@ impl Wal {
     /// one by one, in order. The first entry must follow the last one, even if that is purged. In an empty log it can
     /// have any index.
     ///
-    /// `done` gets [`Error::TooLarge`] if an entry does not fit into a segment. Nothing is appended then. It gets
+    /// `done` gets [`Error::TooLarge`] if an entry is larger than a segment and than any encoded value. Nothing is
+    /// appended then. It gets
     /// [`Error::Bug`] if an entry does not follow the last one, and the log stops.
     pub fn append(&self, entries: Vec<LogEntry>, done: Done) {
         let largest = entries.iter().map(|entry| tail::weight(entry) as usize).max().unwrap_or(0);

@@ -74,8 +74,8 @@ pub(super) struct Segment {
 
 /// The writer's orders to the keeper.
 pub(super) enum Order {
-    /// Prepare this segment.
-    Prepare(u64, oneshot::Sender<Segment>),
+    /// Prepare this segment, with at least this capacity.
+    Prepare(u64, u64, oneshot::Sender<Segment>),
     /// This segment is no longer needed.
     Retire(u64),
 }
@@ -96,7 +96,7 @@ impl Keeper {
     /// Executes orders until the writer is gone. If it cannot prepare a segment, it says so and tries again. Meanwhile
     /// it removes old segments, which can free the room that it needs.
     pub(super) async fn run(mut self, mut orders: mpsc::UnboundedReceiver<Order>, shared: Arc<Shared>) {
-        let mut wanted: Option<(u64, oneshot::Sender<Segment>)> = None;
+        let mut wanted: Option<(u64, u64, oneshot::Sender<Segment>)> = None;
         loop {
             let order = match &wanted {
                 None => Some(orders.recv().await),
@@ -105,11 +105,11 @@ impl Keeper {
             match order {
                 Some(None) => return,
                 Some(Some(Order::Retire(sequence))) => self.retire(sequence).await,
-                Some(Some(Order::Prepare(sequence, reply))) => wanted = Some((sequence, reply)),
+                Some(Some(Order::Prepare(sequence, least, reply))) => wanted = Some((sequence, least, reply)),
                 None => {}
             }
-            let Some((sequence, reply)) = wanted.take() else { continue };
-            match self.prepare(sequence).await {
+            let Some((sequence, least, reply)) = wanted.take() else { continue };
+            match self.prepare(sequence, self.capacity.max(least)).await {
                 Ok(segment) => {
                     shared.set_full(None);
                     // If the writer has failed, the next start finds the unused segment.
@@ -117,7 +117,7 @@ impl Keeper {
                 }
                 Err(error) => {
                     shared.set_full(Some(error));
-                    wanted = Some((sequence, reply));
+                    wanted = Some((sequence, least, reply));
                 }
             }
         }
@@ -128,14 +128,13 @@ impl Keeper {
     ///
     /// # Errors
     /// With the message for clients.
-    pub(super) async fn prepare(&mut self, sequence: u64) -> Result<Segment> {
-        self.try_prepare(sequence).await.map_err(|error| {
+    pub(super) async fn prepare(&mut self, sequence: u64, capacity: u64) -> Result<Segment> {
+        self.try_prepare(sequence, capacity).await.map_err(|error| {
             let dir = self.dir.display();
             match error.kind() {
                 io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Error::Operator(format!(
-                    "the disk of {dir} is full: the log needs {} bytes for its next segment. Free some space; writes go on \
-                     by themselves",
-                    self.capacity
+                    "the disk of {dir} is full: the log needs {capacity} bytes for its next segment. Free some space; \
+                     writes go on by themselves"
                 )),
                 _ => Error::Operator(format!(
                     "the log's next segment cannot be prepared in {dir}: {error}. Writes go on by themselves once it can"
@@ -144,10 +143,10 @@ impl Keeper {
         })
     }
 
-    async fn try_prepare(&mut self, sequence: u64) -> io::Result<Segment> {
-        let spare = self.take_spare().await?;
+    async fn try_prepare(&mut self, sequence: u64, capacity: u64) -> io::Result<Segment> {
+        let spare = if capacity == self.capacity { self.take_spare().await? } else { None };
         let from = spare.unwrap_or_else(|| Name::New.in_dir(&self.dir));
-        let result = self.turn_into(&from, sequence).await;
+        let result = self.turn_into(&from, sequence, capacity).await;
         if result.is_err() {
             // The file has one of these two names. The next attempt uses another file.
             let _ = self.world.disk.remove(&from).await;
@@ -172,11 +171,14 @@ impl Keeper {
     }
 
     /// Turns a spare or new file into a segment.
-    async fn turn_into(&self, from: &Path, sequence: u64) -> io::Result<Segment> {
+    async fn turn_into(&self, from: &Path, sequence: u64, capacity: u64) -> io::Result<Segment> {
         let disk = &self.world.disk;
-        let file =
-            if from.ends_with(NEW) { self.create(from).await? } else { disk.open(from, OpenMode::Write).await? };
-        let header = SegmentHeader { sequence, salt: self.world.entropy.u64(), capacity: self.capacity };
+        let file = if from.ends_with(NEW) {
+            self.create(from, capacity).await?
+        } else {
+            disk.open(from, OpenMode::Write).await?
+        };
+        let header = SegmentHeader { sequence, salt: self.world.entropy.u64(), capacity };
         file.write_and_sync(0, header.encode()).await?;
         let path = Name::Segment(sequence).in_dir(&self.dir);
         disk.rename(from, &path).await?;
@@ -186,7 +188,7 @@ impl Keeper {
 
     /// Creates a file of full size. It syncs in small steps, so that a batch does not have to wait for megabytes of
     /// zeros.
-    async fn create(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+    async fn create(&self, path: &Path, capacity: u64) -> io::Result<Arc<dyn File>> {
         let disk = &self.world.disk;
         let file = match disk.open(path, OpenMode::Create).await {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -197,8 +199,8 @@ impl Keeper {
         };
         let mut zeros = Vec::new();
         let mut at = 0;
-        while at < self.capacity {
-            let step = (self.capacity - at).min(limits::PREPARE_STEP_BYTES as u64);
+        while at < capacity {
+            let step = (capacity - at).min(limits::PREPARE_STEP_BYTES as u64);
             if zeros.len() as u64 != step {
                 zeros = vec![0; usize::try_from(step).map_err(io::Error::other)?];
             }

@@ -65,7 +65,7 @@ impl Writer {
         } else {
             // Recovery has synced everything that it found.
             writer.shared.lock().durable = writer.ledger.durable(writer.batch - 1);
-            writer.order_next();
+            writer.order_next(0);
         }
         Ok(writer)
     }
@@ -97,6 +97,17 @@ impl Writer {
         if self.end + (FRAME_OVERHEAD + size) as u64 > self.segment.header.capacity && self.end > FIRST_FRAME {
             self.roll().await?;
         }
+        if size > max_record(self.segment.header.capacity) {
+            // The next segment will be large enough, but it cannot begin before this one has a frame.
+            let capacity = (FIRST_FRAME + (FRAME_OVERHEAD + size) as u64).next_multiple_of(ALIGN);
+            self.write_frame(&[], None, capacity).await?;
+            self.roll().await?;
+        }
+        self.write_frame(records, committed, 0).await
+    }
+
+    /// The first frame of a segment orders the next segment, with at least `next_capacity`.
+    async fn write_frame(&mut self, records: &[Record], committed: Option<Position>, next_capacity: u64) -> Result<()> {
         let first = self.end == FIRST_FRAME;
         self.encode(records, committed, first);
         let len = self.buffer.len() as u64;
@@ -116,7 +127,7 @@ impl Writer {
         self.end += len;
         self.batch += 1;
         if first {
-            self.order_next();
+            self.order_next(next_capacity);
         }
         // The purge record is on disk now, so the files can be removed.
         let unneeded = self.shared.lock().extents.release(self.ledger.release());
@@ -170,10 +181,10 @@ impl Writer {
         Ok(())
     }
 
-    fn order_next(&mut self) {
+    fn order_next(&mut self, least_capacity: u64) {
         let (reply, next) = oneshot::channel();
         self.next = next;
-        self.order(Order::Prepare(self.segment.header.sequence + 1, reply));
+        self.order(Order::Prepare(self.segment.header.sequence + 1, least_capacity, reply));
     }
 
     fn order(&self, order: Order) {

@@ -242,13 +242,18 @@ proptest! {
     }
 }
 
+/// Some entries need a larger segment.
+fn content(index: u64) -> Vec<u8> {
+    vec![index as u8; if index % 5 == 2 { SEGMENT } else { 9000 }]
+}
+
 /// Fills segments, purges them, and fills reused ones, until the machine stops. Returns the last acknowledged index.
 async fn recycle(wal: &Wal) -> Option<u64> {
     let mut acked = None;
     let from = wal.last().map_or(0, |last| last.index + 1);
     for index in from..from + 5 {
         let (done, result) = waiter();
-        wal.append(vec![entry(1, index, vec![index as u8; 9000])], done);
+        wal.append(vec![entry(1, index, content(index))], done);
         // This can wait for ever, because a stopped machine makes no room.
         settle().await;
         if let Some(Ok(())) = result.now_or_never() {
@@ -285,7 +290,7 @@ fn a_power_loss_at_any_call_to_the_disk_leaves_a_log_that_can_go_on() {
                 let wal = open(&disk).await.unwrap();
                 assert_eq!(wal.last().map(|last| last.index), acked, "call {stop}, seed {seed}");
                 for entry in wal.entries(0, u64::MAX) {
-                    assert_eq!(entry, super::entry(1, entry.at.index, vec![entry.at.index as u8; 9000]));
+                    assert_eq!(entry, super::entry(1, entry.at.index, content(entry.at.index)));
                 }
             });
         }

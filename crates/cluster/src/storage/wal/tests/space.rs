@@ -182,13 +182,29 @@ fn a_disk_that_refuses_writes_is_named_at_the_start() {
 }
 
 #[test]
+fn entries_that_are_larger_than_a_segment_survive_power_losses() {
+    block_on(async {
+        let disk = FaultyDisk::new(1);
+        let mut written = Vec::new();
+        for (index, size) in (0..).zip([SEGMENT, 3 * SEGMENT + 1, 1, 2 * SEGMENT, 1]) {
+            let wal = open(&disk).await.unwrap();
+            assert_eq!(wal.entries(0, u64::MAX), written);
+            let next = entry(1, index, vec![index as u8; size]);
+            append(&wal, vec![next.clone()]).await.unwrap();
+            written.push(next);
+            disk.power_loss();
+        }
+    });
+}
+
+#[test]
 fn an_entry_that_fits_no_segment_changes_nothing() {
     block_on(async {
         let wal = open(&FaultyDisk::new(1)).await.unwrap();
-        let entries = vec![entry(1, 0, "small"), entry(1, 1, vec![0; SEGMENT])];
+        let entries = vec![entry(1, 0, "small"), entry(1, 1, vec![0; wal.handle.max_entry])];
         assert!(matches!(append(&wal, entries).await, Err(Error::TooLarge(_))));
         assert_eq!((wal.last(), wal.bytes(), wal.failure()), (None, 0, None));
-        let largest = wal.handle.max_entry - ENTRY_OVERHEAD;
+        let largest = crate::storage::wal::writer::max_record(SEGMENT as u64) - ENTRY_OVERHEAD;
         for index in 0..3 {
             append(&wal, vec![entry(1, index, vec![1; largest])]).await.unwrap();
         }
