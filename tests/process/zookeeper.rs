@@ -134,6 +134,24 @@ fn event(kind: EventKind, path: &str) -> (i32, String) {
 }
 
 #[test]
+fn the_largest_request_passes_the_smallest_log_and_a_backup() {
+    let server = Server::start(&[
+        "-hcl=zookeeper { max_request_bytes = 10485760 }",
+        "-hcl=raft_logstore { wal { segment_size_mb = 8 } }",
+    ]);
+    let mut session = server.open();
+    let data = vec![7; (10 << 20) - 21];
+    session.call(opcode::SET_DATA, |out| out.bytes("/").bytes(&data).int(-1)).unwrap();
+    session.call(opcode::CLOSE_SESSION, |out| out).unwrap();
+    let backup = server.agent.get("/v1/snapshot").body;
+    let mut session = server.open();
+    session.set("/").unwrap();
+    session.call(opcode::CLOSE_SESSION, |out| out).unwrap();
+    assert_eq!(server.agent.put("/v1/snapshot", backup).status, 200);
+    assert!(server.open().call(opcode::GET_DATA, |out| out.bytes("/").flag(false)).unwrap()[4..].starts_with(&data));
+}
+
+#[test]
 fn pipelined_creates_succeed_however_much_their_access_lists_grow() {
     const CREATES: usize = 100;
     let server = Server::start(&[]);

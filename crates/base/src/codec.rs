@@ -25,8 +25,8 @@ use grown::Older;
 
 pub use grown::Grown;
 
-/// The largest encoded value in bytes.
-pub const MAX_SEALED: usize = limits::MAX_ENTRY + 64 * limits::KIB;
+/// The largest encoded value in bytes: the largest node of ZooKeeper, with all else in its entry.
+pub const MAX_SEALED: usize = limits::MAX_ZNODE_DATA + 2 * limits::MIB;
 
 /// The version byte and the checksum.
 const HEAD: usize = 5;

@@ -30,6 +30,11 @@ pub const BOOKMARK_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Largest encoded entry: the largest value, its key and its frame.
 pub const MAX_ENTRY: usize = MAX_VALUE_CEILING + 2 * MIB;
+/// Largest number for `zookeeper.max_request_bytes`, and so the most data of a node. Pulsar's `jute.maxbuffer`. Only such
+/// a write and the restore of such a node exceed [`MAX_ENTRY`], and only from cluster version 10 on.
+pub const MAX_ZNODE_DATA: usize = 10 * MIB;
+/// The largest encoded value that the releases before format 10 read. It still bounds all other entries, and responses.
+pub const MAX_PORTABLE_ENCODING: usize = MAX_ENTRY + 64 * KIB;
 
 // --- The client and the command line ---------------------------------------------------------------------------------
 

@@ -333,7 +333,7 @@ pub(crate) const RECOVERY_RECHECK: Duration = Duration::from_secs(2);
 // --- Between nodes ---------------------------------------------------------------------------------------------------
 
 /// Largest body of one frame, in bytes: an encoded entry with its envelope. A snapshot takes many frames.
-pub const RPC_BODY: usize = 8 * MIB;
+pub const RPC_BODY: usize = 16 * MIB;
 /// A body up to this size is copied next to its head. A larger one is written from where it is.
 pub const RPC_COPIED_BODY: usize = KIB;
 /// Bytes that each connection reads at once while frames are small.

@@ -78,8 +78,8 @@ impl Bound {
     pub const LINEAR: Bound = Bound(2);
     /// For a parser of patterns or aliases, which expand up to a limit.
     pub const EXPANDING: Bound = Bound(32);
-    /// For the binary codec, which allocates what a length claims, up to 49 MiB.
-    pub const CODEC: Bound = Bound(64);
+    /// For the binary codec, which allocates what a length claims, up to 96 MiB.
+    pub const CODEC: Bound = Bound(112);
     /// For a node or a log, which can start or prepare a segment during any input. Its disk is in memory too.
     pub const NODE: Bound = Bound(256);
 

@@ -52,7 +52,7 @@ pub(super) fn read(read: &Read, server: bool, warnings: &mut Vec<String>) -> Res
         let key = if read.value(MAX_TIMEOUT).is_some() { MAX_TIMEOUT } else { MIN_TIMEOUT };
         return Err(read.wrong(key, format!("{MIN_TIMEOUT} is above {MAX_TIMEOUT}: set both")));
     }
-    let [default, most] = [limits::ZOOKEEPER_REQUEST, limits::MAX_VALUE_CEILING].map(|bytes| bytes as i64);
+    let [default, most] = [limits::ZOOKEEPER_REQUEST, limits::MAX_ZNODE_DATA].map(|bytes| bytes as i64);
     let reads_locally = read.parsed("zookeeper.reads", |text| match text {
         "linearizable" | "local" => Ok(text == "local"),
         _ => Err(format!("{text:?} is neither \"linearizable\" nor \"local\"")),

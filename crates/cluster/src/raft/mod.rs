@@ -510,10 +510,11 @@ impl Inner {
             false => command,
         };
         let version = command.first_version();
+        let most = upgrade::max_entry(&self.published.view().state, &command);
         let entry = Entry { time: clock.at(self.world.clock.now()), request, command, rights };
         let sealed = codec::seal(&GuardedEntry { entry, guard }).map_err(|e| Error::TooLarge(e.to_string()))?;
         // The message that carries it to a follower has the same limit, and a head.
-        if sealed.len() > codec::MAX_SEALED - limits::KIB {
+        if sealed.len() > most - limits::KIB {
             return Err(Error::TooLarge(format!("the write has {} bytes in the log: split it", sealed.len())));
         }
         upgrade::require(&self.published.view().state, version.max(codec::version(&sealed)))?;

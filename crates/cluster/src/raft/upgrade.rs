@@ -12,7 +12,7 @@ use super::types::Member;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::CallKind;
-use crate::state::{BASE_VERSION, ClusterChange, Command, FACTS_VERSION, STATE_FORMAT, State};
+use crate::state::{BASE_VERSION, ClusterChange, Command, FACTS_VERSION, ISOLATION_VERSION, STATE_FORMAT, State};
 
 /// Refuses what needs a newer cluster version than this state has.
 pub(super) fn require(state: &State, needed: u8) -> Result<()> {
@@ -24,6 +24,16 @@ pub(super) fn require(state: &State, needed: u8) -> Result<()> {
         "this needs cluster version {needed}, and the cluster has version {version}: upgrade all servers, or remove \
          those that are gone (quorate operator cluster status lists them)"
     )))
+}
+
+/// The most bytes of a command's entry. Only the commands that can carry a large node of ZooKeeper exceed the usual size.
+pub(super) fn max_entry(state: &State, command: &Command) -> usize {
+    match command {
+        Command::ZooKeeper(_) | Command::Restore { .. } if state.cluster_version() >= ISOLATION_VERSION => {
+            crate::codec::MAX_SEALED
+        }
+        _ => limits::MAX_PORTABLE_ENCODING,
+    }
 }
 
 /// Refuses a version from another server. The leader has not checked it, and a server that does not support it would stop.

@@ -37,7 +37,7 @@ use super::refusal::{EncodedResponse, Refusal, TypedResponse};
 use super::table::{self, Row, Table};
 use super::{GROWN, Guard, ISOLATION_VERSION, Key, LogTime, Reply, RequestId, Response, State};
 use crate::codec::{self, Grown, Stored, stored};
-use crate::limits::{KIB, MAX_ANSWERS, MAX_INCARNATIONS, OPEN_REQUESTS, REQUEST_MEMORY};
+use crate::limits::{KIB, MAX_ANSWERS, MAX_INCARNATIONS, MAX_PORTABLE_ENCODING, OPEN_REQUESTS, REQUEST_MEMORY};
 
 /// One life of a writer, from its start to its end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -156,7 +156,7 @@ impl Requests {
         // no room for that, and must have the same digest.
         let margin = if version < super::cluster::FACTS_VERSION { 0 } else { KIB };
         let row = response.clone().encode(version);
-        let fits = codec::seal(&row).is_ok_and(|row| row.len() <= codec::MAX_SEALED - margin);
+        let fits = codec::seal(&row).is_ok_and(|row| row.len() <= MAX_PORTABLE_ENCODING - margin);
         let forgotten = TypedResponse { revision: response.revision, reply: Ok(Reply::Forgotten) };
         self.answers.insert(responses::key(id, guard), if fits { row } else { forgotten.encode(version) });
         if version >= ISOLATION_VERSION {
@@ -245,7 +245,8 @@ mod tests {
 
     #[test]
     fn an_answer_that_nearly_fills_a_row_is_remembered_only_beside_servers_of_format_8() {
-        let large = TypedResponse { revision: 1, reply: Err(Refusal::Legacy("x".repeat(codec::MAX_SEALED - KIB / 2))) };
+        let large =
+            TypedResponse { revision: 1, reply: Err(Refusal::Legacy("x".repeat(MAX_PORTABLE_ENCODING - KIB / 2))) };
         for (version, remembered) in [(8, true), (9, false)] {
             let mut requests = Requests::default();
             admit(&mut requests, id(1, 0, 1), 1);

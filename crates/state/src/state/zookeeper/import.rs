@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::write::{Writer, check_size};
 use super::{Head, Kind, Outcome, Znode, path};
-use crate::limits::MAX_IMPORTED_ZXID;
+use crate::limits::{MAX_IMPORTED_ZXID, MAX_VALUE_CEILING};
 use crate::state::refusal::{InvalidZnode, Refusal, Result};
 use crate::state::{Reply, State, Step};
 
@@ -38,7 +38,7 @@ impl Import {
     fn add(&self, writer: &mut Writer<'_>, path: &str, node: &Znode) -> Result<(), InvalidZnode> {
         let parent = path::parent(path).filter(|_| path::is_valid(path)).ok_or(InvalidZnode::Path)?;
         let parent = Znode::clone(writer.get(parent).ok_or(InvalidZnode::NoParent)?);
-        check_size(node).map_err(|_| InvalidZnode::TooLarge)?;
+        check_size(node, MAX_VALUE_CEILING).map_err(|_| InvalidZnode::TooLarge)?;
         if node.czxid.max(node.mzxid).max(node.pzxid) > self.zxid || node.created >= MAX_IMPORTED_ZXID {
             return Err(InvalidZnode::NewerThanZxid);
         }

@@ -32,7 +32,7 @@ use super::lifecycle::Restoring;
 use super::table::{Row, Table, id};
 use super::{FACTS_VERSION, ISOLATION_VERSION, Key, LogTime, Quota, Reply, State, Step, Subject};
 use crate::codec::stored;
-use crate::limits::{DUE_ZNODES, MAX_ZXID};
+use crate::limits::{DUE_ZNODES, MAX_VALUE_CEILING, MAX_ZNODE_DATA, MAX_ZXID};
 use crate::state::refusal::Result;
 
 pub use acl::{Acl, Credentials, Grant, Identity, Permission};
@@ -66,7 +66,11 @@ pub enum Change {
 impl Change {
     /// See [`Command::first_version`](super::Command::first_version).
     pub(super) fn first_version(&self) -> u8 {
-        if matches!(self, Change::Condemn(_)) { ISOLATION_VERSION } else { FACTS_VERSION }
+        match self {
+            Change::Condemn(_) => ISOLATION_VERSION,
+            Change::Write(batch) if batch.payload_bytes() > MAX_VALUE_CEILING => ISOLATION_VERSION,
+            _ => FACTS_VERSION,
+        }
     }
 }
 
@@ -262,12 +266,13 @@ impl State {
             Space::Full if self.tables_at_ceiling().iter().any(|table| table.id() == id::ZNODES) => Space::Exhausted,
             space => space,
         };
+        let max_data = if self.cluster_version() < ISOLATION_VERSION { MAX_VALUE_CEILING } else { MAX_ZNODE_DATA };
         let namespace = self.zookeeper_mut();
         Ok(Reply::ZooKeeper(match change {
             Change::Open(..) if is_delayed => Outcome::Delayed,
             Change::Open(handshake, quota) => namespace.open(handshake, quota, step)?,
             Change::Resume(handshake) => namespace.resume(handshake, step)?,
-            Change::Write(batch) => namespace.execute(batch, space, step)?,
+            Change::Write(batch) => namespace.execute(batch, space, max_data, step)?,
             Change::Expire { timer, term } => match namespace.session(*timer).filter(|_| *term == step.term) {
                 Some(session) => Outcome::Done { zxid: namespace.close(&session.clone(), step), has_more: false },
                 None => Outcome::Expired,

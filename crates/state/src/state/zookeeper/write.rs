@@ -11,8 +11,7 @@ use super::events::Events;
 use super::nodes::Nodes;
 use super::{Acl, Credentials, Data, Event, EventKind, Kind, Namespace, Outcome, Permission, Stat, Znode, path};
 use crate::limits::{
-    CONTAINER_RESERVE, EPHEMERALS_ABOVE_QUOTA, LOCK_VALUE_ABOVE_QUOTA, MAX_ENTRY, MAX_VALUE_CEILING, MAX_ZNODE_ACL,
-    MAX_ZNODE_GRANTS,
+    CONTAINER_RESERVE, EPHEMERALS_ABOVE_QUOTA, LOCK_VALUE_ABOVE_QUOTA, MAX_ENTRY, MAX_ZNODE_ACL, MAX_ZNODE_GRANTS,
 };
 use crate::state::refusal::Refusal;
 use crate::state::{LogTime, Step};
@@ -153,6 +152,23 @@ impl Space {
     }
 }
 
+impl Batch {
+    /// The bytes of its paths and data.
+    pub(super) fn payload_bytes(&self) -> usize {
+        let bytes = |op: &Op| match op {
+            Op::Create { path, data, .. } | Op::SetData { path, data, .. } => {
+                path.len() + data.as_ref().map_or(0, Bytes::len)
+            }
+            other => other.path().map_or(0, str::len),
+        };
+        let of_request = |request: &Request| match request {
+            Request::Ops(ops) => ops.iter().map(bytes).sum::<usize>(),
+            Request::Close => 0,
+        };
+        self.requests.iter().map(of_request).sum()
+    }
+}
+
 impl Op {
     pub fn path(&self) -> Option<&str> {
         match self {
@@ -177,14 +193,20 @@ impl Op {
 }
 
 impl Namespace {
-    pub(super) fn execute(&mut self, batch: &Batch, space: Space, step: &mut Step<'_>) -> Result<Outcome, Refusal> {
+    pub(super) fn execute(
+        &mut self,
+        batch: &Batch,
+        space: Space,
+        max_data: usize,
+        step: &mut Step<'_>,
+    ) -> Result<Outcome, Refusal> {
         let writes = batch.requests.iter().map_while(|it| if let Request::Ops(ops) = it { Some(ops) } else { None });
         // The state stores the results for a repeat of the entry.
         if writes.clone().map(|ops| 24 + ops.iter().map(Op::result_bytes).sum::<usize>()).sum::<usize>() > MAX_ENTRY {
             return Err(Refusal::MultiResultsTooLarge);
         }
         let Some(session) = self.session(batch.timer).cloned() else { return Ok(Outcome::Expired) };
-        let author = Author { session: session.id, credentials: &batch.credentials, time: batch.time, space };
+        let author = Author { session: session.id, credentials: &batch.credentials, time: batch.time, space, max_data };
         let mut written = self.write(step, |writer| Vec::from_iter(writes.map(|ops| writer.transact(&author, ops))));
         if written.len() < batch.requests.len() {
             written.push(Written { zxid: self.close(&session, step), result: Ok(Vec::new()) });
@@ -199,6 +221,7 @@ struct Author<'a> {
     credentials: &'a Credentials,
     time: u64,
     space: Space,
+    max_data: usize,
 }
 
 /// Changes nodes, one write after the other.
@@ -310,7 +333,7 @@ impl<'a> Writer<'a> {
             // Nothing would enforce such a quota.
             () if parent_path == path::QUOTA => return Err(Code::Unimplemented),
             () if author.space != Space::Free && self.owns_many(&node) => return Err(Code::QuotaExceeded),
-            () => check_size(&node).and(author.space.admits(&node))?,
+            () => check_size(&node, author.max_data).and(author.space.admits(&node))?,
         }
         // Equal lists share their memory.
         let acl = if node.acl == parent.acl { parent.acl.clone() } else { node.acl.clone() };
@@ -364,7 +387,7 @@ impl<'a> Writer<'a> {
         if path == path::CONFIG {
             return Err(Code::BadArguments);
         }
-        check_size(&new)?;
+        check_size(&new, author.max_data)?;
         if new.data_length() + new.acl.bytes() > old.data_length() + old.acl.bytes() {
             author.space.admits(&new)?;
         }
@@ -390,9 +413,9 @@ impl<'a> Writer<'a> {
     }
 }
 
-pub(super) fn check_size(node: &Znode) -> Result<(), Code> {
+pub(super) fn check_size(node: &Znode, max_data: usize) -> Result<(), Code> {
     match () {
-        () if node.data_length() > MAX_VALUE_CEILING => Err(Code::BadArguments),
+        () if node.data_length() > max_data => Err(Code::BadArguments),
         () if node.acl.bytes() > MAX_ZNODE_ACL || node.acl.grants().len() > MAX_ZNODE_GRANTS => Err(Code::InvalidAcl),
         () => Ok(()),
     }
