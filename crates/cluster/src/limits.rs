@@ -627,8 +627,10 @@ pub(crate) const MAX_CAUSE: usize = 500;
 
 /// Bytes of the watches on one server, and of their events. About two million watches fit.
 pub(crate) const WATCH_BYTES: usize = 1024 * MIB;
-/// What a watch takes beside its path, and the steps in which a connection is charged.
+/// What the first watch of a path takes beside that path, and what each further one takes.
 pub(crate) const ZOOKEEPER_WATCH_OVERHEAD: usize = 400;
+pub(crate) const ZOOKEEPER_SHARED_WATCH: usize = 128;
+/// The steps in which a connection is charged.
 pub(crate) const ZOOKEEPER_WATCH_STEP: usize = 16 * KIB;
 /// The handshakes of one address that have presented no token. ZooKeeper allows an address 60 connections.
 pub(crate) const ZOOKEEPER_ANONYMOUS_HANDSHAKES: usize = 64;

@@ -164,7 +164,9 @@ impl Session {
                 Some(event) => table.push(event),
                 None => table.add(path, watches),
             });
-            added.map_err(|_| Error::Busy("the client has used up its share of the memory for watches".into()))
+            added.map_err(|_| {
+                Error::Busy("the client has used up its share of the memory for watches (limits.memory)".into())
+            })
         })?;
         result.map(|()| zxid)
     }

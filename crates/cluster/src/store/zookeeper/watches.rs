@@ -2,6 +2,8 @@
 //!
 //! A watch is set under the table's lock, after the table has reached the state that answers the read. So it gets exactly
 //! the events after that answer. Events wait in the table until their connection takes them.
+//!
+//! A fleet watches the same paths, so the table stores each path once. The oldest connection that watches it pays for it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -86,6 +88,14 @@ impl Memory {
         }
         self.used += bytes;
         Ok(())
+    }
+
+    /// Takes over memory that another connection has paid for. That adds none, so it cannot be refused.
+    fn inherit(&mut self, bytes: usize) {
+        self.used += bytes;
+        while self.used > self.permits.len() * limits::ZOOKEEPER_WATCH_STEP {
+            self.permits.push(self.account.charge(Resource::Watches, limits::ZOOKEEPER_WATCH_STEP));
+        }
     }
 
     fn release(&mut self, bytes: usize) {
@@ -199,8 +209,14 @@ impl Inner {
         let old = self.kinds(id, &path);
         if old == 0 {
             let connection = self.connections.get_mut(&id).ok_or(Code::QuotaExceeded)?;
-            connection.memory.take(watch_bytes(&path))?;
-            connection.paths.insert(path.clone());
+            let known = self.paths.get_key_value(&path);
+            let payer = known.and_then(|(_, watchers)| watchers.keys().next().copied());
+            let taken_over = if payer.is_none_or(|payer| id < payer) { path_bytes(&path) } else { 0 };
+            connection.memory.take(limits::ZOOKEEPER_SHARED_WATCH + taken_over)?;
+            connection.paths.insert(known.map_or(&path, |(shared, _)| shared).clone());
+            if let Some(payer) = payer.and_then(|payer| self.connections.get_mut(&payer)) {
+                payer.memory.release(taken_over);
+            }
             self.len += 1;
         }
         self.recursive += usize::from(added & !old & Watches::RECURSIVE.0 != 0);
@@ -217,13 +233,18 @@ impl Inner {
             return;
         }
         watchers.remove(&id);
-        if watchers.is_empty() {
+        let payer = watchers.keys().next().copied();
+        let handed_over = if payer.is_none_or(|payer| id < payer) { path_bytes(path) } else { 0 };
+        if payer.is_none() {
             self.paths.remove(path);
+        }
+        if let Some(payer) = payer.and_then(|payer| self.connections.get_mut(&payer)) {
+            payer.memory.inherit(handed_over);
         }
         self.len -= 1;
         if let Some(connection) = self.connections.get_mut(&id) {
             connection.paths.remove(path);
-            connection.memory.release(watch_bytes(path));
+            connection.memory.release(limits::ZOOKEEPER_SHARED_WATCH + handed_over);
         }
     }
 
@@ -235,8 +256,8 @@ impl Inner {
     }
 }
 
-fn watch_bytes(path: &Key) -> usize {
-    limits::ZOOKEEPER_WATCH_OVERHEAD + path.as_bytes().len()
+fn path_bytes(path: &Key) -> usize {
+    limits::ZOOKEEPER_WATCH_OVERHEAD - limits::ZOOKEEPER_SHARED_WATCH + path.as_bytes().len()
 }
 
 /// The place of one connection in a table. Dropping it removes its watches.
@@ -321,4 +342,39 @@ impl Locked<'_> {
 
 fn lost() -> Error {
     Error::Busy("its watches have lost events: the client reads too slowly, or this server was far behind".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::budget::{Budgets, Client, Host};
+    use crate::world::real::block_on;
+
+    #[test]
+    fn a_path_is_stored_and_charged_once_whoever_comes_or_leaves() {
+        let run = block_on(async |world| {
+            let budgets = Budgets::new(&world);
+            let path = || Key::from(&[b'/'; 100][..]);
+            let mut table = Inner::default();
+            for id in [2, 3, 1] {
+                let account = budgets.connection().account(Client::Host(Host::new(None, "")));
+                let memory = Memory { account, used: 0, permits: Vec::new() };
+                let connection =
+                    Connection { paths: BTreeSet::new(), events: VecDeque::new(), memory, ready: Arc::default() };
+                table.connections.insert(id, connection);
+                table.add(id, path(), Watches::DATA.0).unwrap();
+            }
+            let stored = table.connections.values().flat_map(|it| &it.paths).chain(table.paths.keys());
+            assert_eq!(BTreeSet::from_iter(stored.map(|path| path.as_bytes().as_ptr())).len(), 1);
+            let charged = |table: &Inner| Vec::from_iter(table.connections.values().map(|it| it.memory.used));
+            assert_eq!(charged(&table), [500, 128, 128]);
+            table.evict(1);
+            assert_eq!(charged(&table), [500, 128]);
+            table.remove(3, &path(), Watches::ANY.0);
+            assert_eq!(charged(&table), [500, 0]);
+            table.remove(2, &path(), Watches::ANY.0);
+            assert_eq!((charged(&table), table.paths.len()), (vec![0, 0], 0));
+        });
+        run.unwrap();
+    }
 }
