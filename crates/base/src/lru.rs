@@ -49,6 +49,10 @@ impl<K: Ord, V> Lru<K, V> {
         self.entries.get(key).map(|entry| &entry.value)
     }
 
+    pub fn keys(&self) -> impl Iterator<Item = &K> {
+        self.entries.keys().map(|key| &**key)
+    }
+
     /// Returns the replaced and the evicted values. A value above the whole bound evicts only itself.
     pub fn insert(&mut self, key: K, value: V, weight: usize) -> Vec<V> {
         let mut gone = Vec::from_iter(self.remove(&key));

@@ -1,6 +1,7 @@
 //! A cache of the keys at a few earlier revisions. Kubernetes reads all pages of a list at the revision of the first.
 //!
-//! A revision never has two contents, also not after a restore. So an entry cannot become wrong.
+//! A revision never has two contents, also not after a restore. So an entry cannot become wrong. A missing
+//! revision is derived from the nearest known one, so its cost does not grow with its age.
 
 use crate::limits;
 use crate::lru::Lru;
@@ -24,16 +25,28 @@ impl Snapshots {
         Snapshots { world: world.clone(), cached: Mutex::new(Lru::counting(limits::ETCD_SNAPSHOTS)) }
     }
 
-    /// The keys at a revision. `None` if that would undo more than `most` changes, or the history lacks them.
+    /// The keys at a revision. `None` if that would visit more than `most` changes, or the history lacks them.
     pub fn get(&self, keys: &KeySpace, revision: u64, most: usize) -> Option<Snapshot> {
         let cached = self.lock().get(&revision).map(|cached| cached.snapshot.clone());
-        let is_near = || most >= keys.history().len() || keys.history().after(revision).nth(most).is_none();
-        let snapshot = cached.or_else(|| is_near().then(|| keys.snapshot_at(revision))?)?;
+        let snapshot = cached.or_else(|| self.derive(keys, revision, most))?;
         let evicted =
             self.lock().insert(revision, Cached { snapshot: snapshot.clone(), used: self.world.clock.now() }, 0);
         // Freeing its rows can take a while, so it comes after the lock.
         drop(evicted);
         Some(snapshot)
+    }
+
+    fn derive(&self, keys: &KeySpace, revision: u64, most: usize) -> Option<Snapshot> {
+        let history = keys.history();
+        let (base, snapshot) = {
+            let all = self.lock();
+            let cached = all.keys().copied().filter(|base| (history.floor()..keys.revision()).contains(base));
+            let base = cached.chain([keys.revision()]).min_by_key(|base| base.abs_diff(revision))?;
+            (base, all.peek(&base).map_or_else(|| keys.snapshot(), |cached| cached.snapshot.clone()))
+        };
+        let mut between = history.after(base.min(revision)).take_while(|change| change.revision <= base.max(revision));
+        let is_near = most >= history.len() || between.nth(most).is_none();
+        is_near.then(|| keys.snapshot_from((base, snapshot), revision))?
     }
 
     pub fn evict(&self) {

@@ -249,11 +249,31 @@ impl KeySpace {
 
     /// The keys as they were, if the history reaches back that far. The cost grows with the changes since.
     pub fn snapshot_at(&self, revision: u64) -> Option<Snapshot> {
-        (self.history.floor()..=self.revision()).contains(&revision).then(|| {
-            let mut rows = self.rows.clone();
-            self.history.undo(&mut rows, |_| true, revision);
-            Snapshot(rows)
-        })
+        self.snapshot_from((self.revision(), self.snapshot()), revision)
+    }
+
+    /// The same from the keys at another revision. The cost grows with the changes between the two.
+    pub fn snapshot_from(&self, (base, Snapshot(mut rows)): (u64, Snapshot), revision: u64) -> Option<Snapshot> {
+        let known = self.history.floor()..=self.revision();
+        if !known.contains(&base) || !known.contains(&revision) {
+            return None;
+        }
+        let mut differing = BTreeMap::new();
+        for change in self.history.after(base.min(revision)).take_while(|change| change.revision <= base.max(revision))
+        {
+            if base < revision {
+                differing.insert(&change.key, &change.after);
+            } else if change.before.as_ref().is_none_or(|row| row.mod_revision <= revision) {
+                differing.entry(&change.key).or_insert(&change.before);
+            }
+        }
+        for (key, row) in differing {
+            match row {
+                Some(row) => rows.insert(key.clone(), row.clone()),
+                None => rows.remove(key.as_bytes()),
+            };
+        }
+        Some(Snapshot(rows))
     }
 
     fn head(&self) -> Head {

@@ -140,6 +140,11 @@ proptest! {
             prop_assert!(all.iter().all(|(key, _)| key.as_bytes().starts_with(range.common_prefix())));
             let count = all.len() as u64;
             let page = Page { rows: all.into_iter().take(limit as usize).collect(), more: count > limit, count };
+            let then = state.etcd().snapshot_at(revision).unwrap();
+            for base in (1..=state.etcd().revision()).step_by(5) {
+                let derived = state.etcd().snapshot_from((base, state.etcd().snapshot_at(base).unwrap()), revision);
+                prop_assert_eq!(derived.unwrap().digest(), then.digest());
+            }
             let found = read(&state, Query { range: range.clone(), limit: Some(limit), ..at(revision) });
             prop_assert_eq!(found, if revision < model.compacted { Err(Refusal::Compacted) } else { Ok(page) });
         }
