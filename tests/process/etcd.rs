@@ -1,6 +1,7 @@
 //! etcd's API on a real agent, through its JSON gateway. `tests/programs/run etcd` compares it with a real etcd.
 
 mod grpc;
+mod lists;
 mod locks;
 mod maintenance;
 

@@ -101,6 +101,14 @@ impl Grpc {
         }
     }
 
+    /// Waits for the beginning of a response.
+    pub fn wait_for_data(&mut self, stream: u32) {
+        while !self.received.contains_key(&stream) {
+            assert!(!self.ended.contains(&stream), "the call has failed");
+            self.read();
+        }
+    }
+
     /// The first answer to one message.
     pub fn call(&mut self, name: &str, message: &[u8]) -> Option<Vec<u8>> {
         let stream = self.begin(name);

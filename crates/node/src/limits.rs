@@ -21,6 +21,9 @@ pub const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// An HTTP connection is closed if it transfers nothing for this long, between two requests or while an answer is sent.
 /// Far above the idle time of clients' connection pools (90 s in Go), so that the client closes first.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+/// A client must read a streamed list within this time, because the list keeps replaced rows in memory. That is enough
+/// for 7 GB at 100 Mbit/s.
+pub(crate) const LIST_TIMEOUT: Duration = Duration::from_secs(600);
 /// Query parameters of one request. The API has about forty names, and some can repeat.
 pub const MAX_PARAMETERS: usize = 256;
 /// Entries of one page (`?limit=`). The server finds the end of a page before it sends the first byte.
@@ -231,6 +234,12 @@ pub(crate) const ETCD_ROW_BYTES: usize = 320;
 pub(crate) const ETCD_ANSWER: usize = i32::MAX as usize;
 /// An answer above this size is encoded on another thread.
 pub(crate) const ETCD_LONG_ANSWER: usize = 2 * MIB;
+/// A larger list of keys is sent in chunks.
+pub(crate) const ETCD_WHOLE_LIST: usize = 256 * KIB;
+/// What the values in a result count at most, because only a few of its chunks exist at a time. Two of the largest fit.
+pub(crate) const ETCD_CHUNKED_VALUES: usize = 4 * MIB;
+/// Rows of a list that are measured before other tasks get a turn.
+pub(crate) const ETCD_MEASURED_ROWS: usize = 2_048;
 /// Renewals of one stream that are under way.
 pub(crate) const ETCD_RENEWALS: usize = 64;
 /// Those of all streams. Beyond it, a stream has one at a time, because reads wait behind them on the link to the leader.

@@ -1,33 +1,58 @@
-//! The service KV. Every call but a compaction becomes a transaction of the state.
+//! The service KV. Every call but a compaction and a plain range becomes a transaction of the state.
 
 use std::vec;
 
+use axum::body::Body;
 use bytes::Bytes;
+use http::Response;
 
 use super::messages::{
     self, CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderOnly, KeyValue, PutRequest, PutResponse,
     RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 use super::status::{self, Code, Status};
-use super::transport::Answer;
-use super::{Call, delay};
-use crate::budget::Permit;
+use super::transport::{Answer, Format};
+use super::{Call, chunked, delay};
+use crate::budget::{Permit, Resource};
 use crate::limits;
 use crate::state::Key;
 use crate::state::etcd::{
-    Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Page, Put, Query, Relation, Sort, Target, Txn,
+    Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Page, Put, Query, Relation, Scan, Sort, Target, Txn,
 };
 use crate::store::Consistency;
 use crate::store::etcd::Transacted;
 
-pub(super) async fn range(call: &Call, request: RangeRequest) -> Result<Answer<RangeResponse>, Status> {
+pub(super) async fn range(call: &Call, format: Format, request: RangeRequest) -> Result<Response<Body>, Status> {
     // It would wait until its client has no time left for another server.
     if !request.serializable && call.service.context.diversion().is_some() {
         return Err(status::LAGGING);
     }
+    let query = query(&request)?;
+    if !Scan::supports(&query) {
+        return Box::pin(sorted_range(call, format, request)).await;
+    }
+    let consistency = if request.serializable { Consistency::Stale } else { Consistency::Default };
+    let (scan, revision) = call.service.keys.scan(&call.caller, query, consistency).await?;
+    let header = call.service.header(revision);
+    let head = RangeResponse { header, kvs: Vec::new(), more: scan.more, count: scan.count.cast_signed() };
+    let keys_only = request.keys_only;
+    let most = call.service.world.entropy.portion(limits::ETCD_WHOLE_LIST);
+    let size = scan.rows().try_fold(0, |size, (key, row)| {
+        Some(size + key_size(key) + if keys_only { 0 } else { value_size(row) }).filter(|size| *size <= most)
+    });
+    let Some(permit) = size.and_then(|size| call.account.try_acquire(Resource::Answers, size)) else {
+        return Box::pin(chunked::respond_with_scan(call, format, head, scan, keys_only)).await;
+    };
+    let kvs = scan.rows().map(|(key, row)| listed(key, row, keys_only)).collect();
+    format.answer(call, Answer(RangeResponse { kvs, ..head }, Some(permit))).await
+}
+
+/// A range that is sorted or filtered needs all its rows first.
+async fn sorted_range(call: &Call, format: Format, request: RangeRequest) -> Result<Response<Body>, Status> {
     let (header, done, permit) =
         one(call, RequestOp { request_range: Some(request.into()), ..RequestOp::default() }).await?;
-    Ok(Answer(RangeResponse { header, ..done.response_range.unwrap_or_default() }, permit))
+    chunked::respond(format, call, Answer(RangeResponse { header, ..done.response_range.unwrap_or_default() }, permit))
+        .await
 }
 
 pub(super) async fn put(call: &Call, request: PutRequest) -> Result<Answer<PutResponse>, Status> {
@@ -63,7 +88,7 @@ async fn transact(call: &Call, request: &TxnRequest) -> Result<Answer<TxnRespons
     let consistency = consistency(request);
     let is_keys_only = |own: &RequestOp| own.request_range.as_ref().is_some_and(|range| range.keys_only);
     let has_values = !request.success.iter().chain(&request.failure).all(is_keys_only);
-    let size = |results: &[OpResult]| results.iter().map(|result| answer_size(result, has_values)).sum();
+    let size = |results: &[OpResult]| answer_size(results, has_values);
     let (Transacted { revision, results }, permit) =
         call.service.keys.transact_charged_typed((&call.caller, &call.account), txn, consistency, &size).await?;
     let mut results = results.into_iter();
@@ -72,19 +97,30 @@ async fn transact(call: &Call, request: &TxnRequest) -> Result<Answer<TxnRespons
     Ok(Answer(TxnResponse { header: call.service.header(revision), ..done.unwrap_or_default() }, Some(permit)))
 }
 
-/// The memory of a result until it is sent. Base64 makes bytes larger by a third.
-fn answer_size(result: &OpResult, has_values: bool) -> usize {
-    let size = |key: usize, row: &KeyRow| {
-        limits::ETCD_ROW_BYTES + 3 * key + if has_values { row.value.len() / 3 * 4 } else { 0 }
-    };
-    limits::ETCD_ROW_BYTES
-        + match result {
+/// The memory of results until they are sent. They share their values with the state until a chunk copies them.
+fn answer_size(results: &[OpResult], has_values: bool) -> usize {
+    let mut keys = results.len() * limits::ETCD_ROW_BYTES;
+    let mut values = 0;
+    for result in results {
+        match result {
             OpResult::Range { page: Page { rows, .. }, .. } | OpResult::Delete { old: rows, .. } => {
-                rows.iter().map(|(key, row)| size(key.as_bytes().len(), row)).sum()
+                keys += rows.iter().map(|(key, _)| key_size(key)).sum::<usize>();
+                values += rows.iter().map(|(_, row)| value_size(row)).sum::<usize>();
             }
-            OpResult::Put { old, .. } => old.as_ref().map_or(0, |row| size(0, row)),
-            OpResult::Txn { .. } => 0,
+            OpResult::Put { old, .. } => values += old.as_deref().map_or(0, value_size),
+            OpResult::Txn { .. } => {}
         }
+    }
+    keys + if has_values { values.min(limits::ETCD_CHUNKED_VALUES) } else { 0 }
+}
+
+pub(super) fn key_size(key: &Key) -> usize {
+    limits::ETCD_ROW_BYTES + 3 * key.as_bytes().len()
+}
+
+/// Base64 makes bytes larger by a third.
+pub(super) fn value_size(row: &KeyRow) -> usize {
+    row.value.len() / 3 * 4
 }
 
 pub(super) async fn compact(call: &Call, request: CompactionRequest) -> Result<HeaderOnly, Status> {
@@ -193,8 +229,7 @@ fn response(
     match result {
         OpResult::Range { revision, page } => {
             let keys_only = request.request_range.as_ref().is_some_and(|range| range.keys_only);
-            let mut kvs = Vec::from_iter(page.rows.iter().map(|(key, row)| key_value(key.as_bytes(), row)));
-            kvs.iter_mut().filter(|_| keys_only).for_each(|kv| kv.value.clear());
+            let kvs = page.rows.iter().map(|(key, row)| listed(key, row, keys_only)).collect();
             let (more, count) = (page.more, page.count.cast_signed());
             done.response_range = Some(RangeResponse { header: header(revision), kvs, more, count });
         }
@@ -215,6 +250,13 @@ fn response(
         }
     }
     done
+}
+
+pub(super) fn listed(key: &Key, row: &KeyRow, keys_only: bool) -> KeyValue {
+    match keys_only {
+        true => key_value(key.as_bytes(), &KeyRow { value: Bytes::new(), ..*row }),
+        false => key_value(key.as_bytes(), row),
+    }
 }
 
 pub(super) fn key_value(key: &[u8], row: &KeyRow) -> KeyValue {

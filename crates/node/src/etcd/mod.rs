@@ -5,6 +5,7 @@
 //! Start with the table of calls in `router.rs`. `requests.rs` and `transport.rs` have what differs between gRPC and JSON.
 //! The handlers are in one file for each service, such as `kv.rs`.
 
+mod chunked;
 pub mod client;
 mod cluster;
 mod delay;

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::requests::{self, DecodedSize, Requests};
 use super::status::{self, Code, Status};
 use super::transport::{Format, GRPC};
-use super::{Call, Service, cluster, election, health, kv, lease, lock, maintenance, metrics, watch};
+use super::{Call, Service, chunked, cluster, election, health, kv, lease, lock, maintenance, metrics, watch};
 use crate::acl::{Access, Right};
 use crate::api::metrics::PROMETHEUS;
 use crate::budget::Resource;
@@ -61,6 +61,9 @@ macro_rules! unary {
         unary!($name, $gateway, $handler, requests::FLAT)
     };
     ($name:literal, $gateway:expr, $handler:path, $decoded_size:expr) => {
+        unary!($name, $gateway, $handler, $decoded_size, Format::answer)
+    };
+    ($name:literal, $gateway:expr, $handler:path, $decoded_size:expr, $respond:path) => {
         Route {
             name: $name,
             gateway: &$gateway,
@@ -68,7 +71,7 @@ macro_rules! unary {
             handler: Handler::Unary(|call, mut requests| {
                 Box::pin(async move {
                     let answer = $handler(call, requests.one(call).await?).await?;
-                    requests.format.answer(call, answer.into()).await
+                    $respond(requests.format, call, answer.into()).await
                 })
             }),
         }
@@ -93,10 +96,17 @@ macro_rules! streamed {
 }
 
 pub(super) static ROUTES: [Route; 30] = [
-    unary!("KV/Range", ["kv/range"], kv::range),
+    Route {
+        name: "KV/Range",
+        gateway: &["kv/range"],
+        decoded_size: requests::FLAT,
+        handler: Handler::Unary(|call, mut requests| {
+            Box::pin(async move { kv::range(call, requests.format, requests.one(call).await?).await })
+        }),
+    },
     unary!("KV/Put", ["kv/put"], kv::put),
-    unary!("KV/Txn", ["kv/txn"], kv::txn, requests::TXN),
-    unary!("KV/DeleteRange", ["kv/deleterange"], kv::delete_range),
+    unary!("KV/Txn", ["kv/txn"], kv::txn, requests::TXN, chunked::respond),
+    unary!("KV/DeleteRange", ["kv/deleterange"], kv::delete_range, requests::FLAT, chunked::respond),
     unary!("KV/Compact", ["kv/compaction"], kv::compact),
     Route {
         name: "Watch/Watch",

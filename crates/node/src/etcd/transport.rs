@@ -4,6 +4,8 @@
 //! message, and wraps those of a stream in `{"result": …}`.
 
 use std::convert::Infallible;
+use std::future::poll_fn;
+use std::task::Poll;
 
 use axum::body::Body;
 use bytes::{BufMut, Bytes};
@@ -23,12 +25,15 @@ use crate::budget::{Permit, Resource};
 use crate::error::Error;
 use crate::limits;
 use crate::serve::body::with_permit;
+use crate::serve::list_timeout;
 
 pub(super) const GRPC: &str = "application/grpc";
 pub(super) const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 pub(super) const GRPC_MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 /// A flag for compression, and the length.
 pub(super) const PREFIX: usize = 5;
+pub(super) const TOO_LONG: Status =
+    Status::fixed(Code::ResourceExhausted, "the answer is larger than 2 GiB: read it with a limit");
 
 pub(super) trait Message: prost::Message + Json + 'static {}
 impl<M: prost::Message + Json + 'static> Message for M {}
@@ -82,6 +87,13 @@ impl Format {
             Format::Json => Body::from(bytes),
             Format::Grpc => body(stream::iter([Frame::data(bytes), Frame::trailers(trailers(None))])),
         })
+    }
+
+    /// The same for one message in several frames. No status can follow a part of a message, so a timeout resets the stream.
+    pub fn respond_in_chunks(self, call: &Call, chunks: BoxStream<'static, Frame<Bytes>>) -> Response<Body> {
+        let last = (self == Format::Grpc).then(|| Frame::trailers(trailers(None)));
+        let frames = chunks.chain(stream::iter(last)).map(Ok).boxed();
+        self.respond(Body::new(StreamBody::new(list_timeout::bounded(&call.service.world, frames))))
     }
 
     /// The answer of a call with many messages. It ends with the first error, at the deadline, or if it is
@@ -172,7 +184,7 @@ impl Format {
             }
         };
         if length > limits::ETCD_ANSWER {
-            return Err(Status::new(Code::ResourceExhausted, "the answer is larger than 2 GiB: read it with a limit"));
+            return Err(TOO_LONG);
         }
         Ok(length)
     }
@@ -220,4 +232,17 @@ fn trailers(status: Option<&Status>) -> HeaderMap {
     let message = HeaderValue::try_from(utf8_percent_encode(message, ESCAPED).to_string());
     trailers.extend(message.ok().map(|message| (GRPC_MESSAGE, message)));
     trailers
+}
+
+/// Lets other tasks run, while a call goes through a long history or a long list.
+pub(super) async fn yield_now() {
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
 }

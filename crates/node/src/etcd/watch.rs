@@ -7,9 +7,7 @@
 //! Start with [`Watches::next`].
 
 use std::collections::{BTreeMap, VecDeque};
-use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::Poll;
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -23,7 +21,7 @@ use super::messages::{self, KeyValue, WatchCreateRequest, WatchRequest, WatchRes
 use super::metrics::OpenWatch;
 use super::requests::Requests;
 use super::status::{self, Code, Status};
-use super::transport::Format;
+use super::transport::{Format, yield_now};
 use super::{Call, Service};
 use crate::budget::{Permit, Resource};
 use crate::limits;
@@ -368,17 +366,4 @@ fn canceled(service: &Service, watch_id: i64, status: &Status) -> WatchResponse 
         cancel_reason,
         ..WatchResponse::default()
     }
-}
-
-/// Lets other tasks run, while a watch goes through a long history.
-async fn yield_now() {
-    let mut has_yielded = false;
-    poll_fn(|cx| {
-        if std::mem::replace(&mut has_yielded, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }

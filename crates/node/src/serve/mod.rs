@@ -13,6 +13,7 @@ mod cork;
 pub(crate) mod dial;
 mod http2;
 mod implicit_token;
+pub(crate) mod list_timeout;
 mod patience;
 mod port;
 mod rejections;

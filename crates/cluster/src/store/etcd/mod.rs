@@ -19,7 +19,9 @@ use crate::acl::{self, Access, Denied};
 use crate::budget::{Account, Permit, Resource};
 use crate::error::Error;
 use crate::limits;
-use crate::state::etcd::{Change, Executed, Invalid, KeyRange, KeySpace, OpResult, Refusal, Snapshot, Txn};
+use crate::state::etcd::{
+    Change, End, Executed, Invalid, KeyRange, KeySpace, Op, OpResult, Query, Refusal, Scan, Snapshot, Txn,
+};
 use crate::state::{Command, Reply};
 use crate::store::WriteError;
 
@@ -203,6 +205,42 @@ impl EtcdStore {
             _ => self.in_background(keys.clone(), move |_, past| past(revision).map(|rows| rows.digest())).await?,
         };
         Ok(Hashed { hash: digest.ok_or(EtcdError::Refused(Refusal::Compacted))?.0 as u32, revision, compacted })
+    }
+
+    /// Begins a read that [`Scan::supports`], and returns the newest revision with it.
+    ///
+    /// # Errors
+    /// It is invalid or refused, a right is missing, or there is no leader for this consistency.
+    pub async fn scan(
+        &self,
+        caller: &Caller,
+        query: Query,
+        consistency: Consistency,
+    ) -> Result<(Scan, u64), EtcdError> {
+        let txn = Txn::of(Op::Range(query.clone()));
+        txn.check_within(self.max_operations).map_err(EtcdError::Invalid)?;
+        let view = self.authorized.look(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
+        let keys = view.state.etcd();
+        self.permit(caller, &view.state, |rights| acl::etcd::permit_txn(keys, rights, &txn))?;
+        let newest = keys.revision();
+        let snapshot = match query.revision.filter(|revision| *revision != newest) {
+            Some(revision) => Box::pin(self.earlier(keys, &query.range, revision)).await?,
+            None => keys.snapshot(),
+        };
+        Ok((Scan::new(snapshot, query), newest))
+    }
+
+    /// Keys in which a range is as it was at a revision.
+    async fn earlier(&self, keys: &KeySpace, range: &KeyRange, revision: u64) -> Result<Snapshot, EtcdError> {
+        keys.check_readable(revision).map_err(EtcdError::Refused)?;
+        if range.end == End::Single && keys.get(&range.from).is_some_and(|row| row.mod_revision <= revision) {
+            return Ok(keys.snapshot());
+        }
+        let snapshot = match self.snapshots.get(keys, revision, limits::ETCD_NEAR_PAST) {
+            None => self.in_background(keys.clone(), move |_, past| past(revision)).await?,
+            near => near,
+        };
+        snapshot.ok_or(EtcdError::Refused(Refusal::Compacted))
     }
 
     async fn read(&self, caller: &Caller, txn: &Txn, consistency: Consistency) -> Result<Transacted, EtcdError> {

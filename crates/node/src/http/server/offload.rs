@@ -5,12 +5,13 @@
 use std::sync::Arc;
 
 use axum::body::Body;
-use futures_util::stream;
+use futures_util::{TryStreamExt, stream};
 use tokio::sync::Semaphore;
 
 use super::reply::Failure;
 use crate::error::Error;
 use crate::limits;
+use crate::serve::list_timeout;
 use crate::world::{TaskLost, World};
 
 pub fn busy() -> Error {
@@ -48,13 +49,15 @@ impl Offload {
     /// A body of chunks. Each chunk is made after the client has taken the one before.
     pub fn body(&self, chunks: impl Iterator<Item = Vec<u8>> + Send + 'static) -> Body {
         let offload = self.clone();
-        Body::from_stream(stream::try_unfold(chunks, move |mut chunks| {
+        let chunks = stream::try_unfold(chunks, move |mut chunks| {
             let offload = offload.clone();
             async move {
                 let turn = offload.turns.clone().acquire_owned().await;
                 offload.in_turn(turn, move || chunks.next().map(|chunk| (chunk, chunks))).await
             }
-        }))
+        });
+        let chunks = chunks.map_err(|lost| Error::Retry(lost.to_string()));
+        Body::from_stream(list_timeout::bounded(&self.world, Box::pin(chunks)))
     }
 
     /// The turn lasts as long as the work, also if the client leaves.

@@ -145,13 +145,19 @@ impl KeySpace {
             }
         }
         planned.iter().try_for_each(|step| match step {
-            Planned::Do(Op::Range(Query { revision: Some(revision), .. })) => match *revision {
-                future if future > self.revision() => Err(Refusal::FutureRevision),
-                old if old < self.compacted().min(self.revision()) => Err(Refusal::Compacted),
-                _ => Ok(()),
-            },
+            Planned::Do(Op::Range(Query { revision: Some(revision), .. })) => self.check_readable(*revision),
             _ => Ok(()),
         })
+    }
+
+    /// # Errors
+    /// The revision is compacted or in the future.
+    pub fn check_readable(&self, revision: u64) -> Result<(), Refusal> {
+        match revision {
+            future if future > self.revision() => Err(Refusal::FutureRevision),
+            old if old < self.compacted().min(self.revision()) => Err(Refusal::Compacted),
+            _ => Ok(()),
+        }
     }
 }
 

@@ -10,6 +10,7 @@ mod execute;
 mod lease;
 mod range;
 mod retention;
+mod scan;
 #[cfg(test)]
 mod tests;
 mod txn;
@@ -37,6 +38,7 @@ use crate::state::refusal::{self, InvalidEtcdKey, Result};
 pub use execute::{Executed, OpResult};
 pub use lease::Lease;
 pub use range::{End, KeyRange, Page, Query, Snapshot, Sort};
+pub use scan::Scan;
 pub use txn::{Block, Compare, Invalid, Op, Put, Relation, Target, Txn};
 
 /// The row of a key.

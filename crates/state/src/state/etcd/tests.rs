@@ -145,6 +145,15 @@ proptest! {
                 let derived = state.etcd().snapshot_from((base, state.etcd().snapshot_at(base).unwrap()), revision);
                 prop_assert_eq!(derived.unwrap().digest(), then.digest());
             }
+            let mut scan = Scan::new(then, Query { limit: Some(limit), ..Query::all(range.clone()) });
+            let mut rows = Vec::new();
+            while !scan.is_finished() {
+                scan.advance(&mut |key, row| {
+                    rows.push((key.clone(), Arc::new(row.clone())));
+                    rows.len() % 2 == 0
+                });
+            }
+            prop_assert_eq!(&Page { rows, more: scan.more, count: scan.count }, &page);
             let found = read(&state, Query { range: range.clone(), limit: Some(limit), ..at(revision) });
             prop_assert_eq!(found, if revision < model.compacted { Err(Refusal::Compacted) } else { Ok(page) });
         }
