@@ -40,6 +40,21 @@ fn a_burst_of_renewals_or_of_new_watches_is_answered_whole() {
 }
 
 #[test]
+fn a_connection_with_a_stream_for_each_of_many_watches_can_still_write() {
+    let etcd = Etcd::start(&[]);
+    let mut client = Grpc::open(etcd.port, "");
+    client.call("KV/Put", &put(b"k", 1)).unwrap();
+    let streams = Vec::from_iter((0..4_200_u32).map(|key| {
+        let stream = client.begin("Watch/Watch");
+        client.send(stream, &watch(&key.to_be_bytes()));
+        stream
+    }));
+    assert!(streams.iter().all(|stream| client.message(*stream).is_some()));
+    client.call("KV/Put", &put(&4_199_u32.to_be_bytes(), 9)).unwrap();
+    assert!(client.message(streams[4_199]).unwrap().ends_with(&[7; 9]));
+}
+
+#[test]
 fn canceled_watches_keep_no_waits_although_their_client_does_not_read() {
     let etcd = Etcd::start(&[]);
     let mut client = Grpc::open(etcd.port, "");

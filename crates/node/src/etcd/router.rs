@@ -200,22 +200,28 @@ impl Answers for Router {
 
     async fn answer(&self, request: Request<Body>, client: Client) -> Response<Body> {
         let (service, (head, body)) = (&self.service, request.into_parts());
-        if let Some(why) = browser::refused(&head.method, &head.headers, client.loopback, &service.allowed_hosts) {
+        let refused = browser::refused(&head.method, &head.headers, client.loopback, &service.allowed_hosts);
+        let call = self.call(&head, client);
+        if let Some(why) = refused {
             let response = Response::builder().status(StatusCode::FORBIDDEN).header(X_CONTENT_TYPE_OPTIONS, "nosniff");
-            return response.header(CONTENT_TYPE, "text/plain; charset=utf-8").body(why.into()).unwrap_or_default();
+            let response = response.header(CONTENT_TYPE, "text/plain; charset=utf-8");
+            return charged_refusal(&call, response.body(why.into()).unwrap_or_default());
         }
         let is_grpc = head.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(GRPC.as_bytes()));
         let format = if is_grpc { Format::Grpc } else { Format::Json };
         let Some(place) = find(format, head.uri.path()).filter(|_| head.method == Method::POST) else {
-            return Box::pin(self.other(format, &head, client)).await;
+            return match call.account.acquire_now(Resource::Streams, 1) {
+                Ok(open) => holding(Box::pin(self.other(format, &head, &call)).await, open).map(Body::new),
+                Err(busy) => charged_refusal(&call, format.refuse(&busy.into())),
+            };
         };
         let call = match requests::timeout(&head.headers) {
             Ok(timeout) => Call {
                 deadline: timeout.map(|timeout| service.world.clock.now() + timeout),
                 awaits_changes: ROUTES[place].awaits_changes(),
-                ..self.call(&head, client)
+                ..call
             },
-            Err(status) => return format.refuse(&status),
+            Err(status) => return charged_refusal(&call, format.refuse(&status)),
         };
         // The record of a stream is written when it begins.
         let audited = service.context.audit(&call.caller, head.method.as_str(), || head.uri.path().into());
@@ -231,7 +237,7 @@ impl Answers for Router {
         if let Some(audited) = audited {
             audited.end(answer.as_ref().map_or_else(Status::http, |_| StatusCode::OK).as_u16());
         }
-        answer.unwrap_or_else(|status| format.refuse(&status))
+        answer.unwrap_or_else(|status| charged_refusal(&call, format.refuse(&status)))
     }
 }
 
@@ -256,19 +262,27 @@ impl Router {
     }
 
     /// Answers what is no call.
-    async fn other(&self, format: Format, head: &Parts, client: Client) -> Response<Body> {
+    async fn other(&self, format: Format, head: &Parts, call: &Call) -> Response<Body> {
         let (status, document) = match (head.uri.path(), health::needs_leader(&head.uri)) {
             (_, Some(needs_leader)) => health::probe(&self.service, needs_leader).await,
             ("/version", _) => (
                 StatusCode::OK,
                 json!({"etcdserver": maintenance::VERSION, "etcdcluster": maintenance::CLUSTER_VERSION}),
             ),
-            ("/metrics", _) => return metrics_page(&self.call(head, client), head).await,
+            ("/metrics", _) => return metrics_page(call, head).await,
             (path, _) if find(format, path).is_some() => (StatusCode::METHOD_NOT_ALLOWED, json!({"error": "use POST"})),
             (path, _) => return format.refuse(&unimplemented(path)),
         };
         let response = Response::builder().status(status).header(CONTENT_TYPE, "application/json");
         response.body(document.to_string().into()).unwrap_or_default()
+    }
+}
+
+/// An unread body keeps its stream open. So beyond its share of streams, a client gets only the status.
+fn charged_refusal(call: &Call, response: Response<Body>) -> Response<Body> {
+    match call.account.try_acquire(Resource::Streams, 1) {
+        Some(open) => holding(response, open).map(Body::new),
+        None => response.map(|_| Body::empty()),
     }
 }
 
