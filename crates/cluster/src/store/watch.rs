@@ -41,6 +41,8 @@ struct Inner {
     told: u64,
     /// The same in the revisions of etcd's key space. Waits for its keys count in these.
     told_etcd: u64,
+    /// The same with the publication that is under way.
+    newest_etcd: u64,
     /// Counts the publications.
     round: u64,
 }
@@ -68,10 +70,13 @@ struct Waiter {
     first: AtomicU64,
     /// The last publication that has woken it.
     round: AtomicU64,
+    /// etcd's revision after that publication, or at the registration.
+    woken_at_etcd: AtomicU64,
 }
 
 impl Waiter {
-    fn hear(&self, revision: u64) {
+    fn hear(&self, revision: u64, etcd: u64) {
+        self.woken_at_etcd.store(etcd, Relaxed);
         if self.first.load(Relaxed) == 0 {
             self.first.store(revision, Relaxed);
         }
@@ -120,7 +125,9 @@ impl WatchIndex {
         inner.next_id += 1;
         let id = inner.next_id;
         let since = inner.told_of(scope.subject()).into();
-        let waiter = Arc::new(Waiter { changed: Notify::new(), since, first: 0.into(), round: 0.into() });
+        let woken_at_etcd = inner.told_etcd.into();
+        let waiter =
+            Arc::new(Waiter { changed: Notify::new(), since, first: 0.into(), round: 0.into(), woken_at_etcd });
         let waiting = inner.subjects.entry(scope.subject()).or_default();
         match &scope {
             Scope::Key(_, key) => waiting.keys.entry(key.clone()).or_default().insert(id, waiter.clone()),
@@ -216,11 +223,11 @@ impl Scope {
 }
 
 impl Waiting {
-    fn wake(&self, Touched { subject, key, .. }: &Touched, revision: u64, round: u64) {
+    fn wake(&self, Touched { subject, key, .. }: &Touched, revision: u64, round: u64, etcd: u64) {
         // The waits of one scope wake together, and once in a round. So many keys do not multiply with many waits.
         let wake = |waits: &Waits| {
             let asleep = waits.values().take_while(|waiter| waiter.round.swap(round, Relaxed) != round);
-            asleep.for_each(|waiter| waiter.hear(revision));
+            asleep.for_each(|waiter| waiter.hear(revision, etcd));
         };
         if let Some(waits) = self.keys.get(key) {
             wake(waits);
@@ -252,7 +259,7 @@ impl Inner {
         if let Some(waiting) = self.subjects.get(&change.subject.watched()) {
             // A change does not say which of etcd's revisions it has. It is not before the first new one.
             let revision = if change.subject == Subject::Etcd { self.told_etcd + 1 } else { change.revision };
-            waiting.wake(change, revision, self.round);
+            waiting.wake(change, revision, self.round, self.newest_etcd);
         }
     }
 
@@ -271,7 +278,7 @@ impl Inner {
     fn wake_all(&self) {
         for (subject, waiting) in &self.subjects {
             let waiters = waiting.keys.values().chain(waiting.prefixes.values()).flat_map(BTreeMap::values);
-            waiters.for_each(|waiter| waiter.hear(self.told_of(*subject) + 1));
+            waiters.for_each(|waiter| waiter.hear(self.told_of(*subject) + 1, self.newest_etcd));
         }
     }
 
@@ -290,6 +297,7 @@ impl Inner {
 impl Observer for WatchIndex {
     fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>) {
         let mut inner = self.lock();
+        inner.newest_etcd = view.state.etcd().revision();
         match touched {
             Some([]) => {}
             Some(touched) => {
@@ -340,6 +348,12 @@ impl Wait {
         let later = inner.recent.changes.iter().rev().take_while(|change| change.revision > after);
         let keys = later.filter(|change| self.scope.holds(change)).map(|change| change.key.clone());
         (inner.recent.since <= after).then(|| keys.collect())
+    }
+
+    /// Two of etcd's revisions: nothing in the scope has changed after the first and up to the second.
+    pub(super) fn quiet_etcd_span(&self) -> (u64, u64) {
+        let inner = self.index.lock();
+        (self.waiter.woken_at_etcd.load(Relaxed), inner.told_etcd)
     }
 
     /// Ends the next wait at once.

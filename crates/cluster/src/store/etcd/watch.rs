@@ -90,8 +90,16 @@ impl Watch {
         if self.start < compacted || self.position < keys.history().floor() {
             return Batch::Compacted(keys.compacted());
         }
+        if self.position >= keys.revision() {
+            return Batch::Events { events: Vec::new(), is_complete: true };
+        }
+        // A watch that has waited for its turn must not pay for the changes of all others meanwhile.
+        let (woken, published) = self.wait.quiet_etcd_span();
+        let announced = keys.history().after(self.position).take_while(|event| event.revision <= woken);
+        let unannounced = Some(published.max(self.position)).filter(|after| *after < keys.revision());
+        let unannounced = unannounced.into_iter().flat_map(|after| keys.history().after(after));
         let (mut events, mut bytes) = (Vec::new(), 0);
-        for (seen, event) in keys.history().after(self.position).enumerate() {
+        for (seen, event) in announced.chain(unannounced).enumerate() {
             let is_full = seen >= limits::ETCD_WATCH_SCAN || bytes >= limits::ETCD_WATCH_BYTES;
             if is_full && event.revision > self.position {
                 self.wait.wake();
@@ -107,5 +115,39 @@ impl Watch {
         }
         self.position = self.position.max(keys.revision());
         Batch::Events { events, is_complete: true }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::{Observer, View};
+    use crate::state::etcd::{Change, Op, Put, Txn};
+    use crate::state::{Command, Entry};
+    use crate::store::watch::WatchIndex;
+
+    #[test]
+    fn a_late_watch_skips_the_changes_of_other_keys_but_none_that_the_index_lacks() {
+        let index = Arc::<WatchIndex>::default();
+        index.starting_at(&View::default());
+        let wait = Arc::new(index.wait(Scope::Key(Subject::Etcd, "own".into())).unwrap());
+        let mut watch = Watch { range: KeyRange::new(b"own", b""), wait, position: 1, start: 2, has_started: true };
+        let mut state = State::default();
+        let others = std::iter::repeat_n(("other", true), limits::ETCD_WATCH_SCAN);
+        for (key, is_published) in [("own", true)].into_iter().chain(others).chain([("own", false)]) {
+            let put = Put { key: key.into(), value: Some("v".into()), lease: Some(0), returns_old: false };
+            let command = Command::Etcd(Change::Txn(Txn::of(Op::Put(put))).into());
+            let mut touched = Vec::new();
+            state.apply(1, &Entry { time: state.log_time(), request: None, command, rights: None }, &mut touched);
+            if is_published {
+                let mut view = View::default();
+                view.state.clone_from(&state);
+                index.published(&Arc::new(view), Some(&touched));
+            }
+        }
+        let Batch::Events { events, is_complete: true } = watch.advance(state.etcd()) else {
+            panic!("it needs two turns")
+        };
+        assert_eq!(Vec::from_iter(events.iter().map(|event| event.revision)), [2, state.etcd().revision()]);
     }
 }
