@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Rules;
+use super::visibility::Readable;
 use crate::state::etcd::{End, KeyRange};
 
 /// What a right applies to.
@@ -254,6 +255,11 @@ impl Rights {
     pub fn demand_any(&self, resource: Resource, wanted: Access) -> Result<(), Denied> {
         let is_allowed = self.0.rules.boundaries(resource).any(|name| self.allows(resource, name, wanted));
         if is_allowed { Ok(()) } else { self.demand(resource, "", wanted) }
+    }
+
+    /// See [`Rules::readable`].
+    pub(super) fn readable(&self, resource: Resource, counts: &dyn Fn(&[u8]) -> bool) -> Readable {
+        self.0.rules.readable(resource, self.otherwise(resource), counts)
     }
 
     /// See [`Rules::boundaries`].

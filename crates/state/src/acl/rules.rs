@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::policy::Policy;
+use super::visibility::Readable;
 use super::{Access, Resource};
 use crate::hcl::{self, Node};
 use crate::limits::MAX_POLICY;
@@ -150,6 +151,26 @@ impl Rules {
             });
             names.chain(section.beginnings.keys().cloned()).chain(ends)
         })
+    }
+
+    /// The names that may be read, by the rules whose name or prefix `counts`.
+    pub(super) fn readable(&self, resource: Resource, otherwise: Access, counts: &dyn Fn(&[u8]) -> bool) -> Readable {
+        let section = self.0.get(&resource);
+        let by_prefix = |name: &[u8]| {
+            section.and_then(|section| section.longest(name)).map_or(otherwise, |(_, access)| access) >= Access::Read
+        };
+        // The rule for a prefix overrides those that are shorter by at least one byte.
+        let exceptions = |rules: &BTreeMap<Vec<u8>, Access>, shorter: usize| {
+            let differs = |(name, access): &(&Vec<u8>, &Access)| {
+                counts(name) && by_prefix(&name[..name.len().saturating_sub(shorter)]) != (**access >= Access::Read)
+            };
+            Vec::from_iter(rules.iter().filter(differs).map(|(name, _)| name.clone()))
+        };
+        Readable {
+            default: by_prefix(b""),
+            prefixes: section.map(|section| exceptions(&section.beginnings, 1)).unwrap_or_default(),
+            names: section.map(|section| exceptions(&section.names, 0)).unwrap_or_default(),
+        }
     }
 
     /// Only the deny rules.
