@@ -41,7 +41,7 @@ use crate::world::World;
 
 pub use crate::leader::Condition;
 pub use crate::raft::Server;
-pub use authorized::{AccessError, AuthorizedStore, AuthorizedStream, Caller, Confirm, WriteOptions};
+pub use authorized::{AccessError, AuthorizedStore, AuthorizedStream, Caller, CallerGroup, Confirm, WriteOptions};
 pub use query::{Answer, Consistency, Found, ReadOptions};
 pub use restore::Backup;
 pub use sessions::Alive;

@@ -8,7 +8,7 @@ use super::watch::Scope;
 use crate::error::Result;
 use crate::limits;
 use crate::raft::View;
-use crate::state::State;
+use crate::state::{Key, State};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Consistency {
@@ -159,6 +159,17 @@ impl Store {
     /// Whether all states from one revision up to another have the same rows in a scope. Can be `false` without need.
     pub fn unchanged_between(&self, scope: &Scope, from: u64, to: u64) -> bool {
         self.inner.watch.unchanged_between(scope, from, to)
+    }
+
+    /// The keys of a scope that have changed after one revision and up to another, each with the revision of the change.
+    /// `None` if this server does not remember all of them.
+    pub fn changes_between(&self, scope: &Scope, from: u64, to: u64) -> Option<Vec<(Key, u64)>> {
+        if from == to { Some(Vec::new()) } else { self.inner.watch.changes_between(scope, from, to) }
+    }
+
+    /// The last revision up to `to` that can have changed a scope.
+    pub fn last_change(&self, scope: &Scope, to: u64) -> u64 {
+        self.inner.watch.last_change(scope, to)
     }
 
     /// The wait that the settings give a blocking query, without its jitter.

@@ -165,6 +165,24 @@ impl WatchIndex {
         is_known && end - start <= limits::WATCH_SCAN && !changes.range(start..end).any(|change| scope.holds(change))
     }
 
+    /// See [`Store::changes_between`](super::Store::changes_between).
+    pub(super) fn changes_between(&self, scope: &Scope, from: u64, to: u64) -> Option<Vec<(Key, u64)>> {
+        let inner = self.lock();
+        let changes = &inner.recent.changes;
+        let [start, end] = [from, to].map(|revision| changes.partition_point(|change| change.revision <= revision));
+        (inner.recent.since <= from && from <= to && to <= inner.told).then(|| {
+            let held = changes.range(start..end).filter(|change| scope.holds(change));
+            held.map(|change| (change.key.clone(), change.revision)).collect()
+        })
+    }
+
+    /// See [`Store::last_change`](super::Store::last_change).
+    pub(super) fn last_change(&self, scope: &Scope, to: u64) -> u64 {
+        let inner = self.lock();
+        let last = inner.recent.changes.iter().rfind(|change| change.revision <= to && scope.holds(change));
+        if to > inner.told { to } else { last.map_or(inner.recent.since.min(to), |change| change.revision) }
+    }
+
     /// The number of waiting reads.
     pub(super) fn waiting(&self) -> usize {
         self.lock().waiting

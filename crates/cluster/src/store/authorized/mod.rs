@@ -10,6 +10,7 @@
 mod anti_entropy;
 mod caller;
 mod folder;
+mod group;
 mod read;
 mod readiness;
 mod stream;
@@ -36,6 +37,7 @@ use crate::state::acl::ANONYMOUS;
 use crate::sync::Mutex;
 
 pub use caller::{Caller, Confirm};
+pub use group::CallerGroup;
 pub use stream::AuthorizedStream;
 pub use validate::WriteOptions;
 

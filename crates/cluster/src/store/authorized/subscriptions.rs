@@ -24,6 +24,8 @@ pub(super) struct Subscriptions {
     /// With the sources of the token's permissions. Dropping the sender wakes the reads.
     tokens: BTreeMap<Token, (watch::Sender<()>, BTreeSet<Uuid>)>,
     by_source: BTreeSet<(Uuid, Token)>,
+    /// Each [`CallerGroup`](super::CallerGroup), by the sources of its members and its id.
+    pub groups: BTreeMap<(Uuid, Uuid), watch::Sender<()>>,
 }
 
 impl Subscriptions {
@@ -46,9 +48,12 @@ impl Subscriptions {
     fn notify(&mut self, changed: &Key) {
         self.end(None);
         if changed.as_bytes().is_empty() {
-            *self = Subscriptions::default();
+            self.tokens.clear();
+            self.by_source.clear();
+            self.groups.values().for_each(|group| group.send_replace(()));
         }
         let Ok(source) = Uuid::from_slice(changed.as_bytes()) else { return };
+        self.groups.range((source, Uuid::nil())..=(source, Uuid::max())).for_each(|(_, group)| group.send_replace(()));
         while let Some(&(_, token)) = self.by_source.range((source, None)..=(source, Some(Uuid::max()))).next() {
             self.end(token);
         }
