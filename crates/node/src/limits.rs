@@ -56,6 +56,50 @@ pub(crate) const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Shortest JSON body that is compressed for clients that accept gzip. Consul's number.
 pub const GZIP_MIN: usize = 1_400;
 
+// --- Lists and views -------------------------------------------------------------------------------------------------
+
+/// The lists of a server, or the views of a client agent, may take the memory of the node divided by this. A server then
+/// evicts lists, and an agent forwards queries.
+pub(crate) const LIST_MEMORY_DIVISOR: usize = 32;
+/// The same for the subscriptions at a server, and for the shared bodies that are being sent.
+pub(crate) const SUBSCRIPTION_MEMORY_DIVISOR: usize = 32;
+pub(crate) const SHARED_BODY_MEMORY_DIVISOR: usize = 64;
+/// What an empty list or subscription takes, what a row takes beside its bytes, and what a member takes at a server.
+pub(crate) const LIST_OVERHEAD: usize = 4 * KIB;
+pub(crate) const LIST_ROW_OVERHEAD: usize = 128;
+pub(crate) const MEMBER_BYTES: usize = KIB;
+/// The rows of a long list are about this many times as large as their compressed form.
+pub(crate) const LIST_COMPRESSION: usize = 16;
+/// More bytes of rows are compressed in the background.
+pub(crate) const INLINE_LIST_BYTES: usize = 128 * KIB;
+/// Deltas that a server retains of a list. An agent that has missed more gets a snapshot.
+pub(crate) const LIST_DELTAS: usize = 1_024;
+/// A longer delta is compressed.
+pub(crate) const PLAIN_DELTA_BYTES: usize = 512;
+/// Views of one client agent. Beyond this bound and the next ones, it forwards queries.
+pub(crate) const VIEWS: usize = 4_096;
+/// Tokens of one view, and the different visibilities among them. Each poll costs a little for each visibility.
+pub(crate) const VIEW_MEMBERS: usize = 16_384;
+pub(crate) const VIEW_CLASSES: usize = 64;
+/// Bytes of the rows of one class. About 40,000 instances fit.
+pub(crate) const MAX_VIEW_BYTES: usize = 64 * MIB;
+/// Bytes of a URL and of a token, and the members that join or leave with one poll. Together they fit into its head.
+pub(crate) const MAX_VIEW_TARGET: usize = 4 * KIB;
+pub(crate) const MAX_VIEW_TOKEN: usize = 128;
+pub(crate) const POLL_JOINS: usize = 256;
+pub(crate) const POLL_LEAVES: usize = 1_024;
+/// How long the body of the response to a poll may take. It cannot be hedged.
+pub(crate) const POLL_BODY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time between two confirmations, for each watcher of the view. That is about what sending it the body takes.
+pub(crate) const CONFIRMATION_SPACING: Duration = Duration::from_micros(100);
+pub(crate) const MAX_CONFIRMATION_SPACING: Duration = Duration::from_millis(250);
+/// How long a view or a member outlives its last query.
+pub(crate) const VIEW_IDLE: Duration = Duration::from_secs(60);
+/// How long an agent forwards the queries of a view that has failed.
+pub(crate) const VIEW_RETRY: Duration = Duration::from_secs(30);
+/// How long a subscription outlives its last poll. Longer than a poll usually waits.
+pub(crate) const SUBSCRIPTION_IDLE: Duration = Duration::from_secs(15 * 60);
+
 // --- DNS -------------------------------------------------------------------------------------------------------------
 
 /// Largest datagram that every DNS client accepts, in bytes (RFC 1035).

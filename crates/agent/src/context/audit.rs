@@ -35,6 +35,10 @@ struct Pending {
 }
 
 impl Context {
+    pub fn has_audit_log(&self) -> bool {
+        self.audit.is_some()
+    }
+
     /// Begins the record of a request, if the audit log is on. `path` must not contain the request's token.
     pub fn audit(self: &Arc<Self>, caller: &Caller, method: &str, path: impl FnOnce() -> String) -> Option<Audited> {
         let audit = self.audit.clone()?;

@@ -19,6 +19,7 @@ mod authorize;
 mod backlog;
 mod extract;
 mod idempotency;
+mod lists;
 mod middleware;
 pub mod parameters;
 mod router;
@@ -38,7 +39,7 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::ArcSwap;
 use http::HeaderValue;
 use http::request::Parts;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use crate::agent::Agent;
 use crate::api::json::Style;
@@ -115,10 +116,15 @@ pub(crate) struct Edge {
     clients: rates::Clients,
     backups: snapshot::Turns,
     bodies: rendered::Bodies,
+    lists: lists::ListCache,
+    subscriptions: lists::Subscriptions,
+    /// One permit for each byte of the shared bodies that are being sent.
+    shared_bodies: Arc<Semaphore>,
     offload: offload::Offload,
     /// On a client agent: the reads that several clients share, and the cache.
     shared_queries: SharedQueries,
     cache: AnswerCache,
+    views: Arc<lists::Views>,
     verifiers: crate::login::Verifiers,
     leaves: v1::leaf::Leaves,
     canaries: Arc<v1::folder::Canaries>,

@@ -21,6 +21,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use tower::{Service, service_fn};
 
+use super::lists::POLL;
 use super::middleware::gate::{self, Admitted, Bound};
 use super::middleware::{datacenter, rules};
 use super::routes::{self, Content, Route};
@@ -74,7 +75,7 @@ impl Answers for Router {
     // Not an `async fn`: it would hold the request, and hyper copies the future of each request several times.
     fn answer(&self, mut request: Request, client: Client) -> impl Future<Output = Response> + Send {
         // Only agents send these headers, and their requests do not come through this function.
-        for own in [ITSELF, AGENT, ORIGIN, RELAYED] {
+        for own in [ITSELF, AGENT, ORIGIN, RELAYED, POLL] {
             request.headers_mut().remove(own);
         }
         let (config, method, path) = (&self.edge.config, request.method(), request.uri().path());

@@ -3,14 +3,16 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use futures_util::FutureExt;
 use futures_util::future::select_all;
 use http::HeaderMap;
 
+use super::lists::{self, ListQuery, Part, Table};
 use super::server::rendered::{Question, Rendered};
 use super::server::reply::{self, Encoded, Failure};
 use super::server::{held, offload};
 use super::{Call, Outcome, extract};
-use crate::acl::Authorizer;
+use crate::acl::{Authorizer, Visibility};
 use crate::api::json;
 use crate::budget::Resource;
 use crate::limits;
@@ -137,11 +139,47 @@ impl ServerCall {
             scope,
             subject,
             Arc::new(move |state, authorizer| json::to_vec(&find(state, authorizer), style)),
+            None,
         )
     }
 
-    async fn answer_shared(&self, scope: Scope, subject: Subject, encode: Arc<Encode<'static>>) -> Outcome {
+    /// [`ServerCall::answer_list`] for a list whose elements each come from one row of a table. It is maintained row by
+    /// row, and client agents can poll it for deltas.
+    pub(super) fn answer_rows<T: serde::Serialize>(
+        &self,
+        table: Table,
+        find: impl Fn(&State, &Authorizer, Part<'_>) -> Vec<T> + Send + Sync + 'static,
+    ) -> impl Future<Output = Outcome> {
+        let style = self.style();
+        let scope = table.scope();
+        let subject = scope.subject();
+        let list = Arc::new(ListQuery {
+            table,
+            encode: Box::new(move |state, authorizer, part| json::to_vec(&find(state, authorizer, part), style)),
+        });
+        let is_rearranged = lists::REARRANGING.iter().any(|name| self.query.has(name));
+        if self.head.headers.contains_key(lists::POLL) && !is_rearranged {
+            return lists::poll(self, list).boxed().left_future();
+        }
+        let by_rows = (!is_rearranged).then(|| list.clone());
+        let encode = move |state: &State, authorizer: &Authorizer| (list.encode)(state, authorizer, Part::ALL);
+        self.answer_shared(scope, subject, Arc::new(encode), by_rows).right_future()
+    }
+
+    async fn answer_shared(
+        &self,
+        scope: Scope,
+        subject: Subject,
+        encode: Arc<Encode<'static>>,
+        list: Option<Arc<ListQuery>>,
+    ) -> Outcome {
         let (seen, headers) = self.read_subject(scope.clone(), subject).await?;
+        if let Some(list) = list.as_ref().filter(|list| self.is_long(list.table.count(seen.state.catalog()))) {
+            let response = Box::pin(list.respond(self, &seen.authorizer, seen.state.revision(), headers.clone()));
+            if let Some(response) = response.await? {
+                return Ok(response);
+            }
+        }
         // The order by distance depends on the client and on coordinates. Lists of checks also depend on nodes.
         let shared = subject != Subject::Check && !(self.route.declares("near") && self.query.has("near"));
         let unchanged = |from, to| {
@@ -151,8 +189,12 @@ impl ServerCall {
             let (render, index) = (self.render(&scope, &seen, &encode), seen.state.index_of(subject));
             let Rendered { body, hides } = match shared {
                 true => {
-                    let question = Question::of(&self.head, self.caller.token());
-                    let body = self.edge.bodies.get(question, (index, &unchanged), seen.authorizer.rights(), render);
+                    let rights = seen.authorizer.rights();
+                    let visibility = list
+                        .as_ref()
+                        .map_or_else(|| Visibility::new(rights, None), |list| list.table.visibility(rights));
+                    let question = Question::of(&self.head, visibility);
+                    let body = self.edge.bodies.get(question, (index, &unchanged), render);
                     // After a failure, each read that has waited for the body tries on its own.
                     self.edge.world.timeout(limits::OFFLOAD_WAIT * 2, body).await.ok_or_else(offload::busy)??
                 }
@@ -190,15 +232,27 @@ impl ServerCall {
             let body = Encoded::accepting(gzip, encode(&seen.state, &seen.authorizer).into());
             Rendered { body, hides: filtered.get() }
         };
+        self.edge.offload.run_if(self.is_long(rows), render).await
+    }
+
+    /// Whether looking at so many rows would delay the other clients of a worker.
+    pub(super) fn is_long(&self, rows: usize) -> bool {
         // A pattern can take long for a single row.
         let has_pattern = self.query.text("filter").is_some_and(|filter| filter.contains("matches"));
-        let is_short = rows <= self.edge.world.entropy.portion(limits::INLINE_ROWS) && !has_pattern;
-        if is_short { Ok(render()) } else { self.edge.offload.run(render).await }
+        rows > self.edge.world.entropy.portion(limits::INLINE_ROWS) || has_pattern
+    }
+
+    /// The options of a read of nodes, services or checks.
+    pub(super) fn discovery_options(&self) -> Result<ReadOptions, Failure> {
+        let mut options = self.query.read_options()?;
+        if options.consistency == Consistency::Default && !self.query.has("leader") {
+            options.max_stale = self.edge.config.discovery_max_stale;
+        }
+        Ok(options)
     }
 
     /// Waits as the request says. Returns the state, and the headers of the answer.
     async fn read_subject(&self, scope: Scope, subject: Subject) -> Result<(Arc<Seen>, HeaderMap), Failure> {
-        let mut options = self.query.read_options()?;
         let discovery = !matches!(
             subject,
             Subject::Kv
@@ -209,13 +263,11 @@ impl ServerCall {
                 | Subject::Place
                 | Subject::Config
         );
-        if discovery
-            && subject != Subject::Query
-            && options.consistency == Consistency::Default
-            && !self.query.has("leader")
-        {
-            options.max_stale = self.edge.config.discovery_max_stale;
-        }
+        let options = if discovery && subject != Subject::Query {
+            self.discovery_options()?
+        } else {
+            self.query.read_options()?
+        };
         // A change of a node is no change of its checks, but it can add them to a list that selects by nodes.
         let by_nodes = subject == Subject::Check && self.route.declares("node-meta") && self.query.has("node-meta");
         let found = |state: &State, authorizer: &Authorizer| {

@@ -7,6 +7,7 @@ use hyper::body::Body as _;
 
 use super::admission::waits_of;
 use super::middleware::gate;
+use super::server::held::Charged;
 use super::server::reply::Response;
 use super::{ENDLESS, Edge, Incoming, backlog, may_wait};
 use crate::budget::Resource::{self, Answers, Waits};
@@ -55,6 +56,7 @@ impl<'a> Transit<'a> {
         let buffered = response.body().size_hint().upper().map_or(window, |size| size.min(window)) as usize;
         let (response, memory) = match again {
             _ if buffered <= limits::UNCOUNTED_BYTES => return Ok(response),
+            _ if response.extensions().get::<Charged>().is_some() => return Ok(response),
             _ if self.is_endless => (response.map(|body| self.stream(body, buffered)), Permit::default()),
             None => (response, self.account().charge(Answers, buffered)),
             Some(again) => match self.try_acquire(Answers, buffered).await {
@@ -92,7 +94,7 @@ impl<'a> Transit<'a> {
         self.edge.client(&self.caller)
     }
 
-    fn account(&self) -> Account {
+    pub fn account(&self) -> Account {
         self.connection.clone().account(self.client())
     }
 

@@ -105,6 +105,10 @@ impl<'a> Client<'a> {
         self.expect(&format!("GET {target}"), Value::Null, status(200)).await
     }
 
+    pub async fn get_bytes(&self, target: &str) -> (Answer, Bytes) {
+        self.exchange(&format!("GET {target}"), Value::Null, Bytes::new()).await
+    }
+
     pub async fn put(&self, target: &str, body: Value) -> Checked<Value> {
         self.expect(&format!("PUT {target}"), body, status(200)).await
     }

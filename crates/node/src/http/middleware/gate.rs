@@ -3,8 +3,8 @@
 //! 1. It reads the parameters. It ignores those that the route does not declare, as Consul does.
 //! 2. It refuses a request for a target that the route cannot act on, such as a peer ([`target`]).
 //! 3. It finds out who may answer ([`By`]). A client agent has no data, so it sends the whole request to a server, also
-//!    if the answer waits or never ends. Clients that wait for the same change share one request, and `?cached` is
-//!    answered from a cache (`carry`).
+//!    if the answer waits or never ends. Clients that wait for the same change share one request or a view, and `?cached`
+//!    is answered from a cache (`carry`).
 //! 4. It builds the [`Caller`], with the token from the request, or else the agent's default token.
 
 use std::borrow::Cow;
@@ -24,6 +24,7 @@ use crate::context::Backend;
 use crate::error::Error;
 use crate::forward::{self, Age, Content, Forwarder};
 use crate::http::extract::Query;
+use crate::http::lists::{ViewRequest, Views};
 use crate::http::routes::{Answering, Handler, NodeHandler, ServerHandler};
 use crate::http::server::body::Limit;
 use crate::http::server::reply::{Failure, Response};
@@ -246,6 +247,7 @@ pub(in crate::http) async fn carry(edge: &Edge, carrier: &Forwarder, mut incomin
     if edge.identity.server {
         incoming.head.extensions.insert(transit.client());
     }
+    let view = ViewRequest::of(edge, &incoming);
     let Incoming { route, head, query, .. } = incoming;
     // A request that waits should not hold it.
     drop(query);
@@ -259,7 +261,18 @@ pub(in crate::http) async fn carry(edge: &Edge, carrier: &Forwarder, mut incomin
         let head = head.clone();
         async { Box::pin(send(head, Content::nothing())).await }
     });
-    let answer = transit.answer(Box::pin(send(head, content)), again);
+    let first = async {
+        let mut head = head;
+        let Some(request) = view else { return send(head, content).await };
+        let uri = head.uri.clone();
+        match Views::respond(edge, carrier, &request, &mut head, transit.account()).await {
+            Some(response) => Ok(response),
+            None if head.uri == uri => send(head, content).await,
+            // It has less time left than the queries that it would be combined with.
+            None => carrier.send(head, content).await,
+        }
+    };
+    let answer = transit.answer(Box::pin(first), again);
     // A write runs to its end, because a server may have it already (R3). A wait for a lock is safe to repeat.
     let repeatable = route.method.is_safe() || route.declares("wait");
     let answer = tokio::select! {

@@ -21,7 +21,7 @@ use crate::serve::body::with_permit;
 
 /// Marks an answer that has its permit.
 #[derive(Clone)]
-struct Charged;
+pub struct Charged;
 
 /// Makes an answer that can be made again, as reads can. If the client's share has no room for it, it is dropped, and
 /// made again when there is. So waiting answers use no memory.

@@ -7,6 +7,7 @@ pub(super) mod offload;
 mod refusal;
 pub(super) mod rendered;
 pub(super) mod reply;
+pub(super) mod shared_body;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
@@ -14,9 +15,11 @@ use std::sync::{Arc, Weak};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use axum::body::Body;
+use tokio::sync::Semaphore;
 
 use self::offload::Offload;
 use self::reply::{Failure, Response};
+use super::lists::{ListCache, Subscriptions, Views};
 use super::middleware::traffic::Traffic;
 use super::router::Router;
 use super::v1::{activity, metrics};
@@ -104,6 +107,7 @@ async fn listen(world: &World, config: &Settings) -> Result<Vec<Listening>> {
 impl Edge {
     fn new(context: Arc<Context>, node: NodeParts, config: Settings, port: &Port) -> Edge {
         let world = &context.world;
+        let memory = usize::try_from(context.budgets.memory().bytes()).unwrap_or(usize::MAX);
         Edge {
             domain: ArcSwap::from_pointee(config.domain.clone()),
             log_level: ArcSwap::from_pointee(config.log_level),
@@ -118,6 +122,10 @@ impl Edge {
             clients: Default::default(),
             backups: Default::default(),
             bodies: Default::default(),
+            lists: ListCache::new(memory / limits::LIST_MEMORY_DIVISOR),
+            subscriptions: Subscriptions::new(memory / limits::SUBSCRIPTION_MEMORY_DIVISOR),
+            shared_bodies: Arc::new(Semaphore::new(memory / limits::SHARED_BODY_MEMORY_DIVISOR)),
+            views: Views::new(memory / limits::LIST_MEMORY_DIVISOR),
             shared_queries: SharedQueries::default(),
             cache: AnswerCache::new(),
             verifiers: Default::default(),

@@ -46,6 +46,18 @@ impl Offload {
         self.in_turn(turn, work).await.map_err(|lost| Failure::internal(lost.to_string()))
     }
 
+    /// [`Offload::run`] if the work `is_long`. Otherwise it runs on this thread.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn run_if<T: Send + 'static>(
+        &self,
+        is_long: bool,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        if is_long { self.run(work).await } else { Ok(work()) }
+    }
+
     /// A body of chunks. Each chunk is made after the client has taken the one before.
     pub fn body(&self, chunks: impl Iterator<Item = Vec<u8>> + Send + 'static) -> Body {
         let offload = self.clone();

@@ -2,7 +2,7 @@
 //!
 //! Many clients ask for the same service, and one change wakes all its watchers. Writing and compressing the JSON is
 //! most of the cost of such a read, so the server does it once. Every read still gets its own state and its own rights
-//! first (R1, A1). It takes a kept body only if that body was made from the same rows with the same rights.
+//! first (R1, A1). It takes a kept body only if that body was made from the same rows for the same visibility.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -11,7 +11,8 @@ use http::request::Parts;
 use tokio::sync::OnceCell;
 
 use super::reply::{self, Encoded};
-use crate::acl::Rights;
+use crate::acl::Visibility;
+use crate::http::lists::{NOT_SELECTING, target};
 use crate::limits;
 use crate::lru::Lru;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
@@ -21,21 +22,17 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 pub struct Question {
     /// The path and the parameters.
     target: String,
-    token: String,
+    visibility: Visibility,
     gzip: bool,
 }
 
 impl Question {
-    pub fn of(head: &Parts, token: &str) -> Question {
-        let counts = |part: &&str| !part.starts_with("index=") && !part.starts_with("wait=");
-        let parameters = head.uri.query().unwrap_or_default().split('&').filter(counts);
-        // No path and no parameter contains a space.
-        let target = parameters.fold(head.uri.path().to_owned(), |target, part| target + " " + part);
-        Question { target, token: token.into(), gzip: reply::accepts_gzip(&head.headers) }
+    pub fn of(head: &Parts, visibility: Visibility) -> Question {
+        Question { target: target(&head.uri, NOT_SELECTING), visibility, gzip: reply::accepts_gzip(&head.headers) }
     }
 
     fn bytes(&self) -> usize {
-        self.target.len() + self.token.len()
+        self.target.len() + self.visibility.bytes()
     }
 }
 
@@ -55,7 +52,6 @@ impl Default for Bodies {
 }
 
 struct Entry {
-    rights: Rights,
     /// The first and the last index that is known to have this body.
     from: u64,
     until: AtomicU64,
@@ -75,10 +71,9 @@ impl Bodies {
         &self,
         question: Question,
         (index, unchanged): (u64, Unchanged<'_>),
-        rights: &Rights,
         render: impl Future<Output = Result<Rendered, E>>,
     ) -> Result<Rendered, E> {
-        let entry = self.entry(&question, index, unchanged, rights);
+        let entry = self.entry(&question, index, unchanged);
         let weighed = || async { render.await.inspect(|rendered| self.weigh(&question, &entry, rendered)) };
         entry.body.get_or_try_init(weighed).await.cloned()
     }
@@ -96,10 +91,9 @@ impl Bodies {
         self.0.locked()
     }
 
-    fn entry(&self, question: &Question, index: u64, unchanged: Unchanged<'_>, rights: &Rights) -> Arc<Entry> {
-        let new =
-            || Arc::new(Entry { rights: rights.clone(), from: index, until: index.into(), body: OnceCell::new() });
-        let kept = self.lock().get(question).filter(|entry| entry.rights == *rights).cloned();
+    fn entry(&self, question: &Question, index: u64, unchanged: Unchanged<'_>) -> Arc<Entry> {
+        let new = || Arc::new(Entry { from: index, until: index.into(), body: OnceCell::new() });
+        let kept = self.lock().get(question).cloned();
         if let Some(entry) = kept {
             let until = entry.until.load(Relaxed);
             if index < entry.from {
@@ -123,10 +117,11 @@ mod tests {
     use http::{HeaderMap, Request};
 
     use super::*;
-    use crate::acl::{Access, Bearer, Rules};
+    use crate::acl::{Access, Bearer, Rights, Rules};
 
     fn question(uri: &str, coding: &str) -> Question {
-        Question::of(&Request::get(uri).header("Accept-Encoding", coding).body(()).unwrap().into_parts().0, "")
+        let (head, ()) = Request::get(uri).header("Accept-Encoding", coding).body(()).unwrap().into_parts();
+        Question::of(&head, Visibility::new(&Rights::everything(), None))
     }
 
     /// Whether a read has to make its body, which has this size.
@@ -138,14 +133,15 @@ mod tests {
         };
         // The rows change at index 6.
         let unchanged = |from, to| !(from + 1..=to).contains(&6);
-        assert!(bodies.get(question(uri, ""), (index, &unchanged), rights, render).now_or_never().unwrap().is_ok());
+        let question = Question { visibility: Visibility::new(rights, None), ..question(uri, "") };
+        assert!(bodies.get(question, (index, &unchanged), render).now_or_never().unwrap().is_ok());
         rendered
     }
 
     #[test]
-    fn only_the_wait_is_no_part_of_a_question() {
+    fn only_what_decides_the_body_is_a_part_of_a_question() {
         let plain = question("/web?tag=a", "");
-        assert_eq!(question("/web?index=7&tag=a&wait=1m", ""), plain);
+        assert_eq!(question("/web?index=7&tag=a&wait=1m&stale&token=t", ""), plain);
         for (uri, coding) in [("/web?tag=b", ""), ("/db?tag=a", ""), ("/web&tag=a", ""), ("/web?tag=a", "gzip")] {
             assert_ne!(question(uri, coding), plain, "{uri} {coding}");
         }

@@ -15,12 +15,13 @@ use crate::convert::filter::{CatalogInstance, selector};
 use crate::convert::to_api;
 use crate::convert::to_state;
 use crate::http::extract::{self, Query};
+use crate::http::lists::{Part, Table};
 use crate::http::parameters::{CACHED, FILTER, FRESH, IN_MESH, NEAR, NODE_META, TAG, WAIT};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
-use crate::state::catalog::{NodeRow, ServiceRow, first_id, in_mesh, watch_key};
+use crate::state::catalog::{NodeRow, ServiceRow, first_id, in_mesh};
 use crate::state::{Catalog, Command, Key, State, Subject};
 use crate::store::Scope;
 use crate::wan::Wan;
@@ -136,12 +137,12 @@ pub async fn datacenters(call: ServerCall) -> Outcome {
 pub async fn nodes(call: ServerCall) -> Outcome {
     let query = &call.query;
     let (wanted, filter, near) = (Wanted::on_nodes(query), call.filter::<NodeRow>().await?, call.near());
-    let nodes = move |state: &State, sight: &Authorizer| {
+    let nodes = move |state: &State, sight: &Authorizer, part: Part<'_>| {
         let catalog = state.catalog();
-        let nodes = catalog.nodes().filter(|row| wanted.has_meta(&row.node.meta) && sight.node(&row.node.name));
+        let nodes = part.nodes(catalog).filter(|row| wanted.has_meta(&row.node.meta) && sight.node(&row.node.name));
         to_api::all(near.sorted(catalog, nodes.filter(|row| filter.wants(row)), |row| &row.node.name), to_api::node)
     };
-    call.answer_list((Scope::Prefix(Subject::Node, "".into()), Subject::Node), nodes).await
+    call.answer_rows(Table::Nodes, nodes).await
 }
 
 /// `GET /v1/catalog/services`
@@ -185,15 +186,16 @@ pub async fn connect(call: ServerCall) -> Outcome {
 
 async fn listed(call: &ServerCall, name: String) -> Outcome {
     let query = &call.query;
-    let (scope, wanted, near) = (of_service(&name), Wanted::tagged(query), call.near());
+    let table = Table::Instances(name.clone());
+    let (wanted, near) = (Wanted::tagged(query), call.near());
     let filter = call.filter::<CatalogInstance>().await?;
-    let instances = move |state: &State, sight: &Authorizer| {
+    let instances = move |state: &State, sight: &Authorizer, part: Part<'_>| {
         let catalog = state.catalog();
-        let rows = catalog.instances(&name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
+        let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
         let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
         Vec::from_iter(rows.filter_map(|row| to_api::catalog_service(catalog, row)))
     };
-    call.answer_list((scope, Subject::Service), instances).await
+    call.answer_rows(table, instances).await
 }
 
 /// The name under which the catalog lists the instances that the client asks for.
@@ -253,11 +255,6 @@ fn on_node(name: &str) -> Scope {
         Some(_) => Scope::Prefix(Subject::NodeServices, "".into()),
         None => Scope::Key(Subject::NodeServices, Key::from(&*name.to_ascii_lowercase())),
     }
-}
-
-/// What a blocking query for a service waits for.
-pub fn of_service(name: &str) -> Scope {
-    Scope::Prefix(Subject::Service, watch_key(name, "", ""))
 }
 
 /// `PUT /v1/catalog/register`

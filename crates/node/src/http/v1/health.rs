@@ -2,11 +2,12 @@
 
 use http::Method;
 
-use super::catalog::{Wanted, listing, of_service};
+use super::catalog::{Wanted, listing};
 use crate::acl::Authorizer;
 use crate::convert::filter::{HealthInstance, selector};
 use crate::convert::to_api;
 use crate::http::extract;
+use crate::http::lists::{Part, Table};
 use crate::http::parameters::{CACHED, FILTER, FRESH, IN_MESH, NEAR, NODE_META, TAG, WAIT, flag};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::Failure;
@@ -97,17 +98,17 @@ pub async fn node(call: ServerCall) -> Outcome {
 pub async fn checks(call: ServerCall) -> Outcome {
     let name = named(&call, CHECKS, "Missing service name")?;
     let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.filter::<CheckRow>().await?, call.near());
-    let scope = of_service(&name);
-    let checks = move |state: &State, sight: &Authorizer| {
+    let table = Table::Instances(name.clone());
+    let checks = move |state: &State, sight: &Authorizer, part: Part<'_>| {
         let catalog = state.catalog();
-        let rows = catalog.instances(&name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
+        let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
         let own = rows.flat_map(|row| {
             let of_it = |check: &&std::sync::Arc<CheckRow>| !check.check.service_id.is_empty();
             catalog.checks_of(&row.node_name, &row.service.id).filter(of_it)
         });
         to_api::all(near.sorted(catalog, own.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
-    call.answer_list((scope, Subject::Service), checks).await
+    call.answer_rows(table, checks).await
 }
 
 /// `GET /v1/health/service/:service`
@@ -122,7 +123,8 @@ pub async fn connect(call: ServerCall) -> Outcome {
 
 async fn instances(call: &ServerCall, name: String) -> Outcome {
     let query = &call.query;
-    let (scope, wanted, near) = (of_service(&name), Wanted::tagged(query), call.near());
+    let table = Table::Instances(name.clone());
+    let (wanted, near) = (Wanted::tagged(query), call.near());
     let filter = call.filter::<HealthInstance>().await?;
     // Without a value, or with a Boolean, as in Consul.
     let passing = match query.text("passing").as_deref() {
@@ -130,17 +132,18 @@ async fn instances(call: &ServerCall, name: String) -> Outcome {
         Some("" | "true" | "1" | "t" | "T" | "TRUE" | "True") => true,
         Some(_) => return Err(Failure::bad_request("Invalid value for ?passing")),
     };
-    let instances = move |state: &State, sight: &Authorizer| {
+    let instances = move |state: &State, sight: &Authorizer, part: Part<'_>| {
         let catalog = state.catalog();
         let well = |row: &crate::state::catalog::ServiceRow| {
             !passing
                 || catalog.checks_of(&row.node_name, &row.service.id).all(|row| row.check.status == Status::Passing)
         };
-        let rows = catalog.instances(&name).filter(|row| wanted.has(catalog, row) && well(row) && sight.instance(row));
+        let rows =
+            part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && well(row) && sight.instance(row));
         let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
         Vec::from_iter(rows.filter_map(|row| to_api::service_entry(catalog, row)))
     };
-    call.answer_list((scope, Subject::Service), instances).await
+    call.answer_rows(table, instances).await
 }
 
 /// `GET /v1/health/state/:state`

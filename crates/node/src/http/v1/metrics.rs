@@ -137,7 +137,7 @@ fn of_data(edge: &Edge) -> Vec<Metric> {
         Backend::Client(carrier) => {
             let help = "Servers that this agent can ask.";
             let [requests, failures] = carrier.counts().map(Counter);
-            vec![
+            let mut metrics = vec![
                 Metric::one("quorate_known_servers", help, Gauge(carrier.servers() as u64)),
                 Metric::one(
                     "quorate_forwarded_requests_total",
@@ -145,7 +145,9 @@ fn of_data(edge: &Edge) -> Vec<Metric> {
                     requests,
                 ),
                 Metric::one("quorate_forwarded_failures_total", "Those of them that have failed.", failures),
-            ]
+            ];
+            metrics.extend(edge.views.metrics());
+            metrics
         }
     }
 }

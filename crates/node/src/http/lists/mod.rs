@@ -1,0 +1,127 @@
+//! Maintains the long lists of the catalog row by row, so that a change costs what has changed.
+//!
+//! A server caches the encoded rows of a list for each [`Visibility`] (`cache.rs`, `rows.rs`), and joins them into the
+//! body for its own clients. A client agent has a materialized view of a list that its clients watch (`view.rs`). The
+//! view polls a server for deltas, and for the tokens whose permissions have changed (`messages.rs`, `subscription.rs`).
+//!
+//! An agent never decides about permissions or freshness. It answers a query only from the response to a poll that it
+//! has sent after the query arrived (`queries.rs`), and forwards the query if it gets no such response.
+//!
+//! Start with [`ListQuery::respond`] for servers, and with [`Views::respond`] for client agents.
+
+mod cache;
+mod messages;
+mod queries;
+mod rows;
+mod subscription;
+mod view;
+
+use std::sync::Arc;
+
+use http::Uri;
+
+pub(super) use self::cache::ListCache;
+pub(super) use self::messages::POLL;
+pub(super) use self::subscription::{Subscriptions, poll};
+pub(super) use self::view::{ViewRequest, Views};
+use crate::acl::{Authorizer, Rights, Visibility};
+use crate::state::catalog::{NodeRow, ServiceRow, in_mesh, watch_key};
+use crate::state::{Catalog, Key, State, Subject};
+use crate::store::Scope;
+
+/// The parameters that change no row of a list.
+pub(super) const NOT_SELECTING: &[&str] =
+    &["index", "wait", "token", "stale", "max_stale", "consistent", "leader", "cached", "dc"];
+
+/// With these parameters, a body is not the rows in the order of their keys.
+pub(super) const REARRANGING: [&str; 2] = ["near", "pretty"];
+
+/// The path and the query of a request, without some parameters. Each parameter ends with `&`.
+pub(super) fn target(uri: &Uri, without: &[&str]) -> String {
+    let parameters = parameters(uri).filter(|(name, _)| !without.contains(name));
+    parameters.fold([uri.path(), "?"].concat(), |target, (_, parameter)| target + parameter + "&")
+}
+
+/// Each parameter as it was sent, after its name.
+fn parameters(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
+    let parameters = uri.query().unwrap_or_default().split('&').filter(|parameter| !parameter.is_empty());
+    parameters.map(|parameter| (parameter.split_once('=').map_or(parameter, |(name, _)| name), parameter))
+}
+
+/// The rows that a list selects from. The key of a row is that of its changes, without the prefix of the scope.
+pub(super) enum Table {
+    Nodes,
+    /// The instances that the catalog lists under this name.
+    Instances(String),
+}
+
+impl Table {
+    pub fn scope(&self) -> Scope {
+        Scope::Prefix(if matches!(self, Table::Nodes) { Subject::Node } else { Subject::Service }, self.prefix())
+    }
+
+    pub fn count(&self, catalog: &Catalog) -> usize {
+        match self {
+            Table::Nodes => catalog.counts().nodes,
+            Table::Instances(name) => catalog.instance_count(name),
+        }
+    }
+
+    pub fn visibility(&self, rights: &Rights) -> Visibility {
+        let service = match self {
+            Table::Nodes => Some(""),
+            // The proxies of a service have any names.
+            Table::Instances(name) => Some(name.as_str()).filter(|name| !name.contains('\0')),
+        };
+        Visibility::new(rights, service)
+    }
+
+    fn prefix(&self) -> Key {
+        match self {
+            Table::Nodes => "".into(),
+            Table::Instances(name) => watch_key(name, "", ""),
+        }
+    }
+
+    fn keys(&self, catalog: &Catalog) -> Vec<Key> {
+        let key = |text: &str| Key::from(&*text.to_ascii_lowercase());
+        match self {
+            Table::Nodes => catalog.nodes().map(|row| key(&row.node.name)).collect(),
+            Table::Instances(name) => {
+                catalog.instances(name).map(|row| key(&format!("{}\0{}", row.node_name, row.service.id))).collect()
+            }
+        }
+    }
+}
+
+/// The rows of a [`Table`] that a handler must look at: all, or the one with a key.
+#[derive(Clone, Copy)]
+pub(super) struct Part<'a>(Option<&'a str>);
+
+impl Part<'_> {
+    pub const ALL: Part<'static> = Part(None);
+
+    pub fn nodes(self, catalog: &Catalog) -> impl Iterator<Item = &Arc<NodeRow>> {
+        let all = self.0.is_none().then(|| catalog.nodes());
+        self.0.and_then(|name| catalog.node(name)).into_iter().chain(all.into_iter().flatten())
+    }
+
+    pub fn instances<'a>(self, catalog: &'a Catalog, name: &str) -> impl Iterator<Item = &'a Arc<ServiceRow>> {
+        let is_listed = |row: &&Arc<ServiceRow>| {
+            row.service.name.eq_ignore_ascii_case(name)
+                || row.service.mesh_destination().is_some_and(|service| in_mesh(&service).eq_ignore_ascii_case(name))
+        };
+        let one = self.0.and_then(|key| key.split_once('\0')).and_then(|(node, id)| catalog.service(node, id));
+        let all = self.0.is_none().then(|| catalog.instances(name));
+        one.filter(is_listed).into_iter().chain(all.into_iter().flatten())
+    }
+}
+
+/// Writes the JSON array for a part of a table.
+type Encode = dyn Fn(&State, &Authorizer, Part<'_>) -> Vec<u8> + Send + Sync;
+
+/// A list, as its handler defines it.
+pub(super) struct ListQuery {
+    pub table: Table,
+    pub encode: Box<Encode>,
+}

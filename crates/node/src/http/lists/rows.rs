@@ -1,0 +1,227 @@
+//! The encoded rows of a list, the deltas that change them, and the body that they make.
+//!
+//! A server and its agents apply the same edits, and compare a digest. So an agent's body has the server's bytes, also if
+//! the agent's release would encode a row otherwise.
+
+use std::collections::BTreeMap;
+use std::io::Read;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::bufread::{DeflateDecoder, DeflateEncoder};
+use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_128;
+
+use super::messages;
+use crate::http::server::offload::Offload;
+use crate::http::server::reply::{Encoded, Failure};
+use crate::http::server::shared_body::SharedBody;
+use crate::limits;
+use crate::state::Key;
+
+#[derive(Default)]
+pub struct Rows {
+    /// The elements of the JSON array, without the commas between the rows.
+    rows: BTreeMap<Key, Bytes>,
+    digest: u64,
+    bytes: usize,
+    /// Without gzip and with it.
+    bodies: [Option<Arc<SharedBody>>; 2],
+}
+
+/// Replaces the bytes between a prefix and a suffix of a row. A row that does not exist is empty.
+#[derive(Serialize, Deserialize)]
+pub struct Edit {
+    key: Key,
+    prefix: usize,
+    middle: Bytes,
+    suffix: usize,
+}
+
+/// Encoded edits.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Delta {
+    is_deflated: bool,
+    bytes: Bytes,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("a delta does not fit the rows of its list")]
+pub struct InvalidDelta;
+
+/// The row for the elements of a JSON array, which is compact or indented.
+pub fn elements(array: &[u8]) -> Bytes {
+    let [b'[', elements @ .., b']'] = array else { return Bytes::new() };
+    Bytes::copy_from_slice(elements.trim_ascii_end())
+}
+
+/// The reverse of [`elements`].
+fn array(rows: &[Bytes]) -> Bytes {
+    let mut array = Vec::with_capacity(rows.iter().map(|row| row.len() + 1).sum::<usize>() + 2);
+    array.push(b'[');
+    for (position, row) in rows.iter().enumerate() {
+        array.extend((position > 0).then_some(b','));
+        array.extend_from_slice(row);
+    }
+    array.extend_from_slice(if array.starts_with(b"[\n") { b"\n]" } else { b"]" });
+    array.into()
+}
+
+/// The part of a row in the digest, and its memory.
+fn measure(key: &Key, row: &[u8]) -> (u64, usize) {
+    let hash = XxHash3_128::oneshot_with_seed(XxHash3_128::oneshot(key.as_bytes()) as u64, row);
+    if row.is_empty() { (0, 0) } else { (hash as u64, key.as_bytes().len() + row.len() + limits::LIST_ROW_OVERHEAD) }
+}
+
+impl Rows {
+    pub fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    pub fn count(&self) -> usize {
+        self.rows.len()
+    }
+
+    pub fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.rows.keys()
+    }
+
+    /// The memory of the rows alone.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub fn memory(&self) -> usize {
+        self.bytes + self.bodies.iter().flatten().map(|body| body.size()).sum::<usize>()
+    }
+
+    /// The edit that gives a key this row. `None` if it has it.
+    pub fn edit(&self, key: Key, new: &Bytes) -> Option<Edit> {
+        let old = Some(self.rows.get(&key).cloned().unwrap_or_default()).filter(|old| old != new)?;
+        let are_equal = |(one, other): &(&u8, &u8)| one == other;
+        let prefix = old.iter().zip(new.iter()).take_while(are_equal).count();
+        let suffix = old[prefix..].iter().rev().zip(new[prefix..].iter().rev()).take_while(are_equal).count();
+        Some(Edit { key, prefix, middle: new.slice(prefix..new.len() - suffix), suffix })
+    }
+
+    /// The edits that make these rows of an empty list.
+    pub fn snapshot(&self) -> Vec<Edit> {
+        self.rows
+            .iter()
+            .map(|(key, row)| Edit { key: key.clone(), prefix: 0, middle: row.clone(), suffix: 0 })
+            .collect()
+    }
+
+    /// # Errors
+    /// The edits were made for other rows.
+    pub fn apply(&mut self, edits: Vec<Edit>) -> Result<(), InvalidDelta> {
+        for Edit { key, prefix, middle, suffix } in edits {
+            let old = self.rows.get(&key).cloned().unwrap_or_default();
+            let end = old.len().checked_sub(suffix).filter(|end| prefix <= *end).ok_or(InvalidDelta)?;
+            let new = Bytes::from([&old[..prefix], &middle[..], &old[end..]].concat());
+            let (old_hash, old_bytes) = measure(&key, &old);
+            let (new_hash, new_bytes) = measure(&key, &new);
+            self.digest = self.digest.wrapping_sub(old_hash).wrapping_add(new_hash);
+            self.bytes = self.bytes - old_bytes + new_bytes;
+            self.bodies = Default::default();
+            if new.is_empty() {
+                self.rows.remove(&key);
+            } else {
+                self.rows.insert(key, new);
+            }
+        }
+        Ok(())
+    }
+
+    /// The body of a response. It is made once between two changes.
+    ///
+    /// # Errors
+    /// As [`Offload::run`].
+    pub async fn body(&mut self, offload: &Offload, gzip: bool) -> Result<Arc<SharedBody>, Failure> {
+        let cached = &mut self.bodies[usize::from(gzip)];
+        if let Some(body) = cached {
+            return Ok(body.clone());
+        }
+        let rows = Vec::from_iter(self.rows.values().cloned());
+        let encode = move || Encoded::accepting(gzip, array(&rows));
+        let encoded = offload.run_if(self.bytes > limits::INLINE_LIST_BYTES, encode).await?;
+        Ok(cached.insert(SharedBody::new(encoded)).clone())
+    }
+}
+
+impl Delta {
+    /// # Errors
+    /// As [`Offload::run`].
+    pub async fn encode(offload: &Offload, edits: &[Edit]) -> Result<Delta, Failure> {
+        let plain = messages::encode(&edits);
+        offload.run_if(plain.len() > limits::INLINE_LIST_BYTES, move || Delta::compress(plain)).await
+    }
+
+    fn compress(plain: Vec<u8>) -> Delta {
+        // The fast level has fixed codes, with which a single row hardly shrinks.
+        let level = if plain.len() > limits::INLINE_LIST_BYTES { Compression::fast() } else { Compression::default() };
+        let mut deflated = Vec::new();
+        let is_deflated = plain.len() > limits::PLAIN_DELTA_BYTES
+            && DeflateEncoder::new(&plain[..], level).read_to_end(&mut deflated).is_ok();
+        Delta { is_deflated, bytes: if is_deflated { deflated } else { plain }.into_boxed_slice().into() }
+    }
+
+    /// # Errors
+    /// The bytes are no edits, or more than a view can hold.
+    pub fn decode(&self) -> Result<Vec<Edit>, InvalidDelta> {
+        let mut inflated = Vec::new();
+        if self.is_deflated {
+            let mut decoder = DeflateDecoder::new(&self.bytes[..]).take(limits::MAX_VIEW_BYTES as u64);
+            decoder.read_to_end(&mut inflated).map_err(|_| InvalidDelta)?;
+        }
+        postcard::from_bytes(if self.is_deflated { &inflated } else { &self.bytes }).map_err(|_| InvalidDelta)
+    }
+
+    pub fn size(&self) -> usize {
+        self.bytes.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::api::json::{self, Style};
+
+    fn sent(edits: &[Edit]) -> Vec<Edit> {
+        Delta::compress(messages::encode(&edits)).decode().unwrap()
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 64, rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..Default::default() })]
+
+        #[test]
+        fn deltas_and_snapshots_give_the_bytes_of_the_whole_list(
+            changes in prop::collection::vec(("[abc]", prop::collection::vec("[xy]{0,4}|x{600}", 0..3)), 0..12),
+            style in prop::sample::select(vec![Style::Compact, Style::Indented]),
+        ) {
+            let mut model = BTreeMap::new();
+            let mut rows = Rows::default();
+            for (key, values) in changes {
+                let edit = rows.edit(Key::from(&*key), &elements(&json::to_vec(&values, style)));
+                rows.apply(sent(edit.as_slice())).unwrap();
+                model.insert(key, values);
+                let whole = json::to_vec(&Vec::from_iter(model.values().flatten()), style);
+                prop_assert_eq!(array(&Vec::from_iter(rows.rows.values().cloned())), whole);
+            }
+            let mut copy = Rows::default();
+            copy.apply(sent(&rows.snapshot())).unwrap();
+            prop_assert_eq!((copy.rows, copy.digest, copy.bytes), (rows.rows, rows.digest, rows.bytes));
+        }
+    }
+
+    #[test]
+    fn an_edit_beyond_its_row_is_refused() {
+        for (prefix, suffix) in [(4, 0), (0, 4), (2, 2), (usize::MAX, usize::MAX)] {
+            let edit = |prefix, suffix| Edit { key: "a".into(), prefix, middle: "123".into(), suffix };
+            assert!(Rows::default().apply(vec![edit(0, 0), edit(prefix, suffix)]).is_err());
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! Responds to the polls of client agents.
+//!
+//! A subscription is the set of tokens for which one agent watches one list. It only spares the agent sending them with
+//! each poll, so a server may forget it at any time. Its id is a secret, because it stands for the tokens.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderValue, StatusCode};
+use serde::Serialize;
+use sha2::{Digest, Sha256};
+use tokio::sync::{Mutex as AsyncMutex, watch};
+use uuid::Uuid;
+
+use super::messages::{self, Class, Grant, NewSubscription, POLL, PollRequest, PollResponse};
+use super::{ListQuery, Table};
+use crate::acl::Rights;
+use crate::context;
+use crate::error::Error;
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Outcome, ServerCall};
+use crate::limits;
+use crate::lru::Lru;
+use crate::state::{ISOLATION_VERSION, State};
+use crate::store::{Answer, Caller, CallerGroup, Found, ReadOptions};
+use crate::sync::{Mutex, MutexExt};
+use crate::world::Instant;
+
+type Shared = Arc<AsyncMutex<Subscription>>;
+
+/// A class depends on the service, so an id counts only together with its path.
+type SubscriptionKey = (Uuid, String);
+
+/// Each with the time of its last poll.
+pub struct Subscriptions(Mutex<Lru<SubscriptionKey, (Instant, Shared)>>);
+
+struct Subscription {
+    group: CallerGroup,
+    grants: BTreeMap<u64, Grant>,
+    /// The permissions of any member, and the number of members.
+    classes: BTreeMap<Class, (Rights, usize)>,
+    evicted: BTreeSet<u64>,
+    /// A join with no higher number is a copy.
+    last_join: u64,
+}
+
+impl Subscriptions {
+    pub fn new(capacity: usize) -> Subscriptions {
+        Subscriptions(Mutex::new(Lru::new(usize::MAX, capacity)))
+    }
+
+    fn get(&self, key: &SubscriptionKey) -> Option<Shared> {
+        self.0.locked().get(key).map(|(_, subscription)| subscription.clone())
+    }
+
+    fn insert(&self, key: SubscriptionKey, subscription: Shared, members: usize, now: Instant) {
+        let memory = limits::LIST_OVERHEAD + key.1.len() + members * limits::MEMBER_BYTES;
+        let mut all = self.0.locked();
+        let mut gone = all.insert(key, (now, subscription), memory);
+        gone.extend(all.evict_if(|(polled, _)| now.since(*polled) > limits::SUBSCRIPTION_IDLE));
+        drop((all, gone));
+    }
+}
+
+/// Responds to a request with the header [`POLL`].
+///
+/// # Errors
+/// 501 if the agent must forward all its queries. Otherwise those of a read.
+pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> Outcome {
+    let store = call.store.unchecked();
+    if call.edge.has_audit_log() || store.here(State::cluster_version) < ISOLATION_VERSION {
+        let text = "This server sends no deltas, because it has an audit log or the cluster has older servers";
+        return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, text));
+    }
+    let request = call.head.headers.get(POLL).and_then(PollRequest::from_header);
+    let request =
+        request.ok_or_else(|| Failure::bad_request("Invalid X-Quorate-Poll: only agents send this header"))?;
+    let known = call.edge.subscriptions.get(&(request.subscription, call.head.uri.path().into()));
+    let new_subscription = known.is_none().then(|| NewSubscription {
+        id: call.edge.world.entropy.uuid(),
+        default_wait: store.query_time(None),
+        max_wait: store.query_time(Some(Duration::MAX)),
+    });
+    let id = new_subscription.map_or(request.subscription, |new| new.id);
+    let shared = known.unwrap_or_else(|| Subscription::shared(CallerGroup::new(&call.store, id)));
+
+    let changes = shared.lock().await.prepare_wait(&request.leaves);
+    let answer = read(call, &query.table, changes).await?;
+
+    let mut subscription = shared.lock().await;
+    for (number, token) in &request.joins {
+        subscription.join(*number, call.edge.caller(token.clone(), None).needing(call.route.needs), &query.table);
+    }
+    let key = (id, call.head.uri.path().into());
+    call.edge.subscriptions.insert(key, shared.clone(), subscription.members(), call.edge.world.clock.now());
+    let mut updates = BTreeMap::new();
+    for (class, (rights, _)) in &subscription.classes {
+        updates.insert(*class, Box::pin(query.update(call, rights, request.digests.get(class).copied())).await?);
+    }
+    // After the rows, so that the remaining members had their permissions in the states of all of them (A1).
+    subscription.evict(answer.value.unwrap_or_default());
+    updates.retain(|class, _| subscription.classes.contains_key(class));
+    if store.here(State::epoch) != answer.epoch {
+        return Err(Error::Retry("A backup was restored during this read; repeat it".into()).into());
+    }
+    let grants = request.joins.keys().filter_map(|number| Some((*number, *subscription.grants.get(number)?))).collect();
+    let response = PollResponse { new_subscription, grants, evicted: subscription.evicted.clone(), updates };
+    let mut headers = reply::discovered(&answer);
+    headers.insert(POLL, HeaderValue::from_static(""));
+    Ok(reply::streamed(headers, Bytes::from(messages::encode(&response)).into()))
+}
+
+/// Makes this server's state as fresh as the poll says, and returns its revision. Only with `changes` does it wait, and
+/// at most until the permissions of a member change.
+async fn read(call: &ServerCall, table: &Table, changes: Option<watch::Receiver<()>>) -> Result<Answer<u64>, Failure> {
+    let store = call.store.unchecked();
+    let subject = table.scope().subject();
+    let options = call.discovery_options()?;
+    let found = |state: &State| Found { value: Some(state.revision()), index: state.index_of(subject) };
+    if let Some(mut changes) = changes.filter(|_| options.index > 0) {
+        tokio::select! {
+            biased;
+            answer = store.read(&options, table.scope(), &found) => return Ok(answer?),
+            () = call.edge.stopped() => return Err(context::not_serving().into()),
+            _ = changes.changed() => {}
+        }
+    }
+    Ok(store.read(&ReadOptions { index: 0, ..options }, table.scope(), &found).await?)
+}
+
+impl Subscription {
+    fn shared(group: CallerGroup) -> Shared {
+        Arc::new(AsyncMutex::new(Subscription {
+            group,
+            grants: BTreeMap::new(),
+            classes: BTreeMap::new(),
+            evicted: BTreeSet::new(),
+            last_join: 0,
+        }))
+    }
+
+    fn members(&self) -> usize {
+        self.grants.len() + self.evicted.len()
+    }
+
+    /// Returns what ends the wait of a poll. `None` if the agent must first learn that it has lost members.
+    fn prepare_wait(&mut self, leaves: &[u64]) -> Option<watch::Receiver<()>> {
+        for number in leaves {
+            self.remove(*number);
+            self.evicted.remove(number);
+        }
+        let changes = self.group.changes();
+        self.evict(u64::MAX);
+        (self.evicted.is_empty() && !self.grants.is_empty()).then_some(changes)
+    }
+
+    fn join(&mut self, number: u64, caller: Caller, table: &Table) {
+        let fits = self.members() < limits::VIEW_MEMBERS && caller.token().len() <= limits::MAX_VIEW_TOKEN;
+        if number <= self.last_join || !fits {
+            return;
+        }
+        self.last_join = number;
+        let Some(rights) = self.group.join(number, caller) else { return };
+        let grant = Grant { class: hash(&table.visibility(&rights)), permissions: hash(&rights) };
+        self.classes.entry(grant.class).or_insert((rights, 0)).1 += 1;
+        self.grants.insert(number, grant);
+        if self.classes.len() > limits::VIEW_CLASSES {
+            self.remove(number);
+        }
+    }
+
+    /// See [`CallerGroup::outdated`].
+    fn evict(&mut self, since: u64) {
+        for number in self.group.outdated(since) {
+            self.remove(number);
+            self.evicted.insert(number);
+        }
+    }
+
+    fn remove(&mut self, number: u64) {
+        self.group.leave(number);
+        let Some(Grant { class, .. }) = self.grants.remove(&number) else { return };
+        self.classes.entry(class).and_modify(|(_, members)| *members -= 1);
+        self.classes.retain(|_, (_, members)| *members > 0);
+    }
+}
+
+/// Cryptographic, so that nobody can name an identity in a way that gives it the class of another token.
+fn hash(value: &impl Serialize) -> u64 {
+    let digest = Sha256::digest(messages::encode(value));
+    u64::from_le_bytes(std::array::from_fn(|position| digest[position]))
+}

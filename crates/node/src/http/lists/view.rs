@@ -1,0 +1,399 @@
+//! The materialized views of a client agent.
+//!
+//! The first blocking query for a list begins a view. Its task sends the polls that `queries.rs` decides on, applies the
+//! deltas, and makes one body for all watchers of a class. It polls only while a query waits, and ends when none has come
+//! for a while.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use http::header::CONTENT_LENGTH;
+use http::{HeaderMap, HeaderValue, Request, StatusCode};
+use tokio::sync::{Notify, oneshot};
+
+use super::messages::{Class, POLL, PollResponse};
+use super::queries::{Poll, Queries, Query, Reply};
+use super::rows::{Delta, InvalidDelta, Rows};
+use super::{REARRANGING, parameters, target};
+use crate::budget::Account;
+use crate::error::Error;
+use crate::forward::{self, Content, Forwarder, OtherDatacenter};
+use crate::http::middleware::{self, gate};
+use crate::http::server::offload::Offload;
+use crate::http::server::reply::{self, Failure, Response};
+use crate::http::{Edge, Incoming};
+use crate::limits;
+use crate::secret::Secret;
+use crate::store::ReadOptions;
+use crate::sync::{Mutex, MutexExt};
+use crate::telemetry::metrics::Metric;
+use crate::telemetry::metrics::Value::{Counter, Gauge};
+use crate::world::{Instant, World};
+
+/// The routes whose handlers define a [`ListQuery`](super::ListQuery).
+const ROUTES: [&str; 6] = [
+    "/v1/health/service/{*service}",
+    "/v1/health/connect/{*service}",
+    "/v1/health/checks/{*service}",
+    "/v1/catalog/service/{*name}",
+    "/v1/catalog/connect/{*name}",
+    "/v1/catalog/nodes",
+];
+
+#[derive(Default)]
+pub struct Views {
+    /// By target. `None` for a while after the view has failed.
+    views: Mutex<BTreeMap<String, Option<Arc<View>>>>,
+    /// When a server has last said that it sends no deltas.
+    unsupported: Mutex<Option<Instant>>,
+    capacity: usize,
+    memory: AtomicUsize,
+    deltas: AtomicU64,
+    snapshots: AtomicU64,
+    received_bytes: AtomicU64,
+    failures: AtomicU64,
+}
+
+#[derive(Default)]
+struct View {
+    queries: Mutex<Queries>,
+    /// A query has come, or the last one has gone.
+    changed: Notify,
+    /// The rows of its largest class.
+    rows: AtomicUsize,
+}
+
+/// A request that a view can answer exactly as a server would.
+pub struct ViewRequest {
+    target: String,
+    token: Secret,
+    options: ReadOptions,
+    gzip: bool,
+}
+
+/// Takes a query out of its view when the client disconnects.
+struct Registration(Arc<View>, u64);
+
+#[derive(Debug, thiserror::Error)]
+enum PollError {
+    /// No server has served the poll, so none would have served its queries.
+    #[error(transparent)]
+    Unavailable(Error),
+    #[error("the response has broken off")]
+    Interrupted,
+    #[error("the server sends no deltas")]
+    Unsupported,
+    #[error("the server has responded with {0}")]
+    Refused(StatusCode),
+    #[error(transparent)]
+    Invalid(#[from] InvalidDelta),
+    #[error("the views have used up their part of limits.memory, or of the CPU time")]
+    Overloaded,
+}
+
+impl ViewRequest {
+    pub(in crate::http) fn of(edge: &Edge, incoming: &Incoming) -> Option<Box<ViewRequest>> {
+        let Incoming { route, head, query, .. } = incoming;
+        let is_eligible = !edge.identity.server
+            && ROUTES.contains(&route.path)
+            && head.extensions.get::<OtherDatacenter>().is_none()
+            && !head.headers.contains_key(forward::ITSELF)
+            // An escaped name can stand for any parameter.
+            && parameters(&head.uri).all(|(name, _)| !REARRANGING.contains(&name) && name != "cached" && !name.contains('%'))
+            && middleware::target::check(route, query, &head.headers, &edge.identity.datacenter).is_ok();
+        let options = is_eligible.then(|| query.read_options())?.ok()?;
+        let target = target(&head.uri, &["index", "wait", "token"]);
+        let token = Secret(gate::token(edge, query, &head.headers));
+        let fits = target.len() <= limits::MAX_VIEW_TARGET && token.0.len() <= limits::MAX_VIEW_TOKEN;
+        fits.then(|| Box::new(ViewRequest { target, token, options, gzip: reply::accepts_gzip(&head.headers) }))
+    }
+}
+
+impl Views {
+    pub fn new(capacity: usize) -> Arc<Views> {
+        Arc::new(Views { capacity, ..Views::default() })
+    }
+
+    /// Answers a request from a view. `None` if it must be forwarded, and then `head` has the rest of its wait.
+    pub async fn respond(
+        edge: &Edge,
+        forwarder: &Forwarder,
+        request: &ViewRequest,
+        head: &mut http::request::Parts,
+        account: Account,
+    ) -> Option<Response> {
+        let (sender, receiver) = oneshot::channel();
+        let _registration = Views::register(edge, forwarder, request, sender)?;
+        let outcome = match receiver.await.ok()? {
+            Reply::Rows(headers, body) => Box::pin(body.respond(edge, &account, headers)).await,
+            Reply::Failed(error) => Err(error.into()),
+            Reply::Forward(wait) => {
+                let rest = if wait.is_zero() { "index=0".into() } else { format!("wait={}ns", wait.as_nanos()) };
+                *head = forward::with_parameters(head, &rest)?;
+                return None;
+            }
+        };
+        Some(outcome.unwrap_or_else(Failure::into_response))
+    }
+
+    fn register(
+        edge: &Edge,
+        forwarder: &Forwarder,
+        request: &ViewRequest,
+        reply: oneshot::Sender<Reply>,
+    ) -> Option<Registration> {
+        let ReadOptions { index, wait, .. } = request.options;
+        let arrived = edge.world.clock.now();
+        let mut views = edge.views.views.locked();
+        if index > 0
+            && !views.contains_key(&request.target)
+            && views.len() < limits::VIEWS
+            && edge.views.unsupported.locked().is_none_or(|since| arrived.since(since) > limits::VIEW_RETRY)
+        {
+            views.insert(request.target.clone(), Some(Poller::spawn(edge, forwarder, request.target.clone())));
+        }
+        let view = views.get(&request.target)?.clone()?;
+        // A read that does not wait interrupts the open poll, which costs more than a short list.
+        if index == 0 && view.rows.load(Relaxed) < edge.world.entropy.portion(limits::INLINE_ROWS) {
+            return None;
+        }
+        let token = request.token.clone();
+        let query = Query { token, index, wait, gzip: request.gzip, arrived, permissions: None, reply };
+        let id = view.queries.locked().add(query)?;
+        view.changed.notify_one();
+        Some(Registration(view, id))
+    }
+
+    pub fn metrics(&self) -> [Metric; 6] {
+        let views = self.views.locked().values().flatten().count();
+        let counter = |name, help, count: &AtomicU64| Metric::one(name, help, Counter(count.load(Relaxed)));
+        [
+            Metric::one(
+                "quorate_views",
+                "Lists of the catalog that this agent follows by deltas.",
+                Gauge(views as u64),
+            ),
+            Metric::one("quorate_view_bytes", "The memory of these views.", Gauge(self.memory.load(Relaxed) as u64)),
+            counter("quorate_view_deltas_total", "Deltas that views have applied.", &self.deltas),
+            counter("quorate_view_snapshots_total", "Whole lists that views have received.", &self.snapshots),
+            counter("quorate_view_received_bytes_total", "Bytes that views have received.", &self.received_bytes),
+            counter("quorate_view_failures_total", "Polls of views that have failed or were refused.", &self.failures),
+        ]
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        let mut queries = self.0.queries.locked();
+        queries.cancel(self.1);
+        if queries.is_empty() {
+            self.0.changed.notify_one();
+        }
+    }
+}
+
+/// The task of a view.
+struct Poller {
+    world: World,
+    forwarder: Forwarder,
+    offload: Offload,
+    views: Arc<Views>,
+    target: String,
+    view: Arc<View>,
+    classes: BTreeMap<Class, Rows>,
+    /// Its part of [`Views::memory`].
+    memory: usize,
+}
+
+impl Poller {
+    fn spawn(edge: &Edge, forwarder: &Forwarder, target: String) -> Arc<View> {
+        let view = Arc::<View>::default();
+        let mut poller = Poller {
+            world: edge.world.clone(),
+            forwarder: forwarder.clone(),
+            offload: edge.offload.clone(),
+            views: edge.views.clone(),
+            target,
+            view: view.clone(),
+            classes: BTreeMap::new(),
+            memory: 0,
+        };
+        let stopped = edge.stopped();
+        edge.world.spawn(async move {
+            tokio::select! {
+                biased;
+                () = stopped => {}
+                () = Box::pin(poller.run()) => {}
+            }
+        });
+        view
+    }
+
+    async fn run(&mut self) {
+        while let Some(mut poll) = self.next_poll().await {
+            poll.request.digests = self.classes.iter().map(|(class, rows)| (*class, rows.digest())).collect();
+            let received = tokio::select! {
+                biased;
+                received = self.send(&poll) => received,
+                () = self.alarm(), if poll.blocks.is_some() => continue,
+            };
+            let applied = async {
+                let (headers, mut response) = received?;
+                self.apply(&mut response).await.map(|()| (headers, response))
+            };
+            match applied.await {
+                Ok((headers, response)) => self.answer(poll, &headers, &response).await,
+                Err(error @ (PollError::Unavailable(_) | PollError::Interrupted)) => self.fail(&poll, &error),
+                Err(error) => return self.suspend(&poll, &error).await,
+            }
+        }
+        self.release();
+    }
+
+    /// `None` when the view has been idle for long, and is removed.
+    async fn next_poll(&self) -> Option<Poll> {
+        loop {
+            let has_queries = {
+                let mut queries = self.view.queries.locked();
+                if let Some(poll) = queries.next_poll(self.world.clock.now()) {
+                    return Some(poll);
+                }
+                !queries.is_empty()
+            };
+            if has_queries {
+                self.alarm().await;
+            } else if self.world.timeout(limits::VIEW_IDLE, self.view.changed.notified()).await.is_none() {
+                let mut views = self.views.views.locked();
+                if self.view.queries.locked().is_empty() {
+                    views.remove(&self.target);
+                    return None;
+                }
+            }
+        }
+    }
+
+    /// Waits until a query needs a new poll, or no query is left.
+    async fn alarm(&self) {
+        loop {
+            let left = match &*self.view.queries.locked() {
+                queries if queries.is_empty() => return,
+                queries => queries.alarm().map(|alarm| alarm.since(self.world.clock.now())),
+            };
+            match left {
+                Some(Duration::ZERO) => return,
+                Some(left) => _ = self.world.timeout(left, self.view.changed.notified()).await,
+                None => self.view.changed.notified().await,
+            }
+        }
+    }
+
+    async fn send(&self, poll: &Poll) -> Result<(HeaderMap, PollResponse), PollError> {
+        let blocks =
+            poll.blocks.map(|(index, wait)| format!("index={index}&wait={}ms", wait.as_micros().div_ceil(1000).max(1)));
+        let request = Request::get(self.target.clone() + &blocks.unwrap_or_default());
+        let request = request.header(POLL, poll.request.to_header()).body(());
+        let (head, ()) = request.map_err(|_| PollError::Refused(StatusCode::BAD_REQUEST))?.into_parts();
+        let response = Box::pin(self.forwarder.send(head, Content::nothing())).await.map_err(PollError::Unavailable)?;
+        let (mut head, body) = response.into_parts();
+        let body = async {
+            let body =
+                self.world.timeout(limits::POLL_BODY_TIMEOUT, axum::body::to_bytes(body, limits::MAX_VIEW_BYTES));
+            body.await.and_then(Result::ok).ok_or(PollError::Interrupted)
+        };
+        head.headers.remove(CONTENT_LENGTH);
+        if head.headers.remove(POLL).is_none() {
+            return Err(match head.status {
+                StatusCode::OK | StatusCode::NOT_IMPLEMENTED => PollError::Unsupported,
+                _ if head.headers.contains_key(forward::ELSEWHERE) => {
+                    PollError::Unavailable(Error::Retry(String::from_utf8_lossy(&body.await?).into_owned()))
+                }
+                status => PollError::Refused(status),
+            });
+        }
+        let body = body.await?;
+        self.views.received_bytes.fetch_add(body.len() as u64, Relaxed);
+        Ok((head.headers, postcard::from_bytes(&body).map_err(|_| InvalidDelta)?))
+    }
+
+    async fn apply(&mut self, response: &mut PollResponse) -> Result<(), PollError> {
+        let mut old = std::mem::take(&mut self.classes);
+        for (class, update) in &mut response.updates {
+            let mut rows = old.remove(class).filter(|_| !update.is_snapshot).unwrap_or_default();
+            let deltas = std::mem::take(&mut update.deltas);
+            let count = if update.is_snapshot { &self.views.snapshots } else { &self.views.deltas };
+            count.fetch_add(deltas.len() as u64, Relaxed);
+            let bytes = deltas.iter().map(Delta::size).sum::<usize>() * limits::LIST_COMPRESSION;
+            let apply = move || deltas.iter().try_for_each(|delta| rows.apply(delta.decode()?)).map(|()| rows);
+            let rows = self.offload.run_if(bytes > limits::INLINE_LIST_BYTES, apply).await;
+            let rows = rows.map_err(|_| PollError::Overloaded)??;
+            if rows.digest() != update.digest {
+                return Err(InvalidDelta.into());
+            }
+            self.classes.insert(*class, rows);
+            if self.charge() > self.views.capacity {
+                return Err(PollError::Overloaded);
+            }
+        }
+        self.view.rows.store(self.classes.values().map(Rows::count).max().unwrap_or(0), Relaxed);
+        Ok(())
+    }
+
+    async fn answer(&mut self, poll: Poll, headers: &HeaderMap, response: &PollResponse) {
+        let answered = self.view.queries.locked().receive(poll, response, self.world.clock.now());
+        let mut is_busy = false;
+        for (query, class, position) in answered {
+            let body = match self.classes.get_mut(&class) {
+                Some(rows) if !is_busy => rows.body(&self.offload, query.gzip).await.ok(),
+                _ => None,
+            };
+            is_busy = body.is_none();
+            let mut headers = headers.clone();
+            headers.insert(reply::INDEX, position.index.max(1).into());
+            if position.is_filtered && !query.token.0.is_empty() {
+                headers.insert(reply::FILTERED, HeaderValue::from_static("true"));
+            }
+            query.send(body.map_or(Reply::Forward(Duration::ZERO), |body| Reply::Rows(headers, body)));
+        }
+        self.charge();
+    }
+
+    fn fail(&self, poll: &Poll, error: &PollError) {
+        self.views.failures.fetch_add(1, Relaxed);
+        let path = self.target.split('?').next();
+        match error {
+            PollError::Invalid(_) | PollError::Overloaded => {
+                tracing::warn!(path, %error, "a view has failed, so its queries are forwarded");
+            }
+            _ => tracing::debug!(path, %error, "the poll of a view has failed"),
+        }
+        let error = if let PollError::Unavailable(error) = error { Some(error) } else { None };
+        self.view.queries.locked().fail(poll, error, self.world.clock.now());
+    }
+
+    /// Ends the view after a failure that the next poll would meet too, and lets no other one begin for a while.
+    async fn suspend(&mut self, poll: &Poll, error: &PollError) {
+        self.views.views.locked().insert(self.target.clone(), None);
+        if matches!(error, PollError::Unsupported) {
+            *self.views.unsupported.locked() = Some(self.world.clock.now());
+        }
+        self.fail(poll, error);
+        self.release();
+        self.world.sleep(limits::VIEW_RETRY).await;
+        self.views.views.locked().remove(&self.target);
+    }
+
+    /// Counts the memory of this view, and returns that of all.
+    fn charge(&mut self) -> usize {
+        let members = if self.classes.is_empty() { 0 } else { self.view.queries.locked().memory() };
+        let memory = members + self.classes.values().map(Rows::memory).sum::<usize>();
+        self.views.memory.fetch_sub(std::mem::replace(&mut self.memory, memory), Relaxed);
+        self.views.memory.fetch_add(memory, Relaxed) + memory
+    }
+
+    fn release(&mut self) {
+        self.classes.clear();
+        self.charge();
+    }
+}

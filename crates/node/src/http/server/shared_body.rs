@@ -1,0 +1,79 @@
+//! A body that many clients receive at once. It is in memory once, so it is charged once.
+//!
+//! The bodies that are being sent have a capacity of their own. While slow readers fill it, each client is charged for
+//! the whole body, as for any other response.
+
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use http::HeaderMap;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::held::{self, Charged};
+use super::reply::Encoded;
+use crate::budget::Account;
+use crate::http::{Edge, Outcome};
+use crate::sync::{Mutex, MutexExt};
+
+pub struct SharedBody {
+    encoded: Encoded,
+    permit: Mutex<Weak<OwnedSemaphorePermit>>,
+}
+
+struct InFlight {
+    bytes: Bytes,
+    _permit: Arc<OwnedSemaphorePermit>,
+}
+
+impl AsRef<[u8]> for InFlight {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl SharedBody {
+    pub fn new(encoded: Encoded) -> Arc<SharedBody> {
+        Arc::new(SharedBody { encoded, permit: Mutex::default() })
+    }
+
+    pub fn size(&self) -> usize {
+        self.encoded.bytes.len()
+    }
+
+    /// # Errors
+    /// As [`held::make`].
+    pub async fn respond(&self, edge: &Edge, account: &Account, headers: HeaderMap) -> Outcome {
+        let mut encoded = self.encoded.clone();
+        let Some(permit) = self.acquire(&edge.shared_bodies) else {
+            return held::make(account, || encoded.clone().json(headers.clone())).await;
+        };
+        encoded.bytes = Bytes::from_owner(InFlight { bytes: encoded.bytes, _permit: permit });
+        let mut response = encoded.json(headers);
+        response.extensions_mut().insert(Charged);
+        Ok(response)
+    }
+
+    fn acquire(&self, capacity: &Arc<Semaphore>) -> Option<Arc<OwnedSemaphorePermit>> {
+        let mut shared = self.permit.locked();
+        let first = || capacity.clone().try_acquire_many_owned(self.size().try_into().ok()?).ok().map(Arc::new);
+        let permit = shared.upgrade().or_else(first)?;
+        *shared = Arc::downgrade(&permit);
+        Some(permit)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_body_counts_once_and_until_its_last_reader_is_done() {
+        let capacity = Arc::new(Semaphore::new(15));
+        let [body, other] = [0, 1].map(|byte| SharedBody::new(Encoded::accepting(false, vec![byte; 10].into())));
+        let [fast, slow] = [(); 2].map(|()| body.acquire(&capacity).unwrap());
+        drop(fast);
+        assert!(other.acquire(&capacity).is_none());
+        drop(slow);
+        assert!(other.acquire(&capacity).is_some());
+    }
+}
