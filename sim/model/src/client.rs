@@ -4,15 +4,22 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_node::limits::TOMBSTONE_TTL;
 use quorate_node::world::World;
 
 use crate::connection::Connection;
 use crate::generator::Generator;
 use crate::history::History;
-use crate::request::Request;
+use crate::request::{MAX_QUERY_TIME, Request};
 
 /// How long it waits for an answer, beside the `wait` of the request.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// Longer than a server takes to give up on any request, so that the model also judges the responses to timeouts.
+const LONG_TIMEOUT: Duration = MAX_QUERY_TIME.saturating_mul(2);
+/// Clients that are idle for this time outlast the memory of deletions, request ids, reports, connections and waits.
+pub const LONG_IDLE: Duration = TOMBSTONE_TTL.saturating_add(Duration::from_secs(60));
+/// How often an idle client records whether there are faults.
+const IDLE_STEP: Duration = Duration::from_secs(1);
 /// Servers forget a request id after twice this time, and then execute its repeat as a new write (R3).
 const REPEAT_WINDOW: Duration = Duration::from_secs(5 * 60);
 
@@ -58,9 +65,10 @@ impl Client {
             self.drawn_at = sent;
             self.generator.draw(&*entropy, self.watches)
         });
-        // Now and then it gives up early.
+        // Now and then it gives up early, or outwaits the server.
         let timeout = match entropy.below(40) {
             0 => Duration::from_millis(entropy.below(60)),
+            1..=6 => LONG_TIMEOUT,
             _ => TIMEOUT + request.duration("wait").unwrap_or_default(),
         };
         let number = self.history.sent(request.clone());
@@ -70,7 +78,11 @@ impl Client {
         if request.request_id.is_some() && entropy.below(100) < if is_open { 70 } else { 4 } {
             self.next = Some(request.clone());
         }
-        let (answer, bytes) = answered?;
+        self.history.track_faults(undisturbed_since);
+        let Some((answer, bytes)) = answered else {
+            self.history.received(number?, None, undisturbed_since(sent));
+            return None;
+        };
         self.generator.learn(&request, &answer, bytes);
         if let Some(index) = answer.index.filter(|_| self.watches && request.blocks && entropy.below(4) > 0) {
             let mut again = request.clone();
@@ -78,8 +90,35 @@ impl Client {
             again.query.extend([("index", index.to_string()), ("wait", format!("{}s", 1 + entropy.below(4)))]);
             self.next = Some(again);
         }
-        self.history.received(number?, answer, undisturbed_since(sent));
+        self.history.received(number?, Some(answer), undisturbed_since(sent));
         Some(request)
+    }
+
+    /// Changes nothing more until `end`, so that timers run out. Meanwhile it waits for a lock or in a blocking query.
+    pub async fn idle_until(
+        &mut self,
+        end: Duration,
+        addresses: [SocketAddr; 2],
+        undisturbed_since: &(dyn Fn(Duration) -> bool + Sync),
+    ) {
+        if !self.watches {
+            self.drawn_at = self.history.now();
+            self.next = (self.world.entropy.below(2) == 0).then(|| self.generator.draw_lock(&*self.world.entropy));
+        }
+        while let Some(left) = end.checked_sub(self.history.now() + IDLE_STEP) {
+            // A server adds up to a sixteenth.
+            for (_, wait) in self.next.iter_mut().flat_map(|next| &mut next.query).filter(|(name, _)| *name == "wait") {
+                *wait = format!("{}s", (left * 9 / 10).as_secs().max(1));
+            }
+            if self.next.is_some() {
+                self.step(addresses, undisturbed_since).await;
+                self.next.take_if(|_| !self.watches);
+            }
+            self.history.track_faults(undisturbed_since);
+            self.world.sleep(IDLE_STEP).await;
+        }
+        self.next = None;
+        self.world.sleep(end.saturating_sub(self.history.now())).await;
     }
 
     /// The last request, if a client agent keeps its answer in its cache.

@@ -3,9 +3,11 @@
 //! A body is a pattern. Fields that it does not name may be anything, unless the object is [`exact`]. A field with an
 //! empty value may be missing.
 
+use std::fmt;
+
 use serde_json::{Value, json};
 
-use crate::request::{Answer, MARK, number};
+use crate::request::{Answer, MARK, number, write_body, write_header};
 
 /// The field that marks an exact object.
 const NO_OTHERS: &str = "<exact>";
@@ -86,6 +88,33 @@ impl Expected {
             || self.alternative.as_ref().is_some_and(|other| other.explains(answer))
     }
 
+    /// Where a body first differs from the pattern, if that is below its top.
+    pub(crate) fn first_difference(&self, answer: &Answer) -> Option<String> {
+        let body = if self.shared { own_rows(&answer.body) } else { answer.body.clone() };
+        let mut pattern = self.body.as_ref().filter(|_| self.status == answer.status)?;
+        let mut found = &body;
+        let mut path = String::new();
+        while let Some((step, inner, other)) = self.differing_part(pattern, found) {
+            path += &step;
+            pattern = inner;
+            found = other;
+        }
+        (!path.is_empty()).then(|| format!("body{path} is {found}, and not {}", readable(pattern)))
+    }
+
+    fn differing_part<'a>(&self, pattern: &'a Value, found: &'a Value) -> Option<(String, &'a Value, &'a Value)> {
+        let parts = match (pattern, found) {
+            (Value::Object(fields), Value::Object(_)) => {
+                Vec::from_iter(fields.iter().map(|(name, field)| (format!(".{name}"), field, &found[name])))
+            }
+            (Value::Array(items), Value::Array(others)) if items.len() == others.len() && !self.unordered => {
+                items.iter().enumerate().map(|(place, item)| (format!("[{place}]"), item, &others[place])).collect()
+            }
+            _ => Vec::new(),
+        };
+        parts.into_iter().find(|(_, pattern, found)| !self.matches(pattern, found))
+    }
+
     fn matches(&self, pattern: &Value, found: &Value) -> bool {
         match (pattern, found) {
             (Value::Object(fields), Value::Object(others)) => {
@@ -108,6 +137,29 @@ impl Expected {
             (Value::Number(number), Value::String(digits)) => number.to_string() == *digits,
             _ => pattern == found || is_empty(pattern) && is_empty(found),
         }
+    }
+}
+
+impl fmt::Display for Expected {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.status)?;
+        write_header(f, "X-Quorate-Fence", self.fence)?;
+        write_header(f, "X-Quorate-Next", self.next.as_ref())?;
+        write_header(f, "X-Consul-Results-Filtered-By-ACLs", self.filtered.then_some(true))?;
+        write_body(f, &self.body.as_ref().map(readable).unwrap_or_default())?;
+        self.alternative.as_ref().map_or(Ok(()), |other| write!(f, ", or {other}"))
+    }
+}
+
+/// A pattern without its marks, and without the fields that must be missing.
+fn readable(pattern: &Value) -> Value {
+    match pattern {
+        Value::Object(fields) if fields.contains_key(AT_LEAST) => format!("at least {}", pattern[AT_LEAST]).into(),
+        Value::Object(fields) => {
+            fields.iter().filter(|(_, field)| !field.is_null()).map(|(name, field)| (name, readable(field))).collect()
+        }
+        Value::Array(items) => items.iter().map(readable).collect(),
+        other => other.clone(),
     }
 }
 

@@ -1,15 +1,17 @@
 //! What a run has shown: the committed log, and each request with its answer.
 
-use std::sync::Mutex;
+use std::ops::Range;
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate_node::raft::{Observer, View};
 use quorate_node::state::{self, Command, Response, State, Touched, restore};
 
-use crate::check::{self, Violation};
+use crate::check::{self, Verdict};
 use crate::hold;
-use crate::log::{Entry, Reader};
+use crate::log::{Entry, Lease, Reader};
 use crate::request::{Answer, Request, Setup};
+use crate::violation::Violation;
 
 /// In entries.
 const RELOAD_EVERY: u64 = 97;
@@ -17,15 +19,46 @@ const RELOAD_EVERY: u64 = 97;
 /// The servers write the log into it as their [`Observer`], and the clients their requests.
 pub struct History {
     now: Box<dyn Fn() -> Duration + Send + Sync>,
-    inner: Mutex<Inner>,
+    record: Mutex<Record>,
 }
 
 #[derive(Default)]
-struct Inner {
-    log: Vec<Entry>,
+pub struct Record {
+    pub log: Vec<Entry>,
+    pub exchanges: Vec<Exchange>,
+    /// Those that are not among the exchanges, because their protocol is not HTTP.
+    pub renewals: Vec<Renewal>,
+    /// The times in which no fault can have delayed anything.
+    pub calm: Vec<Range<Duration>>,
+    /// The record is complete up to this time.
+    pub end: Duration,
     reader: Reader,
-    exchanges: Vec<Exchange>,
+    is_calm: bool,
     is_closed: bool,
+}
+
+/// A sign of life for a session or a lease.
+#[derive(Clone)]
+pub struct Renewal {
+    pub lease: Lease,
+    pub request: String,
+    /// From the request to the response, or until the client gave up.
+    pub time: Range<Duration>,
+    pub outcome: Renewed,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Renewed {
+    /// For this time on the leader's clock.
+    Granted(Duration),
+    Refused,
+    Unknown,
+}
+
+impl Renewal {
+    pub fn granted(&self) -> Option<Duration> {
+        if let Renewed::Granted(life) = self.outcome { Some(life) } else { None }
+    }
 }
 
 /// A moment of a run.
@@ -41,6 +74,8 @@ pub struct Exchange {
     pub sent: Instant,
     /// `None` if no answer came.
     pub received: Option<(Instant, Answer)>,
+    /// When the answer came, or the client gave up.
+    pub ended: Option<Duration>,
     /// Whether no fault can have delayed it.
     pub undisturbed: bool,
 }
@@ -48,55 +83,88 @@ pub struct Exchange {
 impl History {
     /// An empty history. `now` is the true time.
     pub fn new(now: impl Fn() -> Duration + Send + Sync + 'static) -> History {
-        History { now: Box::new(now), inner: Mutex::default() }
+        History { now: Box::new(now), record: Mutex::default() }
     }
 
-    pub(crate) fn now(&self) -> Duration {
+    /// The true time.
+    pub fn now(&self) -> Duration {
         (self.now)()
+    }
+
+    /// `None` if the history is closed.
+    fn open(&self) -> Option<MutexGuard<'_, Record>> {
+        let mut record = Some(hold(&self.record)).filter(|record| !record.is_closed)?;
+        record.end = self.now();
+        Some(record)
     }
 
     /// Returns the number of the exchange. `None` if the history is closed.
     pub(crate) fn sent(&self, request: Request) -> Option<usize> {
-        let mut inner = Some(hold(&self.inner)).filter(|inner| !inner.is_closed)?;
-        let sent = Instant { at: self.now(), entries: inner.log.len() };
-        inner.exchanges.push(Exchange { request, sent, received: None, undisturbed: false });
-        Some(inner.exchanges.len() - 1)
+        let mut record = self.open()?;
+        let sent = Instant { at: self.now(), entries: record.log.len() };
+        record.exchanges.push(Exchange { request, sent, received: None, ended: None, undisturbed: false });
+        Some(record.exchanges.len() - 1)
     }
 
-    pub(crate) fn received(&self, number: usize, answer: Answer, undisturbed: bool) {
-        let Some(mut inner) = Some(hold(&self.inner)).filter(|inner| !inner.is_closed) else { return };
-        let received = Instant { at: self.now(), entries: inner.log.len() };
-        let exchange = &mut inner.exchanges[number];
-        (exchange.received, exchange.undisturbed) = (Some((received, answer)), undisturbed);
+    /// Without an answer, the client has given up.
+    pub(crate) fn received(&self, number: usize, answer: Option<Answer>, undisturbed: bool) {
+        let Some(mut record) = self.open() else { return };
+        let received = Instant { at: self.now(), entries: record.log.len() };
+        let exchange = &mut record.exchanges[number];
+        exchange.received = answer.map(|answer| (received, answer));
+        exchange.ended = Some(received.at);
+        exchange.undisturbed = undisturbed;
+    }
+
+    pub(crate) fn renewed(&self, lease: Lease, request: &str, sent: Duration, outcome: Renewed) {
+        let Some(mut record) = self.open() else { return };
+        record.renewals.push(Renewal { lease, request: request.into(), time: sent..self.now(), outcome });
+    }
+
+    /// Extends the current time without faults, ends it, or begins a new one.
+    pub(crate) fn track_faults(&self, undisturbed_since: &dyn Fn(Duration) -> bool) {
+        let Some(mut record) = self.open() else { return };
+        let now = self.now();
+        let was_calm = std::mem::replace(&mut record.is_calm, undisturbed_since(now));
+        match record.calm.last_mut() {
+            Some(last) if was_calm && undisturbed_since(last.start) => last.end = now,
+            _ => record.calm.extend(undisturbed_since(now).then_some(now..now)),
+        }
     }
 
     /// Records nothing from now on.
     pub fn close(&self) {
-        hold(&self.inner).is_closed = true;
+        if let Some(mut record) = self.open() {
+            record.is_closed = true;
+        }
     }
 
     /// The cluster version after the last recorded entry, or 0.
     pub fn cluster_version(&self) -> u8 {
-        hold(&self.inner).log.last().map_or(0, |entry| entry.cluster_version)
+        hold(&self.record).log.last().map_or(0, |entry| entry.cluster_version)
     }
 
     /// The number of answers, and of those that are no failure.
     pub fn answers(&self) -> (usize, usize) {
-        let inner = hold(&self.inner);
-        let answers = || inner.exchanges.iter().filter_map(|exchange| exchange.received.as_ref());
+        let record = hold(&self.record);
+        let answers = || record.exchanges.iter().filter_map(|exchange| exchange.received.as_ref());
         (answers().count(), answers().filter(|(_, answer)| !answer.is_failure()).count())
     }
 
     /// The requests that were answered, each with its status.
     pub fn requests(&self) -> Vec<(Request, u16)> {
         let answered = |own: &Exchange| Some((own.request.clone(), own.received.as_ref()?.1.status));
-        hold(&self.inner).exchanges.iter().filter_map(answered).collect()
+        hold(&self.record).exchanges.iter().filter_map(answered).collect()
     }
 
     /// What the model cannot explain, the earliest first. Later violations can follow from earlier ones.
     pub fn check(&self, setup: &Setup) -> Vec<Violation> {
-        let inner = hold(&self.inner);
-        check::check(setup, &inner.log, &inner.exchanges)
+        self.verdict(setup).violations
+    }
+
+    /// The violations, and the rare situations that the model has judged.
+    pub fn verdict(&self, setup: &Setup) -> Verdict {
+        check::check(setup, &hold(&self.record))
     }
 }
 
@@ -112,18 +180,18 @@ impl Observer for History {
                 state.entries()
             );
         }
-        let Some(mut inner) = Some(hold(&self.inner)).filter(|inner| !inner.is_closed) else { return };
+        let Some(mut record) = self.open() else { return };
         let (position, time, revision) = (state.entries() as usize - 1, state.log_time().0, state.revision());
         let starts_again = matches!(entry.command, Command::Restore { stage: restore::Stage::Again, .. });
-        if let Some(known) = inner.log.get(position) {
-            inner.is_closed = (known.term, known.time, known.revision) != (term, time, revision);
-        } else if position > inner.log.len() || starts_again {
-            inner.is_closed = true;
+        if let Some(known) = record.log.get(position) {
+            record.is_closed = (known.term, known.time, known.revision) != (term, time, revision);
+        } else if position > record.log.len() || starts_again {
+            record.is_closed = true;
         } else {
-            let event = inner.reader.event(entry, response, state);
+            let event = record.reader.event(entry, response, state);
             let (etcd_revision, compacted) = (state.etcd().revision(), state.etcd().compacted());
             let (at, cluster_version) = (self.now(), state.cluster_version());
-            inner.log.push(Entry {
+            record.log.push(Entry {
                 at,
                 term,
                 time,
@@ -132,6 +200,7 @@ impl Observer for History {
                 compacted,
                 history_floor: state.kv().history().floor(),
                 cluster_version,
+                zookeeper_sessions: state.zookeeper().sessions().map(|session| session.id).collect(),
                 event,
             });
         }

@@ -7,7 +7,7 @@
 //! [`Serial`] has the models of the features that one client can have for itself. They need no log.
 //!
 //! The simulator runs this under faults, and `tests/one_node` without them. `tests/several_nodes` has what only
-//! happens between nodes. Start with `check.rs`, then `model/mod.rs`.
+//! happens between nodes. Start with `check/mod.rs`, then `model/mod.rs`.
 
 mod check;
 mod choose;
@@ -20,15 +20,17 @@ mod log;
 mod model;
 mod request;
 mod serial;
+mod violation;
 
-pub use check::{ISOLATION_VERSION, Violation};
-pub use client::Client;
+pub use check::{ISOLATION_VERSION, Verdict};
+pub use client::{Client, LONG_IDLE};
 pub use connection::Connection;
 pub use expected::{Expected, ok, status};
 pub use generator::{Generator, JWT, NOT_GENERATED, PUBLIC_KEY};
 pub use history::History;
 pub use request::{Answer, Request, Setup, blames_revocations, list, number, text};
 pub use serial::{REAP_INTERVAL, Serial};
+pub use violation::Violation;
 
 /// A panic ends the run, so a poisoned lock is only seen on the way out.
 fn hold<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {

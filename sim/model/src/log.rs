@@ -3,13 +3,15 @@
 //! The model executes the request of a write, and not its command. A *tag* says which request that is. Most writes have
 //! their tag as the sequence of a request id. Those without an id have it in one of their texts, as `#17#`.
 
+use std::fmt;
 use std::time::Duration;
 
 use quorate_node::state::acl::{Change, Grants};
+use quorate_node::state::catalog::Status;
 use quorate_node::state::folder::{FolderChange, Outcome};
 use quorate_node::state::refusal::Refusal;
 use quorate_node::state::restore::{Stage, unpack};
-use quorate_node::state::{self, Command, QUOTA_EXCEEDED, Reply, Response, State, etcd};
+use quorate_node::state::{self, Command, QUOTA_EXCEEDED, Reply, Response, State, etcd, zookeeper};
 use serde_json::{Value, json};
 
 /// The request ids of the generator begin with this, and end with the number of the write.
@@ -30,7 +32,27 @@ pub struct Entry {
     /// Where the history of keys begins after this entry.
     pub history_floor: u64,
     pub cluster_version: u8,
+    /// The ids of ZooKeeper's sessions after the entry.
+    pub zookeeper_sessions: Vec<i64>,
     pub event: Event,
+}
+
+/// A session or a lease, by its protocol and its id.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lease {
+    Consul(String),
+    Etcd(u64),
+    ZooKeeper(i64),
+}
+
+impl fmt::Display for Lease {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Lease::Consul(id) => write!(f, "session {id}"),
+            Lease::Etcd(id) => write!(f, "etcd lease {id}"),
+            Lease::ZooKeeper(id) => write!(f, "ZooKeeper session {id:#x}"),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Default)]
@@ -39,12 +61,13 @@ pub enum Event {
     #[default]
     Other,
     Write(Write),
-    /// The lease of a session has run out, as the leader of this term has decided.
-    SessionExpired {
-        id: String,
+    /// A lease has run out, as the leader of this term has decided.
+    Expired {
+        lease: Lease,
         term: u64,
     },
-    LeaseExpired(u64),
+    /// The node of this name is marked as failed, or removed.
+    NodeFailed(String),
     /// The client of a waiting session has closed its connection.
     WaitCancelled {
         lock: String,
@@ -118,17 +141,29 @@ impl Reader {
             // The server proposes it again.
             (_, Reply::Refused(why)) if *why == Refusal::EtcdClaimDelayed.to_string() => Event::Other,
             (Command::SessionCreateWithin { .. }, Reply::Done(false)) => Event::Other,
-            (Command::SessionExpire { id, term }, _) => Event::SessionExpired { id: id.to_string(), term: *term },
+            (Command::SessionExpire { id, term }, Reply::Done(true)) => {
+                Event::Expired { lease: Lease::Consul(id.to_string()), term: *term }
+            }
             (Command::LockCallOff { lock, session, asked }, _) => {
                 Event::WaitCancelled { lock: lock.to_string(), session: session.to_string(), asked: *asked }
             }
             (Command::LockPass, _) => Event::TimePassed,
-            (Command::Etcd(change), Reply::Etcd(Ok(_))) if let etcd::Change::Expire { timer, .. } = **change => {
-                Event::LeaseExpired(timer.as_u64_pair().1)
+            (Command::Etcd(change), Reply::Etcd(Ok(_))) if let etcd::Change::Expire { timer, term } = **change => {
+                Event::Expired { lease: Lease::Etcd(timer.as_u64_pair().1), term }
             }
-            _ => tag(&entry).map_or(Event::Other, |tag| {
+            (Command::ZooKeeper(change), _) if let zookeeper::Change::Expire { timer, term } = **change => {
+                Event::Expired { lease: Lease::ZooKeeper(timer.as_u64_pair().1.cast_signed()), term }
+            }
+            _ if let Some(tag) = tag(&entry) => {
                 Event::Write(Write { author, is_conflict, history_floor, ..write(tag, &entry) })
-            }),
+            }
+            (Command::Register(all), _)
+                if all.checks.iter().any(|check| check.id == "serfHealth" && check.status == Status::Critical) =>
+            {
+                Event::NodeFailed(all.node.name.clone())
+            }
+            (Command::Deregister { node, service: None, check: None }, _) => Event::NodeFailed(node.clone()),
+            _ => Event::Other,
         }
     }
 

@@ -1,5 +1,6 @@
 //! Requests and answers, as the generator makes them and the model reads them.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -9,6 +10,9 @@ use serde_json::Value;
 
 /// All generated names contain this, and no others do. So the model can ignore the data of other clients.
 pub const MARK: &str = "gen-";
+
+/// The default of `max_query_time`, which is the longest timeout of a generated request.
+pub const MAX_QUERY_TIME: Duration = Duration::from_secs(600);
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'/');
 
@@ -27,6 +31,17 @@ pub struct Setup {
     pub alone: bool,
     /// Whether the file of a server lacks access control. While it is new, it refuses the routes for ACL with 401 (A6).
     pub misconfigured: bool,
+    /// `max_query_time`, unless it has its default.
+    pub max_query_time: Option<Duration>,
+    /// For the name of each node, the time until which no fault has affected it.
+    pub unaffected_until: BTreeMap<String, Duration>,
+}
+
+impl Setup {
+    /// How long a server lets this request wait.
+    pub(crate) fn wait_of(&self, request: &Request) -> Option<Duration> {
+        Some(request.duration("wait")?.min(self.max_query_time.unwrap_or(MAX_QUERY_TIME)))
+    }
 }
 
 /// A request to Consul's API, or to the JSON gateway of etcd's.
@@ -97,11 +112,9 @@ impl Request {
 
 impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {:.2000}", self.method, self.target())?;
-        if !self.body.is_null() {
-            write!(f, " {:.2000}", self.body.to_string())?;
-        }
-        if self.token.is_empty() { Ok(()) } else { write!(f, " with token {}", self.token) }
+        write!(f, "{} {:.300}", self.method, self.target())?;
+        write_header(f, "token", Some(&self.token).filter(|token| !token.is_empty()))?;
+        write_body(f, &self.body)
     }
 }
 
@@ -128,11 +141,43 @@ pub struct Answer {
     pub age: Option<u64>,
 }
 
+impl fmt::Display for Answer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.status == 0 {
+            return f.write_str("no response");
+        }
+        write!(f, "{}", self.status)?;
+        write_header(f, "X-Consul-Index", self.index)?;
+        write_header(f, "X-Quorate-Fence", self.fence)?;
+        write_header(f, "X-Quorate-Next", self.next.as_ref())?;
+        write_header(f, "X-Consul-LastContact", self.last_contact.map(|age| age.as_millis()).filter(|age| *age > 0))?;
+        write_header(f, "X-Consul-Results-Filtered-By-ACLs", self.filtered.then_some(true))?;
+        write_header(f, "X-Cache", self.cache.as_ref())?;
+        write_body(f, &self.body)
+    }
+}
+
+pub fn write_header(f: &mut fmt::Formatter<'_>, name: &str, value: Option<impl fmt::Display>) -> fmt::Result {
+    value.map_or(Ok(()), |value| write!(f, " ({name}: {value})"))
+}
+
+pub fn write_body(f: &mut fmt::Formatter<'_>, body: &Value) -> fmt::Result {
+    match body {
+        Value::Null => Ok(()),
+        Value::String(raw) => write!(f, " {}", raw.trim_end()),
+        document => write!(f, " {document}"),
+    }
+}
+
 impl Answer {
     /// Whether a fault can be the reason for it, or a server that is not upgraded yet.
     pub fn is_failure(&self) -> bool {
         let message = self.body.get("message").unwrap_or(&self.body);
-        self.status >= 500 || self.status == 429 || text(message).contains("cluster version")
+        // A stream of etcd has sent its status before it fails.
+        self.body["error"].is_object()
+            || self.status >= 500
+            || self.status == 429
+            || text(message).contains("cluster version")
     }
 
     /// Whether it says that a write may have been applied (R3). etcd's protocol has no status for that.

@@ -1,6 +1,6 @@
 //! What the generator remembers of earlier answers. Much of it is out of date when it is used.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use serde_json::Value;
@@ -18,6 +18,8 @@ pub struct Memory {
     pub ids: BTreeMap<&'static str, VecDeque<String>>,
     /// Sessions, tokens and rules that it has forgotten. They are deleted, so that they do not pile up.
     pub retired: Vec<(&'static str, String)>,
+    /// The sessions with a short TTL, which it leaves to expire.
+    expiring: BTreeSet<String>,
     /// By accessor.
     pub secrets: BTreeMap<String, String>,
     /// The ModifyIndex of each name, and the mod revision of etcd's keys.
@@ -74,12 +76,13 @@ impl Memory {
         for row in listed.chain([&answer.body]) {
             let Some(id) = row["AccessorID"].as_str().or(row["ID"].as_str()) else { continue };
             self.secrets.extend(row["SecretID"].as_str().map(|secret| (id.into(), secret.into())));
+            self.expiring.extend(["1s", "2s"].contains(&text(&request.body["TTL"])).then(|| id.into()));
             let ids = self.ids.entry(kind).or_default();
             if !ids.iter().any(|own| own == id) {
                 ids.push_front(id.into());
             }
             if ids.len() > KEPT {
-                self.retired.extend(ids.pop_back().map(|old| (kind, old)));
+                self.retired.extend(ids.pop_back().filter(|old| !self.expiring.remove(old)).map(|old| (kind, old)));
             }
         }
     }

@@ -61,14 +61,24 @@ impl Generator {
 
     /// The next request. For a client that `watches`, it is a read that can block.
     pub(crate) fn draw(&self, entropy: &dyn Entropy, watches: bool) -> Request {
-        let memory = &mut *hold(&self.memory);
         let all = OPERATIONS.iter().copied().flatten().zip(&self.weights);
         let possible = all.filter(|(operation, _)| !watches || operation.kind == Kind::Blocking);
         let mut drawn = entropy.below(possible.clone().map(|(_, weight)| weight).sum());
         let mut chosen =
             possible.clone().skip_while(|(_, weight)| drawn.checked_sub(**weight).map(|left| drawn = left).is_some());
         let operation = chosen.next().map_or(&OPERATIONS[0][0], |(operation, _)| operation);
+        self.draw_operation(entropy, operation)
+    }
 
+    /// A request that can wait in the queue of a lock.
+    pub(crate) fn draw_lock(&self, entropy: &dyn Entropy) -> Request {
+        let mut all = OPERATIONS.iter().copied().flatten();
+        let lock = all.find(|operation| operation.method == "PUT" && operation.route == "/v1/lock/{*key}");
+        self.draw_operation(entropy, lock.expect("it is in the table"))
+    }
+
+    fn draw_operation(&self, entropy: &dyn Entropy, operation: &Operation) -> Request {
+        let memory = &mut *hold(&self.memory);
         memory.writes += 1;
         let (number, management) = (memory.writes, self.setup.management.clone().unwrap_or_default());
         let request = Request {

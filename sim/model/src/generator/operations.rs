@@ -277,6 +277,7 @@ const ETCD: &[Operation] = family! { d;
         d.as_manager().tag(format!("revoke {id}"));
         d.request.body = json!({"ID": id})
     }
+    POST "/v3/lease/keepalive" Read 1 { d.as_manager().request.body = json!({"ID": d.pick(LEASES)}) }
     POST "/v3/lease/timetolive" Read 1 { d.as_manager().request.body = json!({"ID": d.pick(LEASES), "keys": true}) }
 };
 

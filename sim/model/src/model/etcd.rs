@@ -75,6 +75,11 @@ pub fn admit(request: &Request, rights: &Rights) -> Refusable<()> {
 pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
     let (body, tables) = (&request.body, &model.tables);
     match request.route {
+        "/v3/lease/keepalive" => {
+            let id = number(&body["ID"]);
+            let ttl = tables.leases.get(&id).filter(|_| !tables.condemned.contains(&id));
+            Ok(ok(json!({"result": {"ID": id, "TTL": ttl}})))
+        }
         "/v3/lease/timetolive" => {
             let Some(ttl) = tables.leases.get(&number(&body["ID"])) else { return Ok(ok(json!({"TTL": "-1"}))) };
             let keys = tables.etcd_keys.values().filter(|row| row["lease"] == body["ID"]).map(|row| &row["key"]);

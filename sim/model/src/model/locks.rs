@@ -67,7 +67,10 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<O
             model.end_session(name);
             true
         }
-        ("PUT", _) => return enqueue(model, name, session, request.get("wait").map_or(0, millis)),
+        ("PUT", _) => {
+            let wait = model.setup.wait_of(request).unwrap_or_default();
+            return enqueue(model, name, session, wait.as_millis() as u64);
+        }
         _ => model.release(name, None, session, request.number("fence")),
     };
     Ok(at_once(ok(done)))

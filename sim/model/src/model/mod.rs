@@ -19,6 +19,7 @@ mod txn;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -26,7 +27,7 @@ pub use self::invalid::{MAX_KEY, MAX_OPERATIONS, MAX_PAGE};
 pub use self::rights::ANONYMOUS;
 use self::rights::Rights;
 use crate::expected::{Expected, Refusable, status};
-use crate::log::{Entry, Event, Write};
+use crate::log::{Entry, Event, Lease, Write};
 use crate::request::{Answer, Request, Setup};
 
 /// Rows by their keys. Copies of the model share them.
@@ -89,6 +90,15 @@ pub struct Model {
     edited: BTreeSet<String>,
     /// The versions that they had before this entry.
     earlier_versions: folder::Versions,
+}
+
+/// Something that the leader must end when its time has come.
+pub struct Due<'a> {
+    /// In log time.
+    pub time: u64,
+    pub guarantee: &'static str,
+    pub what: &'static str,
+    pub name: &'a str,
 }
 
 /// The model after an entry.
@@ -179,16 +189,40 @@ impl Model {
         revision + self.setup.history < newest || (!self.setup.alone && revision < floor)
     }
 
-    /// The log time at which the next key expires, or the next wait for a lock ends.
-    pub fn next_due(&self) -> Option<u64> {
-        self.tables.queues.values().flatten().map(|waiter| waiter.until).chain(self.timers.keys.values().copied()).min()
+    /// The key, report, wait or lock-delay that ends next. The end of a delay matters only to a queue.
+    pub fn next_due(&self) -> Option<Due<'_>> {
+        let Tables { queues, delays, .. } = &self.tables;
+        let keys = self.timers.keys.iter().map(|(key, time)| (*time, "C5", "the key", key));
+        let reports = self.timers.reports.iter().map(|(name, time)| (*time, "C5", "the report", name));
+        let waits =
+            queues.iter().flat_map(|(lock, all)| all.iter().map(move |it| (it.until, "G6", "a wait for", lock)));
+        let delays = delays.iter().filter(|(lock, _)| queues.contains_key(*lock) && self.holder(lock).is_none());
+        let delays = delays.map(|(lock, time)| (*time, "G4", "the lock-delay of", lock));
+        let (time, guarantee, what, name) = keys.chain(reports).chain(waits).chain(delays).min()?;
+        Some(Due { time, guarantee, what, name })
+    }
+
+    /// The sessions and etcd's leases, each with the time that it lives after a renewal.
+    pub fn leases(&self) -> impl Iterator<Item = (Lease, Duration)> {
+        let sessions = self.tables.sessions.iter().map(|(id, row)| (Lease::Consul(id.clone()), locks::life(row)));
+        let leases = self.tables.leases.iter().map(|(id, ttl)| (Lease::Etcd(*id), ttl * 1_000));
+        sessions.chain(leases).map(|(lease, life)| (lease, Duration::from_millis(life)))
+    }
+
+    pub fn is_condemned(&self, lease: &Lease) -> bool {
+        matches!(lease, Lease::Etcd(id) if self.tables.condemned.contains(id))
     }
 
     /// Checks a write as a server does before it proposes an entry. Returns what the server must look up for the
     /// entry, such as the ids of the policies that a token names.
     pub fn admit(&self, request: &Request) -> Refusable<Value> {
+        self.admit_with(request, self)
+    }
+
+    /// The same with the rights that its token has in `rights`.
+    pub fn admit_with(&self, request: &Request, rights: &Model) -> Refusable<Value> {
         invalid::check(request)?;
-        let rights = self.rights(request)?;
+        let rights = rights.rights(request)?;
         match family(request) {
             "kv" => keys::admit(request, &rights)?,
             "lock" | "session" => locks::admit(self, request, &rights)?,
@@ -262,18 +296,18 @@ impl Model {
         ["txn", "connect"].contains(&family(request)) || request.route == "/v3/kv/compaction" || request.has("expire")
     }
 
-    /// Executes an entry that no client has sent.
+    /// Executes an entry that no client has sent. The checker judges whether it had a cause.
     pub fn happen(&mut self, event: &Event, entry: &Entry, past: Past<'_>) {
         match event {
-            Event::SessionExpired { id, term } if *term == entry.term => self.end_session(id),
-            Event::LeaseExpired(id) => drop(self.revoke(*id)),
+            Event::Expired { lease: Lease::Consul(id), .. } => self.end_session(id),
+            Event::Expired { lease: Lease::Etcd(id), .. } => drop(self.revoke(*id)),
             Event::WaitCancelled { lock, session, asked } => self.cancel_wait(lock, session, *asked),
             Event::TimePassed => self.pass_time(),
             Event::Restored { entries, time, has_tokens, is_foreign } => {
                 self.revision = entry.revision;
                 self.restore(&past.0[*entries].model, *time, *has_tokens, *is_foreign);
             }
-            Event::SessionExpired { .. } | Event::Other | Event::Write(_) => {}
+            Event::Expired { .. } | Event::NodeFailed(_) | Event::Other | Event::Write(_) => {}
         }
         self.hand_over().expect("only a transaction can grant a lock twice");
     }

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::{Checked, Serial, all};
 use crate::expected::ok;
 use crate::request::{Request, list, text};
+use crate::violation::Violation;
 
 /// In place of the pattern of an answer.
 const REFUSED: &str = "refused";
@@ -157,7 +158,9 @@ pub async fn run(s: &mut Serial) -> Checked {
             ANY => answer.status == 200,
             _ => ok(pattern.parse::<Value>().expect("it is JSON")).explains(&answer),
         };
-        wrong.extend((!is_right).then(|| format!("R1: {request} is answered {answer:?}, and not {pattern:?}")));
+        let expected = if pattern == REFUSED { "an error".into() } else { format!("200 {pattern}") };
+        let violation = Violation::new("R1", "a request gets the wrong response");
+        wrong.extend((!is_right).then(|| violation.exchange(&request, expected, &answer).to_string()));
         values.extend(answer.body.get("ID").map(|id| ("$ID", text(id).into())));
     }
     for (number, (rules, is_valid)) in

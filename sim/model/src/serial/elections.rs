@@ -102,7 +102,8 @@ pub async fn run(s: &mut Serial) -> Checked {
                 Some(200) if is_first => queue[0].1 = call.value.unwrap_or(queue[0].1),
                 Some(400..) if is_lost => {}
                 _ => {
-                    return Err(format!("E5: the queue is {queue:?}, and lease {} is answered {answer:?}", call.lease));
+                    let answer = answer.unwrap_or_default();
+                    return Err(format!("E5: the queue is {queue:?}, and lease {} gets {answer}", call.lease));
                 }
             }
         }

@@ -233,7 +233,7 @@ pub async fn run(s: &mut Serial) -> Checked {
                 wrong.push(format!(
                     "R1: {line} {fields} with {} is answered {:.300}",
                     limit + beyond,
-                    format!("{answer:?}")
+                    answer.to_string()
                 ));
             }
         }

@@ -28,6 +28,7 @@ use crate::choose::Choose;
 use crate::connection::Connection;
 use crate::expected::{Expected, status};
 use crate::request::{Answer, Request, Setup, text};
+use crate::violation::Violation;
 
 pub use self::zookeeper::REAP_INTERVAL;
 
@@ -104,12 +105,15 @@ impl Serial {
     async fn judge(&mut self, request: &Request, expected: &Expected) -> Checked<Value> {
         let (answer, name) = (self.send(request).await, request.to_string());
         if !expected.explains(&answer) {
-            return Err(format!("R1: the model answers {name} with {expected:?}\n  answer: {answer:?}"));
+            return Err(
+                Violation::mismatch("a request gets the wrong response", request, expected, &answer).to_string()
+            );
         }
         let is_indexed = request.method == "GET" && answer.index.is_some() && !name.contains("at=");
         match is_indexed.then(|| self.indexed.insert(name.clone(), answer.clone())).flatten() {
             Some(old) if old.index >= answer.index && old.body != answer.body => {
-                Err(format!("R4: the answer to {name} changes, and its index does not: {old:?}, then {answer:?}"))
+                let violation = Violation::new("R4", "a response changes, and its index does not rise");
+                Err(violation.exchange(request, old, &answer).to_string())
             }
             _ => Ok(answer.body),
         }

@@ -136,9 +136,7 @@ pub async fn run(s: &mut Serial) -> Checked {
             Refused | Reserved => answer.body.to_string().contains("exceeded"),
             Before | Accepted => answer.status == 200 && answer.body != false,
         };
-        wrong.extend(
-            (!is_right).then(|| format!("quota: {line} is {rule:?} at {quota} bytes, and answered {answer:?}")),
-        );
+        wrong.extend((!is_right).then(|| format!("quota: {line} is {rule:?} at {quota} bytes, and answered {answer}")));
     }
     s.call(&format!("PUT {CLUSTER}"), json!({"QuotaBytes": 0})).await?;
     all(wrong)

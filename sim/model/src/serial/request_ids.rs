@@ -36,7 +36,7 @@ pub async fn run(s: &mut Serial) -> Checked {
             answer.body["Results"][0]["KV"]["Flags"] == flags
         };
         if !is_right {
-            return Err(format!("R3: {request_id:?} is answered {answer:?}, and all below {below} are acknowledged"));
+            return Err(format!("R3: {request_id:?} is answered {answer}, and all below {below} are acknowledged"));
         }
         if executed > 0 {
             s.expect("GET /v1/kv/requests", Value::Null, ok(json!([{"Flags": executed}]))).await?;

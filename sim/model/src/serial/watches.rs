@@ -7,6 +7,7 @@ use crate::choose::Choose;
 use crate::expected::{ok, status};
 use crate::generator::base64;
 use crate::request::{Answer, list, number};
+use crate::violation::Violation;
 
 const KEYS: [&str; 4] = ["watch/a", "watch/ab", "watch/b", "watch0"];
 
@@ -78,7 +79,8 @@ pub async fn run(s: &mut Serial) -> Checked {
                 let heard = Value::from_iter(messages.iter().flat_map(|message| list(&message["events"])).cloned());
                 let body = json!({"events": heard, "compacted": messages.iter().map(|own| number(&own["compact_revision"])).max()});
                 if !expected.explains(&Answer { body, ..answer.clone() }) {
-                    return Err(format!("E2: the watch {create} gets {}, and not {expected:?}", answer.body));
+                    let violation = Violation::new("E2", "a watch gets the wrong events");
+                    return Err(violation.exchange(format!("POST /v3/watch {create}"), expected, answer).to_string());
                 }
             }
         }

@@ -10,8 +10,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
-use quorate_model::{Client, Generator, History, NOT_GENERATED, REAP_INTERVAL, Request, Serial, Setup};
+use futures_util::future::{join, join_all};
+use quorate_model::{Client, Generator, History, LONG_IDLE, NOT_GENERATED, REAP_INTERVAL, Request, Serial, Setup};
 use quorate_node::config::{Config, FlagValue, Flags};
 use quorate_node::http::{parameters, routes};
 use quorate_node::node::{self, OpenCheckpoint};
@@ -31,8 +31,33 @@ const WATCHERS: usize = 3;
 /// Of virtual time.
 const DURATION: Duration = Duration::from_secs(30);
 
-/// Three of four seeds have access control. Returns the history, and what the models do not explain.
-fn run(seed: u64, is_serial: bool) -> (Arc<History>, Vec<String>) {
+/// The model must have judged each of these.
+const SITUATIONS: [&str; 11] = [
+    "expiry in Consul",
+    "expiry in etcd",
+    "expiry in ZooKeeper",
+    "race with PUT /v1/acl/token/{*accessor}",
+    "race with DELETE /v1/acl/token/{*accessor}",
+    "race with PUT /v1/acl/policy/{*id}",
+    "race with DELETE /v1/acl/policy/{*id}",
+    "race with PUT /v1/acl/role/{*id}",
+    "race with DELETE /v1/acl/role/{*id}",
+    "race with DELETE /v1/acl/auth-method/{*name}",
+    "race with POST /v1/acl/logout",
+];
+
+/// What the runs so far have shown.
+#[derive(Default)]
+struct Outcome {
+    /// The requests that have succeeded.
+    requests: Vec<Request>,
+    situations: BTreeSet<String>,
+    /// What the models do not explain.
+    wrong: Vec<String>,
+}
+
+/// Three of four seeds have access control. In the middle of a run the clients are idle, in every sixth for long.
+fn run(seed: u64, is_serial: bool, outcome: &mut Outcome) {
     let management = (!seed.is_multiple_of(4)).then(|| MANAGEMENT.into());
     let setup = Setup { management, etcd: true, history: u64::from(u32::MAX), alone: true, ..Setup::default() };
     let mut keys = vec![("ports.http", json!(PORTS[0])), ("ports.etcd", json!(PORTS[1]))];
@@ -58,24 +83,38 @@ fn run(seed: u64, is_serial: bool) -> (Arc<History>, Vec<String>) {
             Box::new(|_, _| Box::pin(async { Ok(Arc::new(MemoryCheckpoint::default()) as Arc<dyn CheckpointStore>) }));
         let node = node::start_observed(world.clone(), config, open, vec![history.clone()]).await.unwrap();
         world.sleep(Duration::from_secs(5)).await;
-        let end = world.clock.now() + if is_serial { DURATION / 10 } else { DURATION };
+        let half = if is_serial { DURATION / 20 } else { DURATION / 2 };
+        let pause = history.now() + half;
+        let resume = pause + if seed % 6 == 2 { LONG_IDLE } else { half };
+        let end = resume + half;
         let play = async |number| {
             let mut client = Client::new(world.clone(), generator.clone(), history.clone(), number < WATCHERS);
-            while world.clock.now() < end {
+            while history.now() < end {
+                if (pause..resume).contains(&history.now()) {
+                    client.idle_until(resume, PORTS.map(address), &|_| true).await;
+                }
                 client.step(PORTS.map(address), &|_| true).await;
                 // Requests of the same moment race with each other.
                 world.sleep(Duration::from_millis(world.entropy.below(3) * 50)).await;
             }
         };
-        join_all((0..CLIENTS).map(play)).await;
-        history.close();
         let serial = Serial::new(world.clone(), setup.clone(), PORTS.map(address));
+        let lease = async {
+            while history.now() < pause {
+                serial.lease_zookeeper_session(&[address(ZOOKEEPER)], &history).await;
+            }
+        };
+        join(join_all((0..CLIENTS).map(play)), lease).await;
+        history.close();
         let wrong = if is_serial { serial.run(address(ZOOKEEPER)).await } else { Vec::new() };
         node.shutdown().await;
         wrong
     })));
-    let replayed = history.check(&setup).into_iter().take(3).map(|one| format!("at {:?}, {}", one.at, one.text));
-    (history, replayed.chain(serial).collect())
+    let verdict = history.verdict(&setup);
+    let replayed = verdict.violations.iter().take(3).map(|one| format!("at {:?}, {one}", one.at));
+    outcome.wrong.extend(replayed.chain(serial).map(|one| format!("seed {seed}: {one}")));
+    outcome.situations.extend(verdict.situations.into_keys());
+    outcome.requests.extend(history.requests().into_iter().filter_map(|(it, status)| (status == 200).then_some(it)));
 }
 
 fn address(port: u16) -> SocketAddr {
@@ -89,34 +128,31 @@ fn asked_seeds() -> Option<Range<u64>> {
 
 #[test]
 fn the_serial_models_explain_every_answer() {
-    for seed in asked_seeds().unwrap_or(3..5) {
-        let (_, wrong) = run(seed, true);
-        assert!(wrong.is_empty(), "seed {seed}:\n{}", wrong.join("\n\n"));
-    }
+    let mut outcome = Outcome::default();
+    asked_seeds().unwrap_or(3..5).for_each(|seed| run(seed, true, &mut outcome));
+    assert!(outcome.wrong.is_empty(), "\n{}", outcome.wrong.join("\n\n"));
 }
 
 #[test]
 fn the_model_explains_every_answer_and_the_generator_uses_the_whole_api() {
-    let (seeds, mut requests, mut wrong) = (asked_seeds(), Vec::new(), Vec::new());
+    let seeds = asked_seeds();
+    let mut outcome = Outcome::default();
     for seed in seeds.clone().unwrap_or(SEEDS) {
-        if seeds.is_none() && seed > ALWAYS && missing(&requests).is_empty() {
+        if seeds.is_none() && seed > ALWAYS && (!outcome.wrong.is_empty() || missing(&outcome).is_empty()) {
             break;
         }
-        let (history, violations) = run(seed, false);
-        wrong.extend(violations.iter().map(|one| format!("seed {seed}: {one}")));
-        requests.extend(history.requests());
+        run(seed, false, &mut outcome);
     }
-    assert!(wrong.is_empty(), "\n{}", wrong.join("\n\n"));
-    println!("{} answers", requests.len());
-    if seeds.is_none() {
-        assert_eq!(missing(&requests), Vec::<String>::new(), "generate these, or add them to NOT_GENERATED");
-    }
+    let missing = missing(&outcome);
+    println!("{} requests have succeeded, and none with {missing:?}", outcome.requests.len());
+    assert!(outcome.wrong.is_empty(), "\n{}", outcome.wrong.join("\n\n"));
+    assert!(seeds.is_some() || missing.is_empty(), "generate these, or add them to NOT_GENERATED: {missing:#?}");
 }
 
-/// The routes, parameters and verbs that no successful request had, and that are not listed with a reason.
-fn missing(requests: &[(Request, u16)]) -> Vec<String> {
-    let mut used = BTreeSet::new();
-    for (request, _) in requests.iter().filter(|(_, status)| *status == 200) {
+/// The routes, parameters, verbs and situations that no successful request had, and that are not listed with a reason.
+fn missing(Outcome { requests, situations, .. }: &Outcome) -> Vec<String> {
+    let mut used = situations.clone();
+    for request in requests {
         let route = format!("{} {}", request.method, request.route);
         used.extend(request.query.iter().flat_map(|(name, _)| [format!("{route}?{name}"), format!("?{name}")]));
         for (kind, fields) in request.body.as_array().into_iter().flatten().flat_map(|one| one.as_object().unwrap()) {
@@ -125,6 +161,7 @@ fn missing(requests: &[(Request, u16)]) -> Vec<String> {
         used.insert(route);
     }
     let mut all = verbs();
+    all.extend(SITUATIONS.map(String::from));
     let is_shared = |name| parameters::FRESH.iter().chain(parameters::WAIT).any(|own| own.name == name);
     for route in routes::all().filter(|route| route.path != "/") {
         let name = format!("{} {}", route.method, route.path);

@@ -45,7 +45,7 @@ pub struct Version {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Timers {
     pub keys: BTreeMap<String, u64>,
-    reports: BTreeMap<String, u64>,
+    pub reports: BTreeMap<String, u64>,
 }
 
 /// What a request does to a key that it names.

@@ -2,6 +2,8 @@
 //!
 //! An *episode* has its own tree. It ends when an outcome is unknown, so this model also runs under faults.
 
+mod display;
+mod lease;
 pub mod limits;
 mod session;
 mod tree;
@@ -17,6 +19,7 @@ use self::tree::Field::{self, Flag, Int, Long};
 use self::tree::{CONTAINER, EVERYWHERE, Grant, INVALID_ID, NO_NODE, Node, Op, Tree, WITH_TTL, Who, grants, text};
 use super::{Checked, Serial};
 use crate::choose::Choose;
+use crate::violation::Violation;
 
 /// `zookeeper.reap_interval`
 pub const REAP_INTERVAL: Duration = Duration::from_millis(500);
@@ -203,10 +206,10 @@ impl Episode<'_> {
         self.fire_watches();
         let session = &mut self.sessions[at];
         if !explains(&expected, reply) {
-            let (who, error, body) = (&session.who, reply.error, &reply.body);
-            return Err(End::Wrong(format!(
-                "Z1: {request} of {who:?} is answered {error} {body:?}, and not {expected:?}"
-            )));
+            let violation = Violation::new("Z1", "a request gets the wrong reply")
+                .exchange(request, display::expected(&expected), display::actual(&expected, reply))
+                .with("session", format!("{:#x} with the digests {:?}", session.who.session, session.who.digests));
+            return Err(End::Wrong(violation.to_string()));
         }
         session.compare_events()
     }
@@ -222,10 +225,11 @@ impl Episode<'_> {
         };
         let (mut tree, who) = (self.tree.clone(), &self.sessions[at].who);
         let results = Vec::from_iter(ops.iter().map(|op| tree.write(who, op, reply.zxid.cast_signed())));
+        let request = Vec::from_iter(ops.iter().map(|op| display::request(op.opcode, &fields(op)))).join(", ");
         let failed = results.iter().position(Result::is_err);
         if failed.is_none() {
             if ops.iter().any(|op| op.opcode != opcode::CHECK) && Some(reply.zxid) <= newest {
-                return Err(End::Wrong(format!("Z1: {ops:?} takes no zxid above {newest:?}")));
+                return Err(End::Wrong(format!("Z1: {request} takes no zxid above {}", newest.unwrap_or(0))));
             }
             self.tree = tree;
         }
@@ -240,7 +244,7 @@ impl Episode<'_> {
             }
         };
         let multi = ops.iter().zip(&results).enumerate().flat_map(part).chain(end).collect();
-        self.judge(at, &format!("{ops:?}"), if ops.len() == 1 { results[0].clone() } else { Ok(multi) }, &reply)
+        self.judge(at, &request, if ops.len() == 1 { results[0].clone() } else { Ok(multi) }, &reply)
     }
 
     async fn read(&mut self, at: usize, path: &str) -> Result<(), End> {
@@ -256,7 +260,7 @@ impl Episode<'_> {
         {
             self.sessions[at].watches.insert((path.into(), if opcode == watched[2] { ON_CHILDREN } else { ON_DATA }));
         }
-        self.judge(at, &format!("read {opcode} of {path}"), expected, &reply)
+        self.judge(at, &display::request(opcode, &[text(path)]), expected, &reply)
     }
 
     /// Afterwards the server of the session has all writes.
@@ -283,7 +287,7 @@ impl Episode<'_> {
             ([text(&path), Int(kind)], expected)
         };
         let reply = self.call(at, opcode, &fields).await?;
-        self.judge(at, &format!("request {opcode} for the watch {fields:?}"), expected, &reply)
+        self.judge(at, &display::request(opcode, &fields), expected, &reply)
     }
 
     /// Nobody resumes a session with a wrong password, or with a zxid that no server has.

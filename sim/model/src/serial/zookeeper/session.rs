@@ -11,7 +11,7 @@ use quorate_node::zookeeper::wire::{EVENT, Hello, Writer, opcode};
 use super::End;
 use super::tree::{CHANGED, CHILDREN, CREATED, DELETED, Event, Field, READ, Tree, Who, text, texts};
 
-const TIMEOUT: Duration = Duration::from_secs(4);
+pub const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The kinds of watches, as a request that removes one names them.
 pub const ON_CHILDREN: i32 = 1;

@@ -1,0 +1,452 @@
+//! Replays the log on the model, and judges each answer.
+//!
+//! - A write in the log was requested, is executed once, and is allowed by the permissions at its place in the log.
+//! - The answer to a write is that of its entry. Without an entry, the model refuses it too, or it does nothing.
+//! - No write fails because the permissions of other tokens change.
+//! - An invalid write is refused, and takes no revision.
+//! - A read equals the model at some moment that its mode and its time allow, with the rights of that moment.
+//! - The index of a read names a state with the same answer. So a client that waits for a later index misses nothing.
+//! - Without a fault, a blocking query ends soon after its answer has changed, and not without a reason.
+//!
+//! `leases.rs` and `decisions.rs` judge the entries that no client has asked for.
+
+mod decisions;
+mod leases;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::expected::{Expected, status};
+use crate::history::{Exchange, Instant, Record};
+use crate::log::{Entry, Event, Write};
+use crate::model::{Model, Moment, Outcome, Past};
+use crate::request::{Answer, Request, Setup, blames_revocations, number};
+use crate::violation::Violation;
+
+/// How soon a blocking query must end, and how far clocks and the engine's steps can be off.
+const WAKE_UP: Duration = Duration::from_millis(1_500);
+const SLACK: Duration = Duration::from_millis(30);
+/// By what share the rates of two clocks can differ.
+const DRIFT: f64 = 0.02;
+/// Without a fault, no request takes this much longer than its wait.
+const HANG: Duration = Duration::from_secs(20);
+
+/// From this cluster version on, a revocation concerns only the clients whose permissions it changes (R10).
+pub const ISOLATION_VERSION: u8 = 10;
+
+#[derive(Debug, Default)]
+pub struct Verdict {
+    /// The earliest first. Later violations can follow from earlier ones.
+    pub violations: Vec<Violation>,
+    /// How often the model has judged each rare situation, such as `expiry in etcd`.
+    pub situations: BTreeMap<String, u64>,
+}
+
+impl Verdict {
+    fn count(&mut self, situation: String) {
+        *self.situations.entry(situation).or_default() += 1;
+    }
+}
+
+struct Checker<'a> {
+    setup: &'a Setup,
+    record: &'a Record,
+    /// The attempts of each write, by its tag.
+    attempts: BTreeMap<&'a str, Vec<&'a Exchange>>,
+    /// The model after so many entries.
+    moments: Vec<Moment>,
+    /// The executions of each write. Only a write whose tag is no number can have several.
+    executed: BTreeMap<&'a str, Vec<Execution>>,
+    request_ids: BTreeSet<&'a str>,
+    /// The time of each acknowledgement of a write, with the newest moment that was acknowledged by then.
+    acknowledged: Vec<(Duration, usize)>,
+    verdict: Verdict,
+}
+
+struct Execution {
+    /// The id of the row that it creates.
+    id: String,
+    /// The moment after it.
+    position: usize,
+    has_changed: bool,
+    outcome: Outcome,
+}
+
+pub fn check(setup: &Setup, record: &Record) -> Verdict {
+    let mut attempts: BTreeMap<&str, Vec<&Exchange>> = BTreeMap::new();
+    for exchange in &record.exchanges {
+        exchange.request.tag.iter().for_each(|tag| attempts.entry(tag).or_default().push(exchange));
+    }
+    let first = Moment { model: Model::new(setup).into(), entry: Entry { etcd_revision: 1, ..Entry::default() } };
+    let (executed, request_ids, acknowledged, verdict) = Default::default();
+    let moments = vec![first];
+    let mut checker = Checker { setup, record, attempts, moments, executed, request_ids, acknowledged, verdict };
+    record.log.iter().for_each(|entry| checker.replay(entry));
+    checker.index_acknowledgements();
+    checker.judge_leases();
+    checker.judge_decisions();
+    record.exchanges.iter().for_each(|exchange| checker.judge(exchange));
+    checker.verdict.violations.sort_by_key(|violation| violation.at);
+    checker.verdict
+}
+
+impl<'a> Checker<'a> {
+    fn report(&mut self, at: Duration, violation: Violation) {
+        self.verdict.violations.push(violation.at(at));
+    }
+
+    fn judge(&mut self, exchange: &Exchange) {
+        let Exchange { request, sent, .. } = exchange;
+        let ended = exchange.ended.unwrap_or(self.record.end);
+        let verdict = match (&exchange.received, &request.tag) {
+            (Some((received, answer)), Some(tag)) => self.write(exchange, tag, *received, answer),
+            (Some((received, answer)), None) => self.read(exchange, *received, answer),
+            (None, _) if self.setup.alone && ended > sent.at + self.longest_wait(request) + HANG => {
+                Err(Violation::new("R10", "a request gets no response, without a fault").with("request", request))
+            }
+            (None, _) => Ok(()),
+        };
+        if let Err(violation) = verdict {
+            self.report(ended, violation.with("sent at", format!("{:.3?}", sent.at)));
+        }
+        if let Some(cause) = self.racing_change(exchange) {
+            self.verdict.count(format!("race with {cause}"));
+        }
+    }
+
+    /// The route of another request that has changed the permissions of this one while it was under way.
+    fn racing_change(&self, Exchange { request, sent, received, .. }: &Exchange) -> Option<String> {
+        self.setup.management.as_ref().filter(|secret| **secret != request.token)?;
+        let window = &self.moments[sent.entries..=received.as_ref()?.0.entries];
+        let before = window[0].model.permissions(&request.token).0;
+        let change = window[1..].iter().find(|moment| moment.model.permissions(&request.token).0 != before)?;
+        let Event::Write(write) = &change.entry.event else { return Some("PUT /v1/snapshot".into()) };
+        let cause = &self.attempts.get(&*write.tag)?[0].request;
+        (cause.tag != request.tag).then(|| format!("{} {}", cause.method, cause.route))
+    }
+
+    fn index_acknowledgements(&mut self) {
+        let acknowledgement = |exchange: &Exchange| {
+            let (received, _) = exchange.received.as_ref().filter(|(_, answer)| answer.status == 200)?;
+            Some((received.at, self.executed.get(exchange.request.tag.as_deref()?)?.first()?.position))
+        };
+        self.acknowledged = self.record.exchanges.iter().filter_map(acknowledgement).collect();
+        self.acknowledged.sort_unstable();
+        let mut newest = 0;
+        for (_, position) in &mut self.acknowledged {
+            newest = newest.max(*position);
+            *position = newest;
+        }
+    }
+
+    /// When a moment began. The one after the last begins at the end of the record.
+    fn time_of(&self, position: usize) -> Duration {
+        self.moments.get(position).map_or(self.record.end, |moment| moment.entry.at)
+    }
+
+    /// The longest part of this time without a fault.
+    fn longest_calm(&self, time: Range<Duration>) -> Duration {
+        let overlap = |calm: &Range<Duration>| calm.end.min(time.end).saturating_sub(calm.start.max(time.start));
+        if self.setup.alone { overlap(&time) } else { self.record.calm.iter().map(overlap).max().unwrap_or_default() }
+    }
+
+    /// A server adds up to a sixteenth to a wait (R8).
+    fn longest_wait(&self, request: &Request) -> Duration {
+        (self.setup.wait_of(request).unwrap_or_default() * 17 / 16).mul_f64(1.0 + DRIFT)
+    }
+
+    fn replay(&mut self, entry: &'a Entry) {
+        let last = &self.moments[self.moments.len() - 1];
+        let (before, previous) = (last.model.clone(), last.entry.revision);
+        let mut model = before.clone();
+        if !matches!(entry.event, Event::Other) {
+            let mut next = before.successor(&last.entry, entry);
+            match &entry.event {
+                Event::Write(write) => self.execute(&mut next, entry, write),
+                event => next.happen(event, entry, Past(&self.moments)),
+            }
+            let has_changed = next.tables != before.tables;
+            if has_changed && entry.revision == previous {
+                let sentence = format!("an entry must change the data, and the revision stays at {previous}");
+                let mut violation = Violation::new("R4", sentence);
+                if let Event::Write(write) = &entry.event {
+                    violation = violation.with("request", &self.attempts[&*write.tag][0].request);
+                }
+                self.report(entry.at, violation);
+            }
+            if has_changed || next.timers != before.timers {
+                model = Arc::new(next);
+            }
+        }
+        self.moments.push(Moment { model, entry: entry.clone() });
+    }
+
+    fn execute(&mut self, model: &mut Model, entry: &Entry, write: &'a Write) {
+        // Other clients have leases and tokens, too.
+        let Some(attempts) = self.attempts.get(&*write.tag) else { return };
+        let (request, first, position) = (&attempts[0].request, attempts[0].sent.entries, self.moments.len());
+        let has_risen = entry.revision > self.moments[position - 1].entry.revision;
+        if write.request_id.as_ref().is_some_and(|id| !self.request_ids.insert(id)) || request.is_invalid {
+            if has_risen {
+                self.report(
+                    entry.at,
+                    Violation::new("R3", "a repeated or invalid write is executed").with("request", request),
+                );
+            }
+            return;
+        }
+        let mut wrong = Vec::from_iter(self.authorize(request, write, first).err());
+        let outcome = model.write(request, write);
+        let has_changed = model.tables != self.moments[position - 1].model.tables;
+        if has_risen && !has_changed && !Model::may_take_idle_revision(request) {
+            wrong.push(
+                Violation::new("R4", "a write that must change nothing takes a revision").with("request", request),
+            );
+        }
+        let executions = self.executed.entry(&write.tag).or_default();
+        if write.tag.starts_with('#') && !executions.is_empty() {
+            wrong.push(Violation::new("R3", "a write is executed twice").with("request", request));
+        }
+        executions.push(Execution { id: write.id.clone(), position, has_changed, outcome });
+        wrong.into_iter().for_each(|violation| self.report(entry.at, violation));
+    }
+
+    /// A server admits a write by the data of any moment since `first`, but by the permissions just before its entry (A1).
+    fn authorize(&self, request: &Request, write: &Write, first: usize) -> Result<(), Violation> {
+        let last = self.moments.len() - 1;
+        let newest = &*self.moments[last].model;
+        let window = || self.models(first.min(last)..=last).map(|(model, _)| model);
+        let is_admitted = |request: &Request| {
+            window().any(|model| {
+                // A logout needs no permission.
+                let rights = if request.route == "/v1/acl/logout" { model } else { newest };
+                model.admit_with(request, rights).is_ok_and(|resolved| resolved == write.resolved)
+            })
+        };
+        if is_admitted(request) || window().filter_map(|model| model.resolve(request)).any(|own| is_admitted(&own)) {
+            return Ok(());
+        }
+        Err(match newest.admit(request) {
+            Ok(resolved) => {
+                Violation::new("A1", "a server resolves a write wrongly").exchange(request, resolved, &write.resolved)
+            }
+            Err(refusal) => {
+                Violation::new("A1", "a write is not refused").exchange(request, refusal, "an entry in the log")
+            }
+        })
+    }
+
+    /// The different models of these moments, each with the moments up to its last one. The newest comes first.
+    fn models(&self, window: RangeInclusive<usize>) -> impl Iterator<Item = (&Model, Past<'_>)> {
+        let (moments, last) = (&self.moments, *window.end());
+        let is_last = move |at: &usize| {
+            let (own, next) = (&moments[*at], &moments[last.min(at + 1)]);
+            // Other clients move etcd's revisions, too.
+            let bounds = |moment: &Moment| (moment.entry.compacted, moment.entry.etcd_revision);
+            *at == last || !Arc::ptr_eq(&own.model, &next.model) || bounds(own) != bounds(next)
+        };
+        window.rev().filter(is_last).map(move |at| (&*moments[at].model, Past(&moments[..=at])))
+    }
+
+    /// Whether a fault can explain this refusal.
+    fn is_excused(&self, answer: &Answer) -> bool {
+        answer.is_failure() && !self.setup.alone || answer.status == 401 && self.setup.misconfigured
+    }
+
+    /// Whether revocations may have failed this write. No fault excuses those of other clients (R10).
+    fn may_be_revoked(&self, Exchange { request, sent, .. }: &Exchange, received: Instant) -> bool {
+        let first = &self.moments[sent.entries];
+        let mut window = self.models(sent.entries..=received.entries);
+        first.entry.cluster_version < ISOLATION_VERSION
+            || window.any(|(model, _)| model.permissions(&request.token) != first.model.permissions(&request.token))
+    }
+
+    /// The last moment that began before this time.
+    fn position_at(&self, time: Duration) -> usize {
+        self.moments.partition_point(|moment| moment.entry.at <= time).saturating_sub(1)
+    }
+
+    fn write(&self, exchange: &Exchange, tag: &str, received: Instant, answer: &Answer) -> Result<(), Violation> {
+        let request = &exchange.request;
+        let wrong = |guarantee, sentence: &str, expected: &str| {
+            Err(Violation::new(guarantee, sentence).exchange(request, expected, answer))
+        };
+        if answer.is_failure()
+            && blames_revocations(&answer.body.to_string())
+            && !self.may_be_revoked(exchange, received)
+        {
+            return wrong("R10", "a write fails because the permissions of other clients change", "no failure");
+        }
+        let may_fail = self.is_excused(answer);
+        if may_fail && answer.is_unknown(request) {
+            return Ok(());
+        } else if request.is_invalid {
+            return if answer.status >= 400 { Ok(()) } else { wrong("R1", "an invalid write is accepted", "an error") };
+        }
+        let executions = self.executed.get(tag).map_or(&[][..], Vec::as_slice);
+        let mut expected = Vec::new();
+        for Execution { position, outcome, .. } in executions.iter().filter(|own| own.position <= received.entries) {
+            expected.extend(self.models(*position..=received.entries).filter_map(|(model, _)| outcome(model)));
+        }
+        if expected.iter().any(|expected| expected.explains(answer)) {
+            return Ok(());
+        }
+        // A wait for a lock keeps its place when its server stops.
+        let is_attributed = self.attempts[tag].len() == 1 && request.route != "/v1/lock/{*key}";
+        let has_changed = is_attributed && executions.iter().any(|own| own.has_changed);
+        let window = self.models(exchange.sent.entries..=received.entries).filter(|_| !has_changed);
+        let unlogged = Vec::from_iter(window.filter_map(|(model, _)| model.answer_without_entry(request)));
+        if may_fail && !has_changed || unlogged.iter().any(|expected| expected.explains(answer)) {
+            return Ok(());
+        }
+        let is_logged = executions.iter().any(|own| own.position <= received.entries);
+        match expected.last().or(unlogged.last().filter(|_| !is_logged)) {
+            None if is_logged => wrong("G6", "a wait for a lock ends while its session is queued", "no response yet"),
+            _ if has_changed && answer.is_failure() => {
+                wrong("R3", "a write fails, and is applied", "its result, or 504")
+            }
+            Some(expected) => Err(Violation::mismatch("a write gets the wrong response", request, expected, answer)),
+            None if answer.status == 200 => wrong("R2", "an acknowledged write is not in the log", "no success"),
+            None if answer.is_failure() => wrong("R10", "a valid write fails without a fault", "no failure"),
+            None => Err(Violation::mismatch("a valid write is refused", request, &status(200), answer)),
+        }
+    }
+
+    fn read(&self, exchange: &Exchange, received: Instant, answer: &Answer) -> Result<(), Violation> {
+        let request = &exchange.request;
+        if self.is_excused(answer) {
+            return Ok(());
+        }
+        let (first, mut last) = (self.oldest(exchange, answer)?, received.entries);
+        // A leader refuses renewals as soon as it has decided that a session has expired.
+        if request.route == "/v1/session/renew/{*id}" && answer.status == 404 {
+            last = self.position_at(if exchange.undisturbed { received.at + WAKE_UP } else { Duration::MAX });
+        }
+        let mut wrong_index = None;
+        for (model, past) in self.models(first..=last) {
+            let expected = model.read(request, model, past);
+            if expected.explains(answer) || model.may_be_forgotten(request, answer, past) {
+                match self.index(exchange, (received, first), answer, model) {
+                    Ok(()) => return Ok(()),
+                    Err(violation) => wrong_index = Some(violation),
+                }
+            }
+        }
+        Err(wrong_index.unwrap_or_else(|| {
+            let newest = &self.moments[received.entries].model;
+            let expected = newest.read(request, newest, Past(&self.moments[..=received.entries]));
+            Violation::mismatch("no state that this read may see explains its response", request, &expected, answer)
+        }))
+    }
+
+    /// The oldest moment that a read may show (R1, R7).
+    fn oldest(&self, Exchange { request, sent, .. }: &Exchange, answer: &Answer) -> Result<usize, Violation> {
+        let discovers = ["/v1/catalog/", "/v1/health/"].iter().any(|family| request.route.starts_with(family));
+        let is_default = discovers && !["stale", "consistent", "leader"].iter().any(|mode| request.has(mode));
+        let bound = request.duration("max_stale").or(self.setup.discovery_max_stale.filter(|_| is_default));
+        if request.has("cached") || request.body["serializable"] == true {
+            return Ok(0);
+        } else if bound.is_none() && !request.has("stale") {
+            return Ok(sent.entries);
+        }
+        // A refusal does not say how old it is.
+        let Some(age) = answer.last_contact.or(bound) else { return Ok(0) };
+        if let Some(bound) = bound.filter(|bound| age > *bound) {
+            let expected = format!("an age of at most {bound:?}");
+            return Err(Violation::new("R7", "a response is too stale").exchange(request, expected, answer));
+        }
+        let before = sent.at.saturating_sub(age.saturating_add(age / 30).saturating_add(SLACK));
+        let known = &self.acknowledged[..self.acknowledged.partition_point(|(at, _)| *at < before)];
+        Ok(known.last().map_or(0, |(_, position)| *position))
+    }
+
+    /// Checks the index of an answer that the rights of `rights` explain, and the time of a blocking query (R4, R8).
+    fn index(
+        &self,
+        Exchange { request, sent, undisturbed, .. }: &Exchange,
+        (received, first): (Instant, usize),
+        answer: &Answer,
+        rights: &Model,
+    ) -> Result<(), Violation> {
+        let wrong = |guarantee, sentence: &str, expected: String| {
+            Err(Violation::new(guarantee, sentence).exchange(request, expected, answer))
+        };
+        let all = Past(&self.moments[..=received.entries]);
+        let read = |model: &Model| Expected { filtered: false, ..model.read(request, rights, all) };
+        if request.route == "/v3/kv/range" && answer.status == 200 {
+            return self.etcd_revision(request, (first, received.entries), answer, &read);
+        }
+        let Some(index) = answer.index.filter(|_| request.blocks && [200, 404].contains(&answer.status)) else {
+            return if request.blocks && answer.status == 200 {
+                wrong("R4", "a response has no index", "X-Consul-Index".into())
+            } else {
+                Ok(())
+            };
+        };
+        if index == 0 || index > all.last().revision.max(1) {
+            return wrong(
+                "R4",
+                "no state has the index of a response",
+                format!("an index up to {}", all.last().revision),
+            );
+        }
+        let then = read(all.at_revision(index));
+        if !then.explains(answer) {
+            return wrong(
+                "R4",
+                "a response differs from the state at its index, so a client misses a change",
+                then.to_string(),
+            );
+        }
+        let (Some(asked), Some(wait), true) = (request.number("index"), self.setup.wait_of(request), *undisturbed)
+        else {
+            return Ok(());
+        };
+        let (took, known) = (received.at.saturating_sub(sent.at), read(all.at_revision(asked)));
+        let is_manager = self.setup.management.as_ref().is_none_or(|secret| *secret == request.token);
+        if index <= asked && took < wait - wait / 10 && is_manager {
+            return wrong(
+                "R8",
+                &format!("a blocking query ends after {took:.2?} without a change"),
+                format!("a wait of {wait:?}"),
+            );
+        }
+        if took > self.longest_wait(request) + WAKE_UP {
+            return wrong("R8", &format!("a blocking query ends only after {took:.2?}"), format!("a wait of {wait:?}"));
+        }
+        let due = self.position_at(received.at.saturating_sub(WAKE_UP)).min(received.entries);
+        let mut since = self.models(due..=received.entries);
+        if took > WAKE_UP && self.moments[due].entry.revision > asked && since.all(|(model, _)| read(model) != known) {
+            return wrong(
+                "R8",
+                "a blocking query does not wake up",
+                format!("a response within {WAKE_UP:?} after the change"),
+            );
+        }
+        Ok(())
+    }
+
+    /// The revision in the header of a range is one of its window, and has its keys (E1).
+    fn etcd_revision(
+        &self,
+        request: &Request,
+        (first, last): (usize, usize),
+        answer: &Answer,
+        read: &dyn Fn(&Model) -> Expected,
+    ) -> Result<(), Violation> {
+        let revision = number(&answer.body["header"]["revision"]);
+        let moment = self.moments[first..=last].iter().find(|moment| moment.entry.etcd_revision == revision);
+        match moment {
+            Some(moment) if number(&request.body["revision"]) > 0 || read(&moment.model).explains(answer) => Ok(()),
+            _ => {
+                let expected = moment.map_or("another revision".into(), |moment| read(&moment.model).to_string());
+                let sentence = format!("a range differs from the keys at its revision {revision}");
+                Err(Violation::new("E1", sentence).exchange(request, expected, answer))
+            }
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! A client that renews a ZooKeeper session at irregular times, and then lets it expire. The checker judges its end (Z3).
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use quorate_node::zookeeper::wire::opcode;
+
+use super::session::{Session, TIMEOUT};
+use super::tree::Who;
+use crate::choose::Choose;
+use crate::history::{History, Renewed};
+use crate::log::Lease;
+use crate::serial::Serial;
+
+impl Serial {
+    /// Opens one session, renews it a few times at these servers, and falls silent.
+    pub async fn lease_zookeeper_session(&self, servers: &[SocketAddr], history: &History) {
+        let secrets = Vec::from_iter(self.setup.management.iter().map(|secret| format!("quorate:{secret}")));
+        let mut session = Session::new(Who::default(), secrets, self.world.clock.now());
+        for _ in 0..=self.below(4) {
+            let sent = history.now();
+            let (request, is_alive) = match session.connection {
+                Some(_) => ("ping", session.call(&self.world, opcode::PING, &[]).await.map(|reply| reply.error == 0)),
+                None => ("connect", session.connect(&self.world, self.pick(servers)).await),
+            };
+            let outcome = match is_alive {
+                Ok(true) => Renewed::Granted(Duration::from_millis(session.hello.timeout.unsigned_abs().into())),
+                Ok(false) => Renewed::Refused,
+                Err(_) => Renewed::Unknown,
+            };
+            history.renewed(Lease::ZooKeeper(session.who.session), request, sent, outcome);
+            if !matches!(outcome, Renewed::Granted(_)) || self.chance(25) {
+                session.connection = None;
+            }
+            // Some renewals come too soon to reach the leader, and some race with the expiry.
+            let longest = self.pick(&[TIMEOUT / 6, TIMEOUT / 3, TIMEOUT * 4 / 3]);
+            self.world.sleep(Duration::from_millis(self.below(longest.as_millis() as u64))).await;
+        }
+        // An open connection alone is no sign of life.
+        if self.chance(20) {
+            self.world.sleep(TIMEOUT * 2).await;
+        }
+    }
+}
