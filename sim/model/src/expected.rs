@@ -1,7 +1,7 @@
 //! The answer that the model expects, and its comparison with a real one.
 //!
-//! A body is a pattern. Fields that it does not name may be anything, unless the object is [`exact`]. A field with an
-//! empty value may be missing.
+//! A body is a pattern. Fields that it does not name may be anything, unless the object is [`exact`] or [`closed`].
+//! A field with an empty value may be missing.
 
 use std::fmt;
 
@@ -11,6 +11,8 @@ use crate::request::{Answer, MARK, number, write_body, write_header};
 
 /// The field that marks an exact object.
 const NO_OTHERS: &str = "<exact>";
+/// The field that marks a closed object.
+const OTHERS_BLANK: &str = "<closed>";
 /// The only field of the pattern for a number with a lower bound.
 const AT_LEAST: &str = ">=";
 
@@ -52,6 +54,22 @@ pub fn exact(object: &Value) -> Value {
     let mut object = if object.is_null() { json!({}) } else { object.clone() };
     object[NO_OTHERS] = Value::Null;
     object
+}
+
+/// The pattern for this value, in which any further field is blank. Equal rows give equal patterns.
+pub fn closed(value: &Value) -> Value {
+    match value {
+        Value::Object(fields) => {
+            let filled = fields.iter().filter(|(_, field)| !is_blank(field));
+            filled.map(|(name, field)| (&**name, closed(field))).chain([(OTHERS_BLANK, Value::Null)]).collect()
+        }
+        other => other.clone(),
+    }
+}
+
+/// Whether a value is empty, or has only blank fields.
+pub fn is_blank(value: &Value) -> bool {
+    value.as_object().map_or_else(|| is_empty(value), |fields| fields.values().all(is_blank))
 }
 
 pub fn at_least(least: u64) -> Value {
@@ -119,7 +137,9 @@ impl Expected {
         match (pattern, found) {
             (Value::Object(fields), Value::Object(others)) => {
                 let is_same = || others.len() + 1 == fields.len() && others.keys().all(|own| fields.contains_key(own));
+                let is_closed = || others.iter().all(|(name, other)| is_blank(other) || fields.contains_key(name));
                 (!fields.contains_key(NO_OTHERS) || is_same())
+                    && (!fields.contains_key(OTHERS_BLANK) || is_closed())
                     && fields.iter().all(|(name, field)| self.matches(field, &found[name]))
             }
             (Value::Object(_), Value::Number(_) | Value::String(_)) => {
@@ -190,5 +210,14 @@ mod tests {
         assert!(!explains(json!([{"Key": "a", "Meta": {"x": "1", "y": "2"}}])));
         assert!(!explains(json!([{"Key": "a", "Meta": null}])));
         assert!(!explains(json!([])));
+    }
+
+    #[test]
+    fn a_closed_pattern_accepts_only_blank_additions_at_any_depth() {
+        let pattern = ok(closed(&json!({"Port": 0, "Proxy": {"Mode": "a"}})));
+        let explains = |body| pattern.explains(&Answer { status: 200, body, ..Answer::default() });
+        assert!(explains(json!({"Proxy": {"Mode": "a", "Expose": {}}, "Tags": []})));
+        assert!(!explains(json!({"Proxy": {"Mode": "a", "Expose": {"Checks": true}}})));
+        assert!(!explains(json!({"Proxy": {"Mode": "a"}, "Port": 1})));
     }
 }

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use quorate_node::state::acl::{Change, Grants};
+use quorate_node::state::acl::{Change, Grants, TemplatedPolicy};
 use quorate_node::state::catalog::Status;
 use quorate_node::state::folder::{FolderChange, Outcome};
 use quorate_node::state::refusal::Refusal;
@@ -246,10 +246,13 @@ fn write(tag: String, entry: &state::Entry) -> Write {
         Command::Acl(change) => match &**change {
             Change::SetPolicy { id, .. } => write.id = id.to_string(),
             Change::SetBindingRule { id, .. } => write.id = id.to_string(),
-            Change::SetRole { id, role, .. } => (write.id, write.resolved) = (id.to_string(), links(&role.grants)),
+            Change::SetRole { id, role, .. } | Change::SetExtendedRole { id, role, .. } => {
+                write.id = id.to_string();
+                write.resolved = links(&role.grants, templates(change), false);
+            }
             Change::SetToken { accessor, token, .. } | Change::SetExtendedToken { accessor, token, .. } => {
                 (write.id, write.secret) = (accessor.to_string(), token.secret.0.clone());
-                write.resolved = links(&token.grants);
+                write.resolved = links(&token.grants, templates(change), token.local);
             }
             _ => {}
         },
@@ -258,15 +261,26 @@ fn write(tag: String, entry: &state::Entry) -> Write {
     write
 }
 
-fn links(Grants { policies, roles, services, nodes }: &Grants) -> Value {
-    let sorted = |mut names: Vec<String>| {
-        names.sort();
-        names
-    };
-    json!({
-        "Policies": sorted(policies.iter().map(ToString::to_string).collect()),
-        "Roles": sorted(roles.iter().map(ToString::to_string).collect()),
-        "Services": sorted(services.iter().map(|own| own.name.clone()).collect()),
-        "Nodes": sorted(nodes.iter().map(|own| own.name.clone()).collect()),
-    })
+fn templates(change: &Change) -> &[TemplatedPolicy] {
+    match change {
+        Change::SetExtendedRole { templates, .. } => templates,
+        Change::SetExtendedToken { extension, .. } => &extension.templates,
+        _ => &[],
+    }
+}
+
+fn links(Grants { policies, roles, services, nodes }: &Grants, templates: &[TemplatedPolicy], is_local: bool) -> Value {
+    let services = services.iter().map(|own| json!({"ServiceName": own.name, "Datacenters": own.datacenters}));
+    let nodes = nodes.iter().map(|own| json!({"NodeName": own.name, "Datacenter": own.datacenter}));
+    let templates = templates.iter().map(|TemplatedPolicy { template, name, datacenters }| {
+        json!({"TemplateName": template, "TemplateVariables": {"name": name}, "Datacenters": datacenters})
+    });
+    crate::model::links(&json!({
+        "Policies": policies,
+        "Roles": roles,
+        "ServiceIdentities": Value::from_iter(services),
+        "NodeIdentities": Value::from_iter(nodes),
+        "TemplatedPolicies": Value::from_iter(templates),
+        "Local": is_local,
+    }))
 }

@@ -90,6 +90,13 @@ impl Request {
         self.route.starts_with("/v3/") || self.name.starts_with("/v3/")
     }
 
+    /// Whether it is a stale read of etcd's keys. A transaction is one if all its operations are.
+    pub(crate) fn is_serializable(&self) -> bool {
+        let operations = list(&self.body["success"]).iter().chain(list(&self.body["failure"]));
+        let all = operations.map(|operation| operation["request_range"]["serializable"] == true).min();
+        all.unwrap_or(self.body["serializable"] == true)
+    }
+
     pub(crate) fn is_raw(&self) -> bool {
         self.has("raw") || self.name.contains("?raw")
     }

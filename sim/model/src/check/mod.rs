@@ -200,7 +200,7 @@ impl<'a> Checker<'a> {
             return;
         }
         let mut wrong = Vec::from_iter(self.authorize(request, write, first).err());
-        let outcome = model.write(request, write);
+        let outcome = model.write(request, write, Past(&self.moments));
         let has_changed = model.tables != self.moments[position - 1].model.tables;
         if has_risen && !has_changed && !Model::may_take_idle_revision(request) {
             wrong.push(
@@ -299,7 +299,7 @@ impl<'a> Checker<'a> {
         let is_attributed = self.attempts[tag].len() == 1 && request.route != "/v1/lock/{*key}";
         let has_changed = is_attributed && executions.iter().any(|own| own.has_changed);
         let window = self.models(exchange.sent.entries..=received.entries).filter(|_| !has_changed);
-        let unlogged = Vec::from_iter(window.filter_map(|(model, _)| model.answer_without_entry(request)));
+        let unlogged = Vec::from_iter(window.filter_map(|(model, past)| model.answer_without_entry(request, past)));
         if may_fail && !has_changed || unlogged.iter().any(|expected| expected.explains(answer)) {
             return Ok(());
         }
@@ -348,7 +348,7 @@ impl<'a> Checker<'a> {
         let discovers = ["/v1/catalog/", "/v1/health/"].iter().any(|family| request.route.starts_with(family));
         let is_default = discovers && !["stale", "consistent", "leader"].iter().any(|mode| request.has(mode));
         let bound = request.duration("max_stale").or(self.setup.discovery_max_stale.filter(|_| is_default));
-        if request.has("cached") || request.body["serializable"] == true {
+        if request.has("cached") || request.is_serializable() {
             return Ok(0);
         } else if bound.is_none() && !request.has("stale") {
             return Ok(sent.entries);

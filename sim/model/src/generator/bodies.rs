@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 
 use super::draw::{CHECKS, Draw, INSTANCES, KEYS, LOCKS, NODES, PREFIXES, SERVICES, SPELLED_NODES};
 use super::memory::name_of;
+use super::types;
 use crate::choose::Choose;
 use crate::request::text;
 
@@ -15,6 +16,18 @@ pub const QUERIES: &[&str] = &["gen-q", "gen-q-web", "gen-q-", "gen-q-db", "gen-
 pub const LEASES: &[u64] = &[7_001, 7_002, 7_003];
 pub const KINDS: &[&str] = &["service-defaults", "service-defaults", "service-router"];
 pub const MESH: &[&str] = &["gen-web", "gen-db"];
+
+/// A token's expiry depends on wall clocks, so `serial/tokens.rs` has the short lives. This one outlasts every jump.
+pub const TOKEN_LIFE: &str = "720h0m0s";
+/// The templated policies, each with the name that it takes.
+const TEMPLATES: &[(&str, Option<&str>)] = &[
+    ("builtin/service", Some("gen-db")),
+    ("builtin/node", Some("gen-b")),
+    ("builtin/api-gateway", Some("gen-web")),
+    ("builtin/dns", None),
+    ("builtin/nomad-client", None),
+    ("builtin/nomad-server", None),
+];
 
 pub const PUBLIC_KEY: &str = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAiojj3XQJ8ZX9UtstPLpdcspnCb8dlBIb83SIAbQPb1w=\n-----END PUBLIC KEY-----";
 /// Signed with that key. It has the claim `"job": "web"`, and never expires.
@@ -43,6 +56,7 @@ impl Draw<'_> {
             "LockDelay": self.pick(&["0s", "0s", "300ms", "1s"]),
             "Behavior": self.pick(&["", "", "release", "release", "release", "delete", "delete", "delete", "keep"]),
             "NodeChecks": self.subset(12, CHECKS),
+            "Checks": self.subset(5, CHECKS),
             "ServiceChecks": of_services,
         })
     }
@@ -51,7 +65,8 @@ impl Draw<'_> {
         let ids = ["a0000000-0000-4000-8000-00000000000a", "b0000000-0000-4000-8000-00000000000b"];
         let (name, id) = (self.pick(NODES), self.chance(12).then(|| self.pick(&ids)));
         let meta = if self.chance(70) { json!({"rack": "1"}) } else { self.pairs() };
-        json!({"Node": name, "ID": id, "Address": self.pick(&["10.8.0.1", "10.8.0.1", "10.8.0.2"]), "Meta": meta})
+        let address = self.pick(&["10.8.0.1", "10.8.0.1", "10.8.0.2"]);
+        json!({"Node": name, "ID": id, "Address": address, "Datacenter": self.pick(&["", "dc1"]), "Meta": meta})
     }
 
     pub fn service(&self) -> Value {
@@ -66,31 +81,38 @@ impl Draw<'_> {
             2 => service["Address"] = "10.8.1.1".into(),
             _ => {}
         }
-        service
+        self.vary(&types::SERVICE, service)
     }
 
     pub fn check(&self, node: &Value) -> Value {
-        json!({
+        let check = json!({
             "Node": node,
             "CheckID": self.pick(CHECKS),
             "Name": "gen-check",
             "Status": self.pick(&["passing", "passing", "passing", "warning", "critical"]),
             "Output": self.pick(&["", "", "slow"]),
             "ServiceID": if self.chance(50) { self.pick(INSTANCES) } else { "" },
-        })
+        });
+        self.vary(&types::CHECK, check)
     }
 
     pub fn registration(&self) -> Value {
+        if let Some(amended) = self.chance(25).then(|| self.amended_registration()).flatten() {
+            return amended;
+        }
         let node = self.node();
-        json!({
+        let registration = json!({
             "Node": node["Node"],
             "ID": node["ID"],
             "Address": node["Address"],
+            "Datacenter": node["Datacenter"],
             "NodeMeta": node["Meta"],
             "SkipNodeUpdate": self.chance(20),
             "Service": self.chance(60).then(|| self.service()),
             "Checks": self.some(2, |draw| draw.check(&node["Node"])),
-        })
+            "Check": self.chance(25).then(|| self.check(&node["Node"])),
+        });
+        self.vary(&types::REGISTRATION, registration)
     }
 
     /// An operation of a transaction. Those that only read come first in each list.
@@ -100,7 +122,7 @@ impl Draw<'_> {
         };
         let (kind, node) = (self.pick(&["KV", "KV", "KV", "KV", "KV", "Node", "Service", "Check"]), self.pick(NODES));
         let mut row = match kind {
-            "Node" => self.node(),
+            "Node" => self.vary(&types::NODE, self.node()),
             "Service" => self.service(),
             "Check" => self.check(&node.into()),
             _ if !only_reads && self.chance(4) => {
@@ -175,51 +197,102 @@ impl Draw<'_> {
         }
         rules += self.pick(&["", "", "acl = \"read\"\n", "acl = \"write\"\n"]);
         rules += self.pick(&["", "", "operator = \"read\"\n", "operator = \"write\"\n"]);
-        let datacenters = self.chance(15).then(|| [self.pick(&["dc1", "dc9"])]);
-        json!({"Name": self.pick(POLICIES), "Description": self.value(), "Rules": rules, "Datacenters": datacenters})
+        let policy = json!({
+            "ID": self.repeated_id(),
+            "Name": self.pick(POLICIES),
+            "Description": self.value(),
+            "Rules": rules,
+            "Datacenters": self.datacenters(15),
+        });
+        self.vary(&types::POLICY, policy)
     }
 
-    /// The links of a role.
+    /// Where a permission applies. None stands for all.
+    fn datacenters(&self, percent: u64) -> Vec<&'static str> {
+        Vec::from_iter(self.chance(percent).then(|| self.pick(&["dc1", "dc9"])))
+    }
+
+    pub fn link(&self, kind: &str, names: &[&str]) -> Value {
+        if self.chance(70) { json!({"ID": self.id(kind)}) } else { json!({"Name": self.pick(names)}) }
+    }
+
+    /// Every source of permissions that both a token and a role can have.
     pub fn links(&self) -> Value {
-        let policy = |draw: &Self| match draw.chance(80) {
-            true => json!({"ID": draw.id("policy")}),
-            false => json!({"Name": draw.pick(POLICIES)}),
-        };
-        let mut policies = vec![policy(self)];
-        policies.extend(self.chance(30).then(|| policy(self)));
-        let services = self.subset(15, MESH).into_iter().map(|name| json!({"ServiceName": name}));
-        let nodes = self.subset(15, &["gen-a"]).into_iter().map(|name| json!({"NodeName": name, "Datacenter": "dc1"}));
-        let (services, nodes) = (Value::from_iter(services), Value::from_iter(nodes));
-        json!({"Description": "gen-links", "Policies": policies, "ServiceIdentities": services, "NodeIdentities": nodes})
+        let policies = [85, 20].into_iter().filter(|percent| self.chance(*percent));
+        let service = |name| json!({"ServiceName": name, "Datacenters": self.datacenters(50)});
+        let node = |name| json!({"NodeName": name, "Datacenter": self.pick(&["dc1", "dc1", "dc9"])});
+        let (template, name) = self.pick(TEMPLATES);
+        let variables = name.map(|name| json!({"name": name}));
+        let template =
+            json!({"TemplateName": template, "TemplateVariables": variables, "Datacenters": self.datacenters(50)});
+        json!({
+            "Description": "gen-links",
+            "Policies": Value::from_iter(policies.map(|_| self.link("policy", POLICIES))),
+            "ServiceIdentities": Value::from_iter(self.subset(20, MESH).into_iter().map(service)),
+            "NodeIdentities": Value::from_iter(self.subset(20, &["gen-a"]).into_iter().map(node)),
+            "TemplatedPolicies": Value::from_iter(self.chance(25).then_some(template)),
+        })
     }
 
     pub fn auth_method(&self, name: &str) -> Value {
-        let config = json!({"JWTValidationPubKeys": [PUBLIC_KEY], "ClaimMappings": {"job": "job"}});
-        json!({"Name": name, "Type": "jwt", "Description": self.value(), "Config": config})
+        let method = json!({
+            "Name": name,
+            "Type": "jwt",
+            "Description": self.value(),
+            "MaxTokenTTL": self.chance(25).then_some(TOKEN_LIFE),
+            "TokenLocality": self.pick(&["", "", "local", "global"]),
+            "Config": {"JWTValidationPubKeys": [PUBLIC_KEY], "ClaimMappings": {"job": "job"}},
+        });
+        self.vary(&types::AUTH_METHOD, method)
     }
 
     pub fn binding_rule(&self) -> Value {
-        json!({
+        let kind = self.pick(&["service", "node", "role", "policy", "templated-policy"]);
+        let name = match kind {
+            "node" => self.pick(NODES),
+            "policy" => self.pick(POLICIES),
+            "templated-policy" => "builtin/service",
+            _ => self.pick(&["gen-${value.job}", "gen-r2"]),
+        };
+        let rule = json!({
+            "ID": self.repeated_id(),
             "AuthMethod": self.pick(METHODS),
             "Description": self.value(),
             "Selector": self.pick(&["", "value.job == web", "value.job == db"]),
-            "BindType": self.pick(&["service", "role"]),
-            "BindName": self.pick(&["gen-${value.job}", "gen-r2"]),
-        })
+            "BindType": kind,
+            "BindName": name,
+            "BindVars": (kind == "templated-policy").then(|| json!({"name": "gen-${value.job}"})),
+        });
+        self.vary(&types::BINDING_RULE, rule)
     }
 
     pub fn query(&self) -> Value {
         let name = self.pick(&["gen-q", "gen-q-", "gen-q-web", "gen-x", ""]);
         let is_template = !name.is_empty() && self.chance(40);
+        let has_suffix = is_template && name == "gen-q-";
         let service = json!({
-            "Service": if is_template && name == "gen-q-" { "gen-${name.suffix}" } else { self.pick(SERVICES) },
+            "Service": self.pick(if has_suffix { &["gen-${name.suffix}", "gen-${match(1)}"] } else { SERVICES }),
             "OnlyPassing": self.chance(40),
-            "Tags": self.subset(20, &["blue", "!green"]),
+            "Tags": self.subset(15, &["blue", "!green", ""]),
             "IgnoreCheckIDs": self.subset(15, CHECKS),
+            "NodeMeta": self.chance(15).then(|| self.pairs()),
+            "ServiceMeta": self.chance(15).then(|| self.pairs()),
         });
-        let session = if self.chance(if name.is_empty() { 90 } else { 25 }) { self.id("session") } else { "".into() };
-        let template = json!({"Type": if is_template { "name_prefix_match" } else { "" }});
-        json!({"Name": name, "Session": session, "Service": service, "Template": template})
+        let template = json!({
+            "Type": if is_template { "name_prefix_match" } else { "" },
+            "Regexp": if has_suffix { "^gen-q-(.*)$" } else { "" },
+            "RemoveEmptyTags": self.chance(50),
+        });
+        let query = json!({
+            "ID": self.repeated_id(),
+            "Name": name,
+            "Session": if self.chance(if name.is_empty() { 90 } else { 25 }) { self.id("session") } else { "".into() },
+            "Token": if self.chance(20) { self.secret(&self.id("token")) } else { "" },
+            "Service": service,
+            "Template": template,
+            "DNS": {"TTL": self.pick(&["", "10s"])},
+        });
+        self.vary(&types::QUERY, query)
     }
 
     pub fn config_entry(&self) -> Value {
@@ -240,7 +313,7 @@ impl Draw<'_> {
 
     /// One of etcd's last revisions, or the next one.
     pub fn etcd_revision(&self) -> u64 {
-        (self.memory.etcd_revision + 1).saturating_sub(self.below(8))
+        (self.memory.etcd_revision + 1).saturating_sub(self.below(8)).max(1)
     }
 
     pub fn etcd_range(&self) -> Value {
@@ -252,7 +325,9 @@ impl Draw<'_> {
             (30, "sort_order", self.pick(&["ASCEND", "DESCEND"]).into()),
             (10, "keys_only", true.into()),
             (10, "count_only", true.into()),
-            (20, &bound, self.etcd_revision().into()),
+            (20, "serializable", true.into()),
+            (20, "revision", self.etcd_revision().into()),
+            (30, &bound, self.etcd_revision().into()),
         ];
         options
             .into_iter()
@@ -275,7 +350,7 @@ impl Draw<'_> {
     pub fn etcd_txn(&self, is_nested: bool) -> Value {
         let compare = |draw: &Self| {
             let mut compare = draw.etcd_keys();
-            let index = draw.index(text(&compare["key"])).min(draw.memory.etcd_revision);
+            let index = draw.index(text(&compare["key"])).min(draw.memory.etcd_revision + 1);
             let targets = [
                 ("VERSION", "version", json!(draw.below(3))),
                 ("CREATE", "create_revision", index.into()),
@@ -290,11 +365,19 @@ impl Draw<'_> {
         };
         let operation = |draw: &Self| match draw.below(6) {
             0 | 1 => json!({"request_range": draw.etcd_range()}),
-            2 => json!({"request_delete_range": draw.etcd_keys()}),
-            3 => json!({"request_put": {"key": base64(draw.pick(KEYS)), "ignore_value": true}}),
+            2 => {
+                let mut delete = draw.etcd_keys();
+                delete["prev_kv"] = draw.chance(50).into();
+                json!({"request_delete_range": delete})
+            }
+            3 => {
+                let mut put = draw.etcd_put("");
+                put["ignore_value"] = true.into();
+                json!({"request_put": put})
+            }
             _ => json!({"request_put": draw.etcd_put(draw.value())}),
         };
-        let branch = || match !is_nested && self.chance(15) {
+        let branch = || match !is_nested && self.chance(25) {
             true => json!([{"request_txn": self.etcd_txn(true)}]),
             false => self.some(if is_nested { 1 } else { 2 }, operation),
         };

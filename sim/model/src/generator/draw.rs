@@ -57,7 +57,7 @@ impl Draw<'_> {
     pub fn index(&self, name: &str) -> u64 {
         match self.below(10) {
             0 | 1 => 0,
-            2 => self.memory.index,
+            2 => self.memory.index.max(1),
             _ => self.memory.indexes.get(name).copied().unwrap_or_default(),
         }
     }
@@ -91,8 +91,17 @@ impl Draw<'_> {
     /// Sends the request with a token of an earlier answer, and returns its accessor.
     pub fn use_token(&mut self, kind: &str) -> String {
         let accessor = self.id(kind);
-        self.request.token = self.memory.secrets.get(&accessor).map_or(NO_ID, String::as_str).into();
+        self.request.token = self.secret(&accessor).into();
         accessor
+    }
+
+    pub fn secret(&self, accessor: &str) -> &str {
+        self.memory.secrets.get(accessor).map_or(NO_ID, String::as_str)
+    }
+
+    /// The id in the path, which the body of an update may repeat.
+    pub fn repeated_id(&self) -> &str {
+        if self.chance(50) { &self.request.name } else { "" }
     }
 
     /// Sends the request with all rights.

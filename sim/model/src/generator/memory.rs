@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use serde_json::Value;
 
+use super::races::Races;
 use crate::request::{Answer, MARK, Request, list, number, text};
 
 /// How many ids of each kind it keeps.
@@ -30,6 +31,9 @@ pub struct Memory {
     pub index: u64,
     pub etcd_revision: u64,
     pub backup: Bytes,
+    /// The body of the last successful registration.
+    pub registration: Option<Value>,
+    pub races: Races,
 }
 
 /// The name under which the index of a row of Consul's API is kept.
@@ -50,6 +54,10 @@ impl Memory {
         if (request.method, request.route) == ("GET", "/v1/snapshot") {
             self.backup = bytes;
         }
+        if request.route == "/v1/catalog/register" {
+            self.registration = Some(request.body.clone());
+        }
+        self.races.learn(request, &answer.body);
         self.index = self.index.max(answer.index.unwrap_or_default());
         self.etcd_revision = self.etcd_revision.max(number(&answer.body["header"]["revision"]));
         if let Some((session, fence)) = request.get("acquire").or(request.get("session")).zip(answer.fence) {

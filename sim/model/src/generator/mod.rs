@@ -9,6 +9,8 @@ mod folders;
 mod invalid;
 mod memory;
 mod operations;
+mod races;
+mod types;
 
 use std::sync::Mutex;
 
@@ -60,7 +62,7 @@ impl Generator {
     }
 
     /// The next request. For a client that `watches`, it is a read that can block.
-    pub(crate) fn draw(&self, entropy: &dyn Entropy, watches: bool) -> Request {
+    pub fn draw(&self, entropy: &dyn Entropy, watches: bool) -> Request {
         let all = OPERATIONS.iter().copied().flatten().zip(&self.weights);
         let possible = all.filter(|(operation, _)| !watches || operation.kind == Kind::Blocking);
         let mut drawn = entropy.below(possible.clone().map(|(_, weight)| weight).sum());
@@ -91,7 +93,9 @@ impl Generator {
             ..Request::default()
         };
         let mut draw = Draw { request, memory, entropy, management };
-        if self.setup.management.is_some() && draw.chance(35) {
+        if let Some(secret) = draw.memory.races.next_racer() {
+            draw.request.token = secret;
+        } else if self.setup.management.is_some() && draw.chance(25) {
             draw.use_token("token");
             if draw.chance(5) && !operation.route.starts_with("/v3/") {
                 draw.request.token = ANONYMOUS.into();
@@ -108,6 +112,7 @@ impl Generator {
         } else if operation.kind == Kind::Write && draw.chance(8) {
             invalid::corrupt(&mut draw);
         }
+        draw.memory.races.begin(&draw.request);
         draw.request
     }
 

@@ -3,10 +3,11 @@
 use serde_json::{Value, json};
 
 use self::Kind::{Blocking, Read, Write};
-use super::bodies::{JWT, KINDS, LEASES, MESH, METHODS, POLICIES, QUERIES, ROLES, base64};
+use super::bodies::{JWT, KINDS, LEASES, MESH, METHODS, POLICIES, QUERIES, ROLES, TOKEN_LIFE, base64};
 use super::draw::{CHECKS, Draw, INSTANCES, KEYS, LOCKS, PREFIXES, SERVICES, SPELLED_NODES};
 use super::folders::{DRAFTS, FOLDERS, HOSTS};
 use super::memory::name_of;
+use super::types;
 use crate::choose::Choose;
 use crate::request::list;
 
@@ -141,7 +142,9 @@ const CATALOG: &[Operation] = family! { d;
     PUT "/v1/catalog/register" Write 14 { d.request.body = d.registration() }
     PUT "/v1/catalog/deregister" Write 3 {
         let (service, check) = (d.chance(40).then(|| d.pick(INSTANCES)), d.chance(60).then(|| d.pick(CHECKS)));
-        d.request.body = json!({"Node": d.pick(SPELLED_NODES), "ServiceID": service, "CheckID": check})
+        let mut body = json!({"Node": d.pick(SPELLED_NODES), "ServiceID": service, "CheckID": check});
+        body["Datacenter"] = d.pick(&["", "dc1"]).into();
+        d.request.body = d.vary(&types::DEREGISTRATION, body)
     }
     GET "/v1/catalog/nodes" Blocking 2 { of_nodes(d, "Address", "10.8.0.1") }
     GET "/v1/catalog/services" Blocking 2 { of_nodes(d, "ServiceID", "gen-i1").maybe(20, "cached", &[""]) }
@@ -167,8 +170,8 @@ const ACL: &[Operation] = family! { d;
     DELETE "/v1/acl/policy/{*id}" Write 1 { d.name_id("policy") }
     GET "/v1/acl/policy/{*id}" Blocking 1 { by_id_or_name(d, "policy", POLICIES) }
     GET "/v1/acl/policies" Blocking 1 {}
-    PUT "/v1/acl/role" Write 2 { set_role(d) }
-    PUT "/v1/acl/role/{*id}" Write 1 { set_role(d.name_id("role")) }
+    PUT "/v1/acl/role" Write 3 { set_role(d) }
+    PUT "/v1/acl/role/{*id}" Write 3 { set_role(d.name_id("role")) }
     DELETE "/v1/acl/role/{*id}" Write 1 { d.name_id("role") }
     GET "/v1/acl/role/{*id}" Blocking 1 { by_id_or_name(d, "role", ROLES) }
     GET "/v1/acl/roles" Blocking 1 { maybe_id(d, "policy") }
@@ -242,10 +245,10 @@ const CONFIG: &[Operation] = family! { d;
 };
 
 const ETCD: &[Operation] = family! { d;
-    POST "/v3/kv/range" Read 6 {
-        d.request.body = d.etcd_range();
-        d.request.body["revision"] = if d.chance(25) { d.etcd_revision() } else { 0 }.into();
-        d.request.body["serializable"] = d.chance(20).into()
+    POST "/v3/kv/range" Read 6 { d.request.body = d.etcd_range() }
+    POST "/v3/kv/txn" Read 2 {
+        let branch = || d.some(2, |d| json!({"request_range": d.etcd_range()}));
+        d.request.body = json!({"compare": d.etcd_txn(true)["compare"], "success": branch(), "failure": branch()})
     }
     POST "/v3/kv/put" Write 6 { let mark = d.mark(); d.request.body = d.etcd_put(&mark) }
     POST "/v3/kv/deleterange" Write 1 {
@@ -263,7 +266,7 @@ const ETCD: &[Operation] = family! { d;
         d.request.body = txn
     }
     POST "/v3/kv/compaction" Write 1 {
-        let revision = d.etcd_revision().max(1);
+        let revision = d.etcd_revision();
         d.as_manager().tag(format!("compact {revision}"));
         d.request.body = json!({"revision": revision})
     }
@@ -362,13 +365,23 @@ fn by_id_or_name<'a, 'b>(d: &'a mut Draw<'b>, kind: &str, names: &[&str]) -> &'a
 }
 
 fn set_role(d: &mut Draw<'_>) {
-    d.request.body = d.links();
+    d.request.body = d.vary(&types::ROLE, d.links());
+    d.request.body["ID"] = d.repeated_id().into();
     d.request.body["Name"] = d.pick(ROLES).into();
 }
 
 fn set_token(d: &mut Draw<'_>) {
-    d.request.body = d.links();
-    d.request.body["Roles"] = Value::from_iter(d.chance(25).then(|| json!({"ID": d.id("role")})));
+    let mut token = d.vary(&types::TOKEN, d.links());
+    token["Roles"] = Value::from_iter(d.chance(45).then(|| d.link("role", ROLES)));
+    match d.below(8) {
+        _ if !d.request.name.is_empty() => token["AccessorID"] = d.repeated_id().into(),
+        0 => token["AccessorID"] = d.entropy.uuid().to_string().into(),
+        1 => token["SecretID"] = d.entropy.uuid().to_string().into(),
+        2 => token["ExpirationTTL"] = TOKEN_LIFE.into(),
+        3 => token["ExpirationTime"] = "2099-01-01T00:00:00Z".into(),
+        _ => {}
+    }
+    d.request.body = token;
     if d.chance(30) {
         d.request.body["Description"] = d.mark().into();
     }

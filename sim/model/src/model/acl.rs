@@ -6,12 +6,15 @@ use serde_json::{Value, json};
 
 use super::rights::Level;
 use super::{Model, Outcome, Rights, Table, Tables, at_once, replace, rows};
-use crate::expected::{Expected, Refusable, ok, require, status};
+use crate::expected::{Expected, Refusable, closed, ok, require, status};
 use crate::log::Write;
 use crate::request::{Request, list, number, text};
 
 /// The claim `job` of the only JWT that the generator has.
 const JOB: &str = "web";
+
+/// The sources of permissions that a token or a role contains, and does not link.
+const EMBEDDED: [&str; 3] = ["ServiceIdentities", "NodeIdentities", "TemplatedPolicies"];
 
 /// `token`, `policy`, `role`, `auth-method` or `binding-rule`, also for the route of a list.
 fn kind(request: &Request) -> &'static str {
@@ -57,8 +60,7 @@ fn shown(model: &Model, row: &Value, with_secret: bool) -> Value {
             let linked = list(&links[field]).iter().filter_map(|id| table.get(text(id)));
             row[field] = linked.map(|own| json!({"ID": own["ID"], "Name": own["Name"]})).collect();
         }
-        row["ServiceIdentities"] = list(&links["Services"]).iter().map(|name| json!({"ServiceName": name})).collect();
-        row["NodeIdentities"] = list(&links["Nodes"]).iter().map(|name| json!({"NodeName": name})).collect();
+        EMBEDDED.into_iter().chain(["Local"]).for_each(|field| row[field] = links[field].clone());
     }
     if !with_secret && !row["SecretID"].is_null() {
         row["SecretID"] = "<hidden>".into();
@@ -80,9 +82,11 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
         return Ok(ok(shown(model, row, with_secret)).unordered());
     }
     let is_wanted = |row: &&Value| {
-        let links = [("policy", "Policies"), ("role", "Roles"), ("servicename", "Services")];
+        let links = [("policy", "Policies"), ("role", "Roles"), ("servicename", "ServiceIdentities")];
         let has = |(parameter, field): (&str, &str)| {
-            request.get(parameter).is_none_or(|wanted| list(&row["Links"][field]).contains(&wanted.into()))
+            request.get(parameter).is_none_or(|wanted| {
+                list(&row["Links"][field]).iter().any(|link| text(link.get("ServiceName").unwrap_or(link)) == wanted)
+            })
         };
         links.into_iter().all(has) && request.get("authmethod").is_none_or(|name| row["AuthMethod"] == name)
     };
@@ -91,13 +95,20 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
     Ok(ok(found).shared().unordered())
 }
 
-fn links(policies: Vec<&str>, roles: Vec<&str>, services: Vec<&str>, nodes: Vec<&str>) -> Value {
-    let [policies, roles, services, nodes] = [policies, roles, services, nodes].map(|mut names| {
-        names.sort_unstable();
-        names.dedup();
-        names
-    });
-    json!({"Policies": policies, "Roles": roles, "Services": services, "Nodes": nodes})
+/// The sources of permissions of a token or a role, in one order. `row` has its policies and roles as ids.
+pub fn links(row: &Value) -> Value {
+    let sorted = |field: &'static str| {
+        let mut links = Vec::from_iter(list(&row[field]).iter().map(closed));
+        links.sort_by_cached_key(Value::to_string);
+        links.dedup();
+        (field, Value::from(links))
+    };
+    ["Policies", "Roles"]
+        .into_iter()
+        .chain(EMBEDDED)
+        .map(sorted)
+        .chain([("Local", json!(row["Local"] == true))])
+        .collect()
 }
 
 /// Returns the links that a token or a role gets.
@@ -113,7 +124,6 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<Val
         let by_name = |link: &Value| named(table, text(&link["Name"])).map(|row| text(&row["ID"]));
         list(&body[field]).iter().map(|link| link["ID"].as_str().or(by_name(link)).ok_or(status(500))).collect()
     };
-    let names = |field: &str, name: &str| list(&body[field]).iter().map(|own| text(&own[name])).collect();
     let resolved = match (request.method, kind(request)) {
         ("DELETE", _) => {
             require(own.is_none_or(|own| own["AccessorID"] != *request.name), 500)?;
@@ -129,8 +139,10 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<Val
             links
         }
         (_, "token" | "role") => {
-            let (policies, roles) = (resolve("Policies", &tables.policies)?, resolve("Roles", &tables.roles)?);
-            links(policies, roles, names("ServiceIdentities", "ServiceName"), names("NodeIdentities", "NodeName"))
+            let mut row = body.clone();
+            row["Policies"] = resolve("Policies", &tables.policies)?.into();
+            row["Roles"] = resolve("Roles", &tables.roles)?.into();
+            links(&row)
         }
         (_, "auth-method") => {
             require(request.name.is_empty() || tables.methods.contains_key(&request.name), 500)?;
@@ -145,20 +157,29 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<Val
     Ok(resolved)
 }
 
-/// What the rules of an auth method give to a login. A role that does not exist is left out.
+/// What the rules of an auth method give to a login. A role or a policy that does not exist is left out.
 fn bind(model: &Model, method: &str) -> Refusable<Value> {
-    require(model.tables.methods.contains_key(method), 403)?;
+    let tables = &model.tables;
+    let is_local = tables.methods.get(method).ok_or(status(403))?["TokenLocality"] != "global";
     let selects = |rule: &Value| rule["Selector"] == "" || text(&rule["Selector"]).ends_with(JOB);
-    let names = |kind: &str| {
-        let is_wanted = |rule: &&Value| rule["AuthMethod"] == method && rule["BindType"] == kind && selects(rule);
-        let name = |rule: &Value| text(&rule["BindName"]).replace("${value.job}", JOB);
-        Vec::from_iter(rows(&model.tables.rules).filter(is_wanted).map(name))
-    };
-    let roles =
-        Vec::from_iter(names("role").iter().filter_map(|name| Some(text(&named(&model.tables.roles, name)?["ID"]))));
-    let services = names("service");
-    require(!roles.is_empty() || !services.is_empty(), 403)?;
-    Ok(links(Vec::new(), roles, services.iter().map(String::as_str).collect(), Vec::new()))
+    let fill = |name: &Value| text(name).replace("${value.job}", JOB);
+    let mut token = Value::Null;
+    for rule in rows(&tables.rules).filter(|rule| rule["AuthMethod"] == method && selects(rule)) {
+        let name = fill(&rule["BindName"]);
+        let variables = json!({"name": fill(&rule["BindVars"]["name"])});
+        let (field, link) = match text(&rule["BindType"]) {
+            "service" => ("ServiceIdentities", json!({"ServiceName": name})),
+            "node" => ("NodeIdentities", json!({"NodeName": name, "Datacenter": "dc1"})),
+            "templated-policy" => ("TemplatedPolicies", json!({"TemplateName": name, "TemplateVariables": variables})),
+            "role" if let Some(role) = named(&tables.roles, &name) => ("Roles", role["ID"].clone()),
+            "policy" if let Some(policy) = named(&tables.policies, &name) => ("Policies", policy["ID"].clone()),
+            _ => continue,
+        };
+        token[field] = list(&token[field]).iter().cloned().chain([link]).collect();
+    }
+    require(!token.is_null(), 403)?;
+    token["Local"] = is_local.into();
+    Ok(links(&token))
 }
 
 pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Outcome> {
@@ -179,7 +200,7 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<O
     let is_new = request.name.is_empty() || request.name.ends_with("/clone");
     let id = match kind {
         "auth-method" => text(&body["Name"]),
-        _ if is_new => &write.id,
+        _ if is_new => body["AccessorID"].as_str().unwrap_or(&write.id),
         _ => &request.name,
     };
     let old = tables.of_kind(kind).get(id).cloned();
@@ -189,10 +210,10 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<O
     match kind {
         "policy" => copy(&["Name", "Rules", "Datacenters"]),
         "role" => copy(&["Name"]),
-        "auth-method" => copy(&["Name", "Type"]),
-        "binding-rule" => copy(&["AuthMethod", "Selector", "BindType", "BindName"]),
+        "auth-method" => copy(&["Name", "Type", "DisplayName", "MaxTokenTTL", "TokenLocality"]),
+        "binding-rule" => copy(&["AuthMethod", "Selector", "BindType", "BindName", "BindVars"]),
         _ => {
-            row["SecretID"] = old.as_ref().map_or(json!(write.secret), |old| old["SecretID"].clone());
+            row["SecretID"] = old.as_deref().unwrap_or(body)["SecretID"].as_str().unwrap_or(&write.secret).into();
             row["AuthMethod"] = text(&old.as_deref().unwrap_or(body)["AuthMethod"]).into();
         }
     }
@@ -207,11 +228,9 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<O
     require(exist("Policies", &tables.policies) && exist("Roles", &tables.roles), 500)?;
     let method = text(&row["AuthMethod"]);
     require(method.is_empty() || tables.methods.contains_key(method), 500)?;
-    // The token of a login is local, and the generator would make it global.
-    require(
-        old.is_none_or(|old| old["AuthMethod"] == row["AuthMethod"] && (kind != "token" || method.is_empty())),
-        500,
-    )?;
+    let is_same =
+        |old: &Value| old["AuthMethod"] == row["AuthMethod"] && old["Links"]["Local"] == row["Links"]["Local"];
+    require(old.as_deref().is_none_or(is_same), 500)?;
     let owner = named(tables.of_kind(kind), text(&row["Name"])).filter(|_| ["policy", "role"].contains(&kind));
     require(owner.is_none_or(|owner| owner["ID"] == id), 500)?;
     replace(tables.of_kind_mut(kind), id, row, model.revision);

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use super::rights::Level;
 use super::{Model, Rights, rows, upsert};
-use crate::expected::{Expected, Refusable, exact, ok, status};
+use crate::expected::{Expected, Refusable, closed, ok, status};
 use crate::log::Write;
-use crate::request::{Request, list, text};
+use crate::request::{Request, list, number, text};
 
 /// The key of a service or a check. With an empty id it is the prefix of all on a node.
 pub fn key(node: &str, id: &str) -> String {
@@ -15,7 +15,18 @@ pub fn key(node: &str, id: &str) -> String {
 
 /// The node of a registration, as a transaction writes it.
 fn node_of(body: &Value) -> Value {
-    json!({"ID": body["ID"], "Node": body["Node"], "Address": body["Address"], "Meta": body["NodeMeta"]})
+    json!({"ID": body["ID"], "Node": body["Node"], "Address": body["Address"], "Meta": body["NodeMeta"], "TaggedAddresses": body["TaggedAddresses"]})
+}
+
+fn checks_of(body: &Value) -> impl Iterator<Item = &Value> {
+    Some(&body["Check"]).filter(|check| !check.is_null()).into_iter().chain(list(&body["Checks"]))
+}
+
+/// The catalog returns every field as it was sent, apart from those that it `decides`.
+fn stored(sent: &Value, decides: Value) -> Value {
+    let mut row = sent.clone();
+    decides.as_object().into_iter().flatten().for_each(|(name, field)| row[name] = field.clone());
+    closed(&row)
 }
 
 fn filled(value: &Value) -> Option<&str> {
@@ -39,9 +50,9 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<Val
     let (node, old) = (node_of(body), model.node(name));
     let skips = body["Skips"].as_bool().unwrap_or(body["SkipNodeUpdate"] == true && old.is_some());
     let is_same = |old: &Value| {
+        let new = closed(&node);
         (node["ID"].is_null() || node["ID"] == old["ID"])
-            && node["Address"] == old["Address"]
-            && exact(&node["Meta"]) == old["Meta"]
+            && ["Address", "TaggedAddresses", "Meta"].iter().all(|field| new[field] == old[field])
     };
     if !skips && !old.is_some_and(is_same) {
         model.authorize_new_node(&node, rights)?;
@@ -49,7 +60,7 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<Val
     if !body["Service"].is_null() {
         model.authorize_service(name, &body["Service"], rights)?;
     }
-    list(&body["Checks"]).iter().try_for_each(|check| model.authorize_check(name, check, &body["Service"], rights))?;
+    checks_of(body).try_for_each(|check| model.authorize_check(name, check, &body["Service"], rights))?;
     Ok(skips.into())
 }
 
@@ -66,7 +77,7 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<E
     if !body["Service"].is_null() {
         model.put_service(name, &body["Service"])?;
     }
-    list(&body["Checks"]).iter().try_for_each(|check| model.put_check(name, check))?;
+    checks_of(body).try_for_each(|check| model.put_check(name, check))?;
     Ok(ok(true))
 }
 
@@ -101,32 +112,34 @@ impl Model {
             self.deregister(text(&other["Node"]), None, None);
         }
         let id = filled(&node["ID"]).or(self.node(name).map(|old| text(&old["ID"]))).unwrap_or_default();
-        let row = json!({"ID": id, "Node": name, "Address": node["Address"], "Meta": exact(&node["Meta"])});
+        let row = stored(node, json!({"ID": id, "Datacenter": "dc1"}));
         upsert(&mut self.tables.nodes, name, row, self.revision);
     }
 
     pub(super) fn put_service(&mut self, node: &str, service: &Value) -> Refusable<()> {
         self.node(node).ok_or(status(500))?;
-        let mut row = json!({"Meta": exact(&service["Meta"])});
-        for field in ["ID", "Service", "Tags", "Port", "Address", "Kind"] {
-            row[field] = service[field].clone();
-        }
-        for (field, inner) in [("Proxy", "DestinationServiceName"), ("Connect", "Native")] {
-            row[field] = json!({inner: service[field][inner]});
-        }
+        let weights = match ["Passing", "Warning"].map(|status| number(&service["Weights"][status])) {
+            [0, 0] => json!({"Passing": 1, "Warning": 1}),
+            [passing, warning] => json!({"Passing": passing.max(1), "Warning": warning}),
+        };
+        let connect = json!({"Native": service["Connect"]["Native"]});
+        let row = stored(service, json!({"Weights": weights, "Connect": connect, "ContentHash": null}));
         upsert(&mut self.tables.services, &key(node, text(&service["ID"])), row, self.revision);
         Ok(())
     }
 
     /// A check has the name and the tags that its service has now.
     pub(super) fn put_check(&mut self, node: &str, check: &Value) -> Refusable<()> {
-        let mut row = json!({"Node": self.node(node).ok_or(status(500))?["Node"]});
-        for field in ["CheckID", "Name", "Status", "Output", "ServiceID"] {
-            row[field] = text(&check[field]).into();
-        }
+        let registered = &self.node(node).ok_or(status(500))?["Node"];
         let service = filled(&check["ServiceID"]).map(|id| self.service(node, id).ok_or(status(500))).transpose()?;
         let service = service.unwrap_or(&Value::Null);
-        (row["ServiceName"], row["ServiceTags"]) = (service["Service"].clone(), service["Tags"].clone());
+        let decided = json!({
+            "Node": registered,
+            "ServiceName": service["Service"],
+            "ServiceTags": service["Tags"],
+            "ExposedPort": null,
+        });
+        let row = stored(check, decided);
         upsert(&mut self.tables.checks, &key(node, text(&check["CheckID"])), row, self.revision);
         self.end_unhealthy_sessions();
         Ok(())

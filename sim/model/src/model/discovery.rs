@@ -40,12 +40,16 @@ impl Instance<'_> {
 
     fn flat(&self) -> Value {
         let (node, service) = (self.node, self.service);
-        let mut row = json!({"Node": node["Node"], "ID": node["ID"], "Address": node["Address"]});
-        (row["NodeMeta"], row["ServiceName"]) = (node["Meta"].clone(), service["Service"].clone());
-        for field in ["ID", "Tags", "Port", "Meta", "Address", "Kind"] {
-            row[format!("Service{field}")] = service[field].clone();
+        let mut row = node.clone();
+        row["NodeMeta"] = row["Meta"].take();
+        for (name, field) in service.as_object().into_iter().flatten().filter(|(_, field)| !field.is_null()) {
+            let name = match &**name {
+                "CreateIndex" | "ModifyIndex" => name.clone(),
+                "Service" => "ServiceName".into(),
+                _ => format!("Service{name}"),
+            };
+            row[name] = field.clone();
         }
-        (row["CreateIndex"], row["ModifyIndex"]) = (service["CreateIndex"].clone(), service["ModifyIndex"].clone());
         row
     }
 }
@@ -55,7 +59,7 @@ impl Model {
         self.tables.services.iter().filter_map(|(at, service)| {
             let node = self.node(at.split('\0').next()?)?;
             let of = |owner: &str| {
-                let is_own = |check: &&Value| check["Node"] == node["Node"] && check["ServiceID"] == owner;
+                let is_own = |check: &&Value| check["Node"] == node["Node"] && text(&check["ServiceID"]) == owner;
                 Vec::from_iter(rows(&self.tables.checks).filter(is_own))
             };
             Some(Instance { node, service, checks: [of(""), of(text(&service["ID"]))].concat() })
@@ -111,9 +115,9 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
         "/v1/health/service/{*service}" | "/v1/health/connect/{*service}" => {
             ok(selected(&mut instances().map(|own| own.with_health())))
         }
-        "/v1/health/checks/{*service}" => {
-            ok(selected(&mut instances().flat_map(|own| own.checks).filter(|own| own["ServiceID"] != "").cloned()))
-        }
+        "/v1/health/checks/{*service}" => ok(selected(
+            &mut instances().flat_map(|own| own.checks).filter(|own| own["ServiceID"].is_string()).cloned(),
+        )),
         "/v1/health/node/{*node}" => {
             let checks = under(&tables.checks, &on_node).map(|(_, check)| check);
             ok(selected(&mut checks.filter(|check| rights.sees_check(check)).cloned()))

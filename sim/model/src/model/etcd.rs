@@ -87,12 +87,22 @@ pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -
         }
         _ => {
             authorize(&operation(request), rights)?;
-            let (revision, now) = (number(&body["revision"]), past.last());
-            if revision > now.etcd_revision || revision > 0 && revision < now.compacted.min(now.etcd_revision) {
-                return Err(error(OUT_OF_RANGE));
+            match request.route {
+                "/v3/kv/range" => range_at(model, body, past).map(ok),
+                _ => transact(&mut model.clone(), request, past).map(ok),
             }
-            Ok(ok(range(if revision > 0 { past.at_etcd_revision(revision) } else { model }, body)))
         }
+    }
+}
+
+fn range_at(model: &Model, asked: &Value, past: Past<'_>) -> Refusable<Value> {
+    let now = past.last();
+    match number(&asked["revision"]) {
+        0 => Ok(range(model, asked)),
+        revision if (now.compacted.min(now.etcd_revision)..=now.etcd_revision).contains(&revision) => {
+            Ok(range(past.at_etcd_revision(revision), asked))
+        }
+        _ => Err(error(OUT_OF_RANGE)),
     }
 }
 
@@ -142,7 +152,7 @@ fn holds(keys: &Table, compare: &Value) -> bool {
     if found.is_empty() { target != "VALUE" && fits(&Value::Null) } else { found.into_iter().all(fits) }
 }
 
-pub fn write(model: &mut Model, request: &Request) -> Refusable<Expected> {
+pub fn write(model: &mut Model, request: &Request, past: Past<'_>) -> Refusable<Expected> {
     let (id, before) = (number(&request.body["ID"]), model.tables.etcd_keys.clone());
     let mut answer = match request.route {
         "/v3/lease/grant" => match model.tables.leases.insert(id, number(&request.body["TTL"])) {
@@ -156,7 +166,7 @@ pub fn write(model: &mut Model, request: &Request) -> Refusable<Expected> {
         "/v3/lease/revoke" => model.revoke(id).then(|| json!({})).ok_or(error(NOT_FOUND))?,
         _ => {
             check_claims(model, &operation(request))?;
-            execute(model, &before, &operation(request))?
+            transact(model, request, past)?
         }
     };
     answer["header"] = json!({"revision": model.etcd_revision - u64::from(model.tables.etcd_keys == before)});
@@ -195,12 +205,28 @@ fn check_claims(model: &Model, operation: &Value) -> Refusable<()> {
     Ok(())
 }
 
+/// As in etcd, the error of a put comes before that of a read.
+fn transact(model: &mut Model, request: &Request, past: Past<'_>) -> Refusable<Value> {
+    let before = model.tables.etcd_keys.clone();
+    let mut failed_read = None;
+    let mut read = |model: &Model, asked: &Value| {
+        range_at(model, asked, past).map_err(|refusal| failed_read = Some(refusal)).unwrap_or_default()
+    };
+    let response = execute(model, &before, &operation(request), &mut read)?;
+    failed_read.map_or(Ok(response), Err)
+}
+
 /// All comparisons see the keys `before` the transaction.
-fn execute(model: &mut Model, before: &Table, operation: &Value) -> Refusable<Value> {
+fn execute(
+    model: &mut Model,
+    before: &Table,
+    operation: &Value,
+    read: &mut dyn FnMut(&Model, &Value) -> Value,
+) -> Refusable<Value> {
     let (kind, asked) = parts(operation);
     let (keys, wants_old) = (&mut model.tables.etcd_keys, asked["prev_kv"] == true);
     match kind {
-        "range" => Ok(range(model, asked)),
+        "range" => Ok(read(model, asked)),
         "put" => {
             let (key, revision) = (decoded(&asked["key"]), model.etcd_revision);
             let old = keys.get(&key).map_or(Value::Null, |old| Value::clone(old));
@@ -233,7 +259,7 @@ fn execute(model: &mut Model, before: &Table, operation: &Value) -> Refusable<Va
             let succeeded = list(&asked["compare"]).iter().all(|compare| holds(before, compare));
             let mut responses = Vec::new();
             for own in list(&asked[if succeeded { "success" } else { "failure" }]) {
-                responses.push(json!({format!("response_{}", parts(own).0): execute(model, before, own)?}));
+                responses.push(json!({format!("response_{}", parts(own).0): execute(model, before, own, read)?}));
             }
             Ok(json!({"succeeded": succeeded, "responses": responses}))
         }

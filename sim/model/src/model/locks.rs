@@ -79,6 +79,8 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<O
 fn create_session(model: &mut Model, request: &Request, id: String) -> Refusable<Outcome> {
     let asked = &request.body;
     let node = model.node(text(&asked["Node"])).ok_or(status(500))?;
+    let mut checks = list(&asked["NodeChecks"]).to_vec();
+    checks.extend(list(&asked["Checks"]).iter().filter(|id| !list(&asked["NodeChecks"]).contains(id)).cloned());
     let row = json!({
         "ID": id,
         "Name": asked["Name"],
@@ -87,7 +89,7 @@ fn create_session(model: &mut Model, request: &Request, id: String) -> Refusable
         "Behavior": if asked["Behavior"] == "delete" { "delete" } else { "release" },
         "TTL": text(&asked["TTL"]),
         "Exact": request.has("exact"),
-        "NodeChecks": asked["NodeChecks"],
+        "NodeChecks": checks,
         "ServiceChecks": asked["ServiceChecks"],
     });
     require(model.is_healthy(&row), 500)?;

@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+pub use self::acl::links;
 pub use self::invalid::{MAX_KEY, MAX_OPERATIONS, MAX_PAGE};
 pub use self::rights::ANONYMOUS;
 use self::rights::Rights;
@@ -238,7 +239,7 @@ impl Model {
     }
 
     /// The answer to a write that gets no entry: a refusal, or that of a write which needs no right and does nothing (A7).
-    pub fn answer_without_entry(&self, request: &Request) -> Option<Expected> {
+    pub fn answer_without_entry(&self, request: &Request, past: Past<'_>) -> Option<Expected> {
         let resolved = match self.admit(request) {
             Ok(resolved) => resolved,
             Err(refusal) => return Some(refusal),
@@ -252,12 +253,12 @@ impl Model {
             return None;
         }
         let mut after = self.clone();
-        let outcome = after.write(request, &Write { resolved, ..Write::default() });
+        let outcome = after.write(request, &Write { resolved, ..Write::default() }, past);
         outcome(self).filter(|_| after.tables == self.tables)
     }
 
     /// Executes a write. One that is refused changes nothing.
-    pub fn write(&mut self, request: &Request, write: &Write) -> Outcome {
+    pub fn write(&mut self, request: &Request, write: &Write, past: Past<'_>) -> Outcome {
         let before = self.clone();
         if ["kv", "folder"].contains(&family(request)) {
             self.stamp["Message"] = request.tag.clone().into();
@@ -268,7 +269,7 @@ impl Model {
         }
         let mut execute = || -> Refusable<Outcome> {
             self.validate_values(request).and_then(|()| self.review_before(request))?;
-            let outcome = self.execute(request, write)?;
+            let outcome = self.execute(request, write, past)?;
             self.hand_over().and_then(|()| self.review_after(request)).map(|()| outcome)
         };
         execute().unwrap_or_else(|refusal| {
@@ -277,7 +278,7 @@ impl Model {
         })
     }
 
-    fn execute(&mut self, request: &Request, write: &Write) -> Refusable<Outcome> {
+    fn execute(&mut self, request: &Request, write: &Write, past: Past<'_>) -> Refusable<Outcome> {
         match family(request) {
             "kv" => keys::write(self, request).map(at_once),
             "folder" => folder::write(self, request, write).map(at_once),
@@ -287,7 +288,7 @@ impl Model {
             "acl" => acl::write(self, request, write),
             "query" => queries::write(self, request, write).map(at_once),
             "config" | "connect" => config::write(self, request).map(at_once),
-            _ => etcd::write(self, request).map(at_once),
+            _ => etcd::write(self, request, past).map(at_once),
         }
     }
 

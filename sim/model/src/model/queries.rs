@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::rights::Level;
-use super::{Model, Rights, array, rows, upsert};
+use super::{Model, Rights, rows, upsert};
 use crate::expected::{Expected, Refusable, ok, require, status};
 use crate::log::Write;
 use crate::request::{Request, list, text};
@@ -30,9 +30,27 @@ fn resolve(model: &Model, asked: &str) -> Refusable<Value> {
     let mut query = found.ok_or(status(404))?.clone();
     if is_template(&query) {
         let suffix = &asked[text(&query["Name"]).len()..];
-        query["Service"]["Service"] = text(&query["Service"]["Service"]).replace("${name.suffix}", suffix).into();
+        // The only regular expression of the generator captures the suffix.
+        let service = text(&query["Service"]["Service"]).replace("${name.suffix}", suffix);
+        query["Service"]["Service"] = service.replace("${match(1)}", suffix).into();
+        if query["Template"]["RemoveEmptyTags"] == true {
+            query["Service"]["Tags"] =
+                list(&query["Service"]["Tags"]).iter().filter(|tag| **tag != "").cloned().collect();
+        }
     }
     Ok(query)
+}
+
+fn shown(query: &Value, rights: &Rights) -> Value {
+    let mut query = query.clone();
+    if query["Token"] != "" && !rights.allows("acl", "", Level::Write) {
+        query["Token"] = "<hidden>".into();
+    }
+    query
+}
+
+fn has_meta(row: &Value, wanted: &Value) -> bool {
+    wanted.as_object().into_iter().flatten().all(|(name, value)| row["Meta"][name] == *value)
 }
 
 pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
@@ -42,23 +60,32 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
                 "" => rights.allows("acl", "", Level::Write),
                 name => rights.sees("query", name),
             };
-            Ok(ok(array(rows(&model.tables.queries).filter(is_seen))).shared())
+            Ok(ok(Value::from_iter(rows(&model.tables.queries).filter(is_seen).map(|query| shown(query, rights))))
+                .shared())
         }
         "/v1/query/{id}" => {
             let query = model.tables.queries.get(&request.name).ok_or(status(404))?;
-            authorize(query, rights, Level::Read).map(|()| ok(json!([**query])))
+            authorize(query, rights, Level::Read).map(|()| ok(json!([shown(query, rights)])))
         }
         "/v1/query/{name}/explain" => {
             let query = resolve(model, &request.name)?;
-            authorize(&query, rights, Level::Read).map(|()| ok(json!({"Query": query})))
+            authorize(&query, rights, Level::Read).map(|()| ok(json!({"Query": shown(&query, rights)})))
         }
         _ => {
-            let wanted = &resolve(model, &request.name)?["Service"];
+            let query = resolve(model, &request.name)?;
+            let wanted = &query["Service"];
+            // A query lends the permissions of its token.
+            let rights = match text(&query["Token"]) {
+                "" => rights,
+                token => &model.rights(&Request { token: token.into(), ..Request::default() })?,
+            };
             let allowed = if wanted["OnlyPassing"] == true { &["passing"][..] } else { &["passing", "warning"] };
             let is_ignored = |check: &Value| list(&wanted["IgnoreCheckIDs"]).contains(&check["CheckID"]);
             let found = model.instances().filter(|own| {
                 let fits = |tag: &str| tag.strip_prefix('!').map_or(own.has_tag(tag), |tag| !own.has_tag(tag));
-                own.serves(text(&wanted["Service"]), request.has("connect"))
+                own.serves(text(&wanted["Service"]), request.has("connect") || wanted["Connect"] == true)
+                    && has_meta(own.node, &wanted["NodeMeta"])
+                    && has_meta(own.service, &wanted["ServiceMeta"])
                     && list(&wanted["Tags"]).iter().map(text).all(fits)
                     && own.checks.iter().all(|check| allowed.contains(&text(&check["Status"])) || is_ignored(check))
                     && own.is_seen(rights)
@@ -68,7 +95,7 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
             if let Some(limit) = request.number("limit").filter(|limit| nodes.len() > *limit as usize) {
                 nodes = vec![json!({}); limit as usize];
             }
-            Ok(ok(json!({"Service": wanted["Service"], "Nodes": nodes})).unordered())
+            Ok(ok(json!({"Service": wanted["Service"], "Nodes": nodes, "DNS": query["DNS"]})).unordered())
         }
     }
 }

@@ -46,6 +46,28 @@ fn rule(line: &str) -> Rule {
     Rule { resource: keyword.trim_end_matches("_prefix").into(), name, is_prefix: keyword.ends_with("_prefix"), level }
 }
 
+/// The rules of a templated policy. The identity of a service or a node has those of its template.
+fn templated(template: &str, name: &str) -> Vec<Rule> {
+    let all = |resource: &str, level| Rule { resource: resource.into(), name: String::new(), is_prefix: true, level };
+    let own = |resource: &str, name: &str| Rule { name: name.into(), is_prefix: false, ..all(resource, Level::Write) };
+    let mut rules = match template {
+        "builtin/node" => return vec![own("node", name), all("service", Level::Read)],
+        "builtin/service" => vec![own("service", name), own("service", &format!("{name}-sidecar-proxy"))],
+        "builtin/api-gateway" => vec![own("service", name)],
+        "builtin/dns" => vec![all("query", Level::Read)],
+        "builtin/nomad-client" => vec![all("service", Level::Write), all("key", Level::Read)],
+        _ => vec![all("service", Level::Write), own("acl", "")],
+    };
+    rules.extend([all("service", Level::Read), all("node", Level::Read)]);
+    rules
+}
+
+/// Whether a policy, an identity or a templated policy applies in this datacenter.
+fn applies(row: &Value) -> bool {
+    let datacenters = row.get("Datacenter").map_or(list(&row["Datacenters"]), std::slice::from_ref);
+    datacenters.is_empty() || datacenters.iter().any(|name| name == "dc1")
+}
+
 impl Model {
     pub(super) fn token_with(&self, secret: &str) -> Option<&Value> {
         rows(&self.tables.tokens).find(|token| token["SecretID"] == secret)
@@ -75,25 +97,19 @@ impl Model {
         let anonymous = Some(&Value::Null).filter(|_| request.token == ANONYMOUS);
         let own = &self.token_with(&request.token).or(anonymous).ok_or(unknown)?["Links"];
         let roles = list(&own["Roles"]).iter().filter_map(|id| self.tables.roles.get(text(id)));
-        let mut lines = String::new();
-        let everywhere = |resource| format!("{resource}_prefix \"\" {{ policy = \"read\" }}\n");
-        let writes = |resource, name: &str| format!("{resource} \"{name}\" {{ policy = \"write\" }}\n");
+        let rules = rights.rules.insert(Vec::new());
         for links in roles.map(|role| &role["Links"]).chain([own]) {
-            for policy in list(&links["Policies"]).iter().filter_map(|id| self.tables.policies.get(text(id))) {
-                let datacenters = list(&policy["Datacenters"]);
-                if datacenters.is_empty() || datacenters.contains(&"dc1".into()) {
-                    lines += text(&policy["Rules"]);
-                }
-            }
-            for name in list(&links["Services"]).iter().map(text) {
-                let proxy = writes("service", &format!("{name}-sidecar-proxy"));
-                lines.extend([writes("service", name), proxy, everywhere("service"), everywhere("node")]);
-            }
-            for name in list(&links["Nodes"]).iter().map(text) {
-                lines.extend([writes("node", name), everywhere("service")]);
-            }
+            let policies = list(&links["Policies"]).iter().filter_map(|id| self.tables.policies.get(text(id)));
+            rules.extend(policies.filter(|it| applies(it)).flat_map(|it| text(&it["Rules"]).lines()).map(rule));
+            let of = |field: &'static str| list(&links[field]).iter().filter(|link| applies(link));
+            let services = of("ServiceIdentities").map(|it| ("builtin/service", &it["ServiceName"]));
+            let nodes = of("NodeIdentities").map(|it| ("builtin/node", &it["NodeName"]));
+            let others =
+                of("TemplatedPolicies").map(|it| (text(&it["TemplateName"]), &it["TemplateVariables"]["name"]));
+            rules.extend(
+                services.chain(nodes).chain(others).flat_map(|(template, name)| templated(template, text(name))),
+            );
         }
-        rights.rules = Some(lines.lines().map(rule).collect());
         Ok(rights)
     }
 }

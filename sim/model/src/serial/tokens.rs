@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use quorate_node::world::Instant;
 use serde_json::{Value, json};
 
 use super::mesh::NO_ID;
 use super::{Checked, Serial};
 use crate::choose::Choose;
 use crate::expected::{ok, status};
+use crate::generator::{JWT, PUBLIC_KEY};
 use crate::request::{Request, text};
 
 const LIFE: Duration = Duration::from_secs(60);
@@ -54,10 +56,42 @@ fn draw(s: &Serial) -> (Value, String) {
     (json!({field: [link]}), if datacenters == ["dc9"] { "" } else { allows }.into())
 }
 
+/// Returns a token from a login that ends after [`LIFE`].
+async fn log_in(s: &mut Serial) -> Checked<Value> {
+    let config = json!({"JWTValidationPubKeys": [PUBLIC_KEY]});
+    let method = json!({"Name": "tokens", "Type": "jwt", "MaxTokenTTL": format!("{LIFE:?}"), "Config": config});
+    s.call("PUT /v1/acl/auth-method", method).await?;
+    s.call("PUT /v1/acl/binding-rule", json!({"AuthMethod": "tokens", "BindType": "service", "BindName": "t"})).await?;
+    s.call("POST /v1/acl/login", json!({"AuthMethod": "tokens", "BearerToken": JWT})).await
+}
+
+/// All these tokens work until `ends`, and no longer, also for a blocking query that is under way (A2, A3).
+async fn expire(s: &mut Serial, tokens: &[Value], ends: Instant) -> Checked {
+    let read = |s: &Serial, token: &Value| Request {
+        token: text(&token["SecretID"]).into(),
+        ..s.request("GET /v1/acl/token/self", Value::Null)
+    };
+    // No write comes between these, so log time stands still.
+    s.world.sleep(ends.since(s.world.clock.now()).saturating_sub(LIFE / 20)).await;
+    for token in tokens {
+        s.judge(&read(s, token), &ok(json!({"ExpirationTime": token["ExpirationTime"]}))).await?;
+    }
+    let waiter = &tokens[s.below(tokens.len() as u64) as usize];
+    let nodes = Request { name: "/v1/catalog/nodes".into(), ..read(s, waiter) };
+    let index = s.send(&nodes).await.index.unwrap_or_default();
+    s.judge(&Request { name: format!("{}?index={index}", nodes.name), ..nodes }, &status(403)).await?;
+    s.world.sleep(LIFE / 20).await;
+    for token in tokens {
+        s.judge(&read(s, token), &status(403)).await?;
+    }
+    Ok(())
+}
+
 pub async fn run(s: &mut Serial) -> Checked {
     let (secret, is_local) = (s.world.entropy.uuid().to_string(), s.chance(50));
     let new = json!({"SecretID": secret, "Local": is_local, "ExpirationTTL": format!("{LIFE:?}")});
     let (token, ends) = (s.call("PUT /v1/acl/token", new.clone()).await?, s.world.clock.now() + LIFE);
+    let of_login = log_in(s).await?;
     let role = s.call("PUT /v1/acl/role", json!({"Name": "tokens"})).await?;
     let (own, of_role) =
         (format!("/v1/acl/token/{}", text(&token["AccessorID"])), format!("PUT /v1/acl/role/{}", text(&role["ID"])));
@@ -96,11 +130,7 @@ pub async fn run(s: &mut Serial) -> Checked {
             s.judge(&request, &if has { status(200).or(status(404)) } else { status(403) }).await?;
         }
     }
-    // No write comes between these, so log time stands still.
-    let itself = Request { token: secret, ..s.request("GET /v1/acl/token/self", Value::Null) };
-    s.world.sleep(ends.since(s.world.clock.now()).saturating_sub(LIFE / 20)).await;
-    s.judge(&itself, &ok(json!({"ExpirationTime": token["ExpirationTime"]}))).await?;
-    s.world.sleep(LIFE / 10).await;
-    s.judge(&itself, &status(403)).await?;
+    let clone = s.call(&format!("PUT {own}/clone"), json!({})).await?;
+    expire(s, &[token, of_login, clone], ends).await?;
     s.expect(&format!("DELETE {own}"), Value::Null, status(404)).await.map(drop)
 }

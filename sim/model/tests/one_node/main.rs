@@ -4,6 +4,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
+mod fields;
+
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::Range;
@@ -149,7 +151,7 @@ fn the_model_explains_every_answer_and_the_generator_uses_the_whole_api() {
     assert!(seeds.is_some() || missing.is_empty(), "generate these, or add them to NOT_GENERATED: {missing:#?}");
 }
 
-/// The routes, parameters, verbs and situations that no successful request had, and that are not listed with a reason.
+/// The routes, parameters, verbs, fields and situations that no successful request had, and that are not listed with a reason.
 fn missing(Outcome { requests, situations, .. }: &Outcome) -> Vec<String> {
     let mut used = situations.clone();
     for request in requests {
@@ -173,6 +175,7 @@ fn missing(Outcome { requests, situations, .. }: &Outcome) -> Vec<String> {
         assert!(all.iter().any(|name| name.contains(start)), "{start} is listed, and does not exist");
     }
     all.retain(|name| !used.contains(name) && NOT_GENERATED.iter().all(|(start, _)| !name.contains(start)));
+    all.extend(fields::missing(requests));
     all
 }
 
