@@ -144,7 +144,7 @@ fn the_bounds_follow_the_memory() {
         assert_eq!(account(16).available(Waits), 150_000);
         assert!(account(1).memory().members() > 66_000);
         assert!(account(16).memory().connections() > 2 * 66_000);
-        assert!(account(1).refuse(Waits).text().contains("limits.memory"));
+        assert!(account(1).refuse(Waits).to_string().contains("limits.memory"));
     })
     .unwrap();
 }

@@ -42,7 +42,7 @@ fn the_estimate_counts_the_rows_that_a_command_does_not_name() {
     (0..MANY).for_each(|number| drop(apply(&mut state, put(&format!("a/{number}")))));
     for heavy in [
         delete_tree("a/"),
-        delete_tree("a/").annotated(folder::Stamp::default(), None).unwrap(),
+        delete_tree("a/").annotated(Default::default(), None).unwrap(),
         Command::Txn(vec![Operation::Kv { key: "a".into(), verb: KvVerb::DeleteTree }]),
         Command::SessionDestroy { id: SESSION },
         Command::Deregister { node: "N".into(), service: None, check: None },
