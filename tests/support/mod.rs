@@ -100,6 +100,8 @@ impl Agent {
     pub fn spawn(args: &[&str]) -> Agent {
         let port = free_port();
         let mut all = vec!["agent".to_string(), format!("-http-port={port}")];
+        // So that the budgets are the same on every machine.
+        all.push(r#"-hcl=limits { memory = "4GiB" }"#.into());
         all.extend(args.iter().map(|arg| arg.to_string()));
         Agent::spawn_on(&all, port)
     }

@@ -130,6 +130,8 @@ pub(crate) const HOSTS_PAUSE: Duration = Duration::from_millis(10);
 
 // --- The state -------------------------------------------------------------------------------------------------------
 
+/// The revisions that a restore leaves to other writes, for each of its parts but the first.
+pub(crate) const RESTORE_HEADROOM: u64 = 4_096;
 /// Pause before a failed step of a restore is repeated.
 pub const RESTORE_RETRY: Duration = Duration::from_millis(100);
 

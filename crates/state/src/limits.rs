@@ -41,8 +41,7 @@ pub(crate) const TOUCHED_KEYS: usize = 256;
 pub const RESTORE_PART: usize = MIB;
 /// No part has more rows, because the version and the checksum of a row take five bytes.
 pub(crate) const RESTORE_PART_ROWS: usize = RESTORE_PART / 5;
-/// Most bytes of rows in a restore. They stay in memory beside the old content until they replace it. Every server
-/// checks this when it applies a part, so only a new cluster version can raise it.
+/// Most bytes of the parts of a restore that are not decoded yet. Below cluster version 10, that is the whole backup.
 pub const MAX_RESTORE: u64 = 4096 * MIB as u64;
 /// A restore is cancelled after this time without progress, in log time.
 pub const RESTORE_PATIENCE: Duration = Duration::from_secs(60);
@@ -52,7 +51,7 @@ pub const SEAL_PATIENCE: Duration = Duration::from_secs(5);
 /// other cluster can have given since the backup, at one fence for each revision.
 pub const FOREIGN_JUMP: u64 = 1 << 40;
 /// It also rises by this much for each millisecond. No cluster keeps up 256,000 writes a second.
-pub(crate) const JUMP_PER_MILLISECOND: u64 = 256;
+pub const JUMP_PER_MILLISECOND: u64 = 256;
 /// The times that count for this: from 2020 to 2220. So a wrong clock cannot use up the revisions.
 pub(crate) const JUMP_TIMES: std::ops::RangeInclusive<u64> = 1_577_836_800_000..=7_889_184_000_000;
 /// Lock-delays that one entry ends. The others end with the next entries, and delay nothing.
@@ -217,7 +216,14 @@ pub const MAX_CHECKPOINT_KEY: usize = 32 * KIB;
 // --- Backups ---------------------------------------------------------------------------------------------------------
 
 /// Largest backup before compression that a restore accepts.
-pub const MAX_ARCHIVE: u64 = MAX_RESTORE;
+pub const MAX_ARCHIVE: u64 = 32 * 1024 * MIB as u64;
+/// How much of a server's memory the state may take during a restore. The rest is for the log, for clients, and for what
+/// the allocator loses.
+pub(crate) fn state_memory(memory: u64) -> u64 {
+    memory - (memory / 4).max(384 * MIB as u64).min(memory / 2)
+}
+/// Below cluster version 10 a server has a backup this many times: as parts, decoded, and with its new revision.
+pub(crate) const UNPLANNED_RESTORE_COPIES: u64 = 3;
 /// Largest of the small files in a backup. The description of `MAX_SERVERS` servers takes some tens of KiB.
 pub const MAX_ARCHIVE_META: u64 = MIB as u64;
 /// The same as a quota counts it. That counts up to three times as much for a small row.
@@ -259,7 +265,11 @@ pub(crate) const IMPORT_DEPTH: usize = 128;
 /// The report of an import names this many kinds of problems, and for each this many examples.
 pub(crate) const IMPORT_NOTES: usize = 100;
 pub(crate) const IMPORT_EXAMPLES: usize = 5;
-/// The storage quota of a new cluster. A backup of this much data can still be restored.
+/// The default quota is this fraction of the smallest server's memory, so that a restore fits beside the data.
+pub(crate) const QUOTA_MEMORY_DIVISOR: u64 = 3;
+/// The largest default quota. A backup of this much data can still be restored.
+pub(crate) const MAX_DEFAULT_QUOTA: u64 = MAX_ARCHIVE / 2;
+/// The storage quota of a new cluster, until it knows the memory of its servers.
 pub const DEFAULT_QUOTA: u64 = 2048 * MIB as u64;
 /// At the quota, a table may still grow by this fraction of it, and at least by so many bytes.
 pub(crate) const QUOTA_MARGIN_DIVISOR: u64 = 4;

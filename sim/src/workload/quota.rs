@@ -19,7 +19,7 @@ use crate::trace;
 /// The name of the workload, and of its feature.
 pub const NAME: &str = "quota";
 /// More than the catalog of a run takes.
-const QUOTA: usize = 60_000;
+const QUOTA: usize = 250_000;
 /// It fills the quota alone, whatever other clients delete.
 const FILLER: &str = "quota/filler";
 const CLUSTER: &str = "/v1/operator/cluster";

@@ -57,6 +57,7 @@ pub(super) mod call {
         Version: super::VersionRequest => super::Version;
         Role: super::RoleRequest => super::Role;
         ClusterVersion: super::Nothing => super::ClusterVersionResponse;
+        MemoryLimit: super::Nothing => crate::raft::memory::MemoryLimitResponse;
     }
 }
 

@@ -39,6 +39,7 @@ mod log_clock;
 mod log_store;
 mod lookahead;
 mod membership;
+mod memory;
 mod message;
 mod network;
 mod offload;
@@ -294,6 +295,7 @@ impl Raft {
             world.spawn(integrity::recall::run(self.clone())),
             world.spawn(upgrade::run(self.clone())),
             world.spawn(profiles::run(self.clone())),
+            world.spawn(memory::run(self.clone())),
         ];
         let _ = self.inner.tasks.set(tasks);
     }

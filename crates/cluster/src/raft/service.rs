@@ -157,6 +157,7 @@ impl rpc::Service for Service {
             Some(CallKind::ClusterVersion) => {
                 call::ClusterVersion::encode_response(&ClusterVersionResponse(STATE_FORMAT))
             }
+            Some(CallKind::MemoryLimit) => call::MemoryLimit::encode_response(&self.raft()?.memory_limit()),
             Some(CallKind::Recovery) => message::seal(&RecoveryResponse::Running { cluster: self.raft()?.cluster() }),
             _ => Err(unknown_call(kind)),
         }

@@ -4,17 +4,19 @@
 //! ([`state::restore`](crate::state::restore)). So any server can run it, and it survives a change of leader. Until its
 //! last entry nothing changes. This module never reads or writes files.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use uuid::Uuid;
 
 use super::query::{Answer, ReadOptions};
 use super::{Found, Store};
-use crate::archive::{Archive, Origin};
+use crate::archive::{Archive, Capacity, Origin};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::refusal::TypedResponse;
-use crate::state::restore::Stage;
-use crate::state::{Command, Reply, State};
+use crate::state::refusal::{Refusal, TypedResponse};
+use crate::state::restore::{RestorePlan, Stage};
+use crate::state::{ClusterChange, Command, FOOTPRINT_VERSION, Reply, State};
 
 /// A state to back up, and its origin.
 pub struct Backup {
@@ -44,6 +46,18 @@ impl Store {
         Ok(self.answer(Found { value: Some(backup), index }, &look))
     }
 
+    /// The largest backup that every server can restore now.
+    ///
+    /// # Errors
+    /// As [`Store::read`].
+    pub async fn restore_capacity(&self) -> Result<Capacity> {
+        let raft = &self.inner.raft;
+        // The data may just have been deleted through another server.
+        Box::pin(raft.linearizable()).await?;
+        let memory = Box::pin(raft.update_server_memory()).await.map_err(unchanged)?;
+        Ok(self.here(|state| Capacity::with_memory(state, memory)))
+    }
+
     /// Replaces the content of the cluster with a backup, and returns the revision of that moment. The restore
     /// continues if the caller is dropped.
     ///
@@ -59,14 +73,16 @@ impl Store {
         let Archive { meta, chunks, state } = archive;
         let world = &self.inner.world;
         let version = state.cluster_version();
+        let id = world.entropy.uuid();
+        let plan = RestorePlan::new(id, &state, chunks.len().saturating_sub(1) as u64 * limits::RESTORE_HEADROOM);
         // The log makes its own copy, so free this one. That takes too long for a thread that serves requests.
         let _ = world.blocking(move || drop(state)).await;
         self.inner.raft.require_version(version).await?;
-        let (id, cluster) = (world.entropy.uuid(), meta.own.cluster);
+        let cluster = meta.own.cluster;
         let foreign = self.inner.raft.cluster() != Some(cluster);
         self.inner.raft.prepare_restore(id, Some(cluster)).await.map_err(unchanged)?;
         self.step(id, Stage::Begin { foreign }).await.map_err(unchanged)?;
-        if let Err(why) = self.stage(id, chunks).await {
+        if let Err(why) = self.stage(id, plan, chunks).await {
             // If this fails as well, the state gives the restore up by itself.
             let _ = self.step(id, Stage::Abandon).await;
             return Err(unchanged(why));
@@ -76,9 +92,18 @@ impl Store {
         Ok(revision)
     }
 
-    async fn stage(&self, id: Uuid, chunks: Vec<Bytes>) -> Result<()> {
+    async fn stage(&self, id: Uuid, plan: RestorePlan, mut chunks: Vec<Bytes>) -> Result<()> {
         let parts = u32::try_from(chunks.len()).map_err(|_| Error::TooLarge("too many parts".into()))?;
+        if self.here(State::cluster_version) >= FOOTPRINT_VERSION {
+            settled(self.write_typed(None, Command::Cluster(ClusterChange::PlanRestore(plan))).await?)?;
+            chunks.reverse();
+        }
+        // With its headroom, the revision must not rise faster than a rebuild from a backup assumes (G2).
+        let interval = Duration::from_millis(limits::RESTORE_HEADROOM / limits::JUMP_PER_MILLISECOND);
+        let clock = &self.inner.world.clock;
+        let began = clock.now();
         for (number, rows) in (0..).zip(chunks) {
+            clock.sleep_until(began + interval * number).await;
             self.advance(id, Stage::Part { number, rows }).await?;
         }
         self.advance(id, Stage::Seal { parts }).await.map(drop)
@@ -106,6 +131,9 @@ impl Store {
 
 /// The revision after a successful step.
 fn settled(response: TypedResponse) -> Result<u64> {
+    if let Err(refusal @ Refusal::BackupExceedsMemory { .. }) = &response.reply {
+        return Err(Error::TooLarge(refusal.to_string()));
+    }
     match response.reply? {
         Reply::Done(true) => Ok(response.revision),
         Reply::Done(false) => {

@@ -125,6 +125,7 @@ impl rpc::Service for Service {
             | CallKind::Version
             | CallKind::Role
             | CallKind::ClusterVersion
+            | CallKind::MemoryLimit
             | CallKind::Recovery => self.raft.call(peer, kind, body).await,
             CallKind::Dns => {
                 dns::Resolver::new(&self.edges()?.store, self.wan().as_ref())

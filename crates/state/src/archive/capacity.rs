@@ -1,28 +1,49 @@
 //! How much a backup may unpack to. A megabyte of gzip can contain a gigabyte.
 
 use crate::error::{Error, Result};
-use crate::limits::{IMPORT_VERBOSITY, MAX_ARCHIVE, MAX_ARCHIVE_DATA, MAX_ARCHIVE_META, RESTORE_MARGIN};
-use crate::state::State;
+use crate::limits::{
+    IMPORT_VERBOSITY, MAX_ARCHIVE, MAX_ARCHIVE_DATA, MAX_ARCHIVE_META, MAX_RESTORE, RESTORE_MARGIN,
+    UNPLANNED_RESTORE_COPIES,
+};
+use crate::state::refusal::Refusal;
+use crate::state::{FOOTPRINT_VERSION, State};
 
 /// The bounds of a restore. The default is what any cluster can restore, given enough quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Capacity {
     /// In the bytes that count against a quota.
     data: u64,
+    /// In the bytes of encoded rows.
+    parts: u64,
+    /// In the memory of decoded rows.
+    footprint: u64,
 }
 
 impl Default for Capacity {
     fn default() -> Capacity {
-        Capacity { data: MAX_ARCHIVE_DATA }
+        Capacity { data: MAX_ARCHIVE_DATA, parts: MAX_ARCHIVE, footprint: u64::MAX }
     }
 }
 
 impl Capacity {
     /// What a cluster with this state accepts: twice its quota, because sessions, tokens and replicas can take the data
-    /// above it. A cluster that has more data than its quota can restore its own backup, too.
+    /// above it. A cluster that has more data than its quota can restore its own backup, too. The backup must also fit
+    /// into the memory of the servers, beside this state.
     pub fn of(state: &State) -> Capacity {
+        Capacity::with_memory(state, state.server_memory())
+    }
+
+    /// The same for servers with this much memory.
+    pub fn with_memory(state: &State, memory: Option<u64>) -> Capacity {
         let quota = state.storage_quota().unwrap_or(u64::MAX).max(state.stored_bytes());
-        Capacity { data: quota.saturating_mul(2).saturating_add(RESTORE_MARGIN).min(MAX_ARCHIVE_DATA) }
+        let data = quota.saturating_mul(2).saturating_add(RESTORE_MARGIN).min(MAX_ARCHIVE_DATA);
+        let footprint = state.restore_capacity(memory);
+        match state.cluster_version() {
+            ..FOOTPRINT_VERSION => {
+                Capacity { data, parts: MAX_RESTORE, footprint: footprint / UNPLANNED_RESTORE_COPIES }
+            }
+            _ => Capacity { data, parts: MAX_ARCHIVE, footprint },
+        }
     }
 
     /// Checks the size of a file, or of what has arrived of it.
@@ -35,7 +56,7 @@ impl Capacity {
 
     /// Checks the size of the encoded rows.
     pub(crate) fn check_parts(&self, bytes: u64) -> Result<()> {
-        if bytes > MAX_ARCHIVE { Err(above_any_quota()) } else { self.check_data(bytes) }
+        if bytes > self.parts { Err(above_any_quota(self.parts)) } else { self.check_data(bytes) }
     }
 
     /// Checks the size of the `state.bin` of another program.
@@ -43,11 +64,20 @@ impl Capacity {
         self.check_data(bytes / IMPORT_VERBOSITY)
     }
 
-    /// Checks the size of the data, as a quota counts it.
+    /// Checks the memory that the backup takes.
+    pub(crate) fn check_footprint(&self, bytes: u64) -> Result<()> {
+        if bytes <= self.footprint {
+            return Ok(());
+        }
+        Err(Error::TooLarge(Refusal::BackupExceedsMemory { capacity: self.footprint }.to_string()))
+    }
+
+    /// Checks the size of the keys and fields. They take at least as much memory.
     pub(crate) fn check_data(&self, bytes: u64) -> Result<()> {
+        self.check_footprint(bytes)?;
         match bytes {
             _ if bytes <= self.data => Ok(()),
-            _ if bytes > MAX_ARCHIVE_DATA => Err(above_any_quota()),
+            _ if bytes > MAX_ARCHIVE_DATA => Err(above_any_quota(self.parts)),
             _ => Err(Error::TooLarge(format!(
                 "the backup is too large for the storage quota of this cluster: it has more than {} bytes. Raise the \
                  quota with quorate operator cluster set -quota-bytes",
@@ -57,9 +87,9 @@ impl Capacity {
     }
 }
 
-fn above_any_quota() -> Error {
+fn above_any_quota(limit: u64) -> Error {
     Error::TooLarge(format!(
-        "the backup is too large: a restore takes at most {MAX_ARCHIVE} bytes before compression, whatever the quota \
+        "the backup is too large: a restore takes at most {limit} bytes before compression, whatever the quota \
          is. Delete data where it comes from, and save another one"
     ))
 }

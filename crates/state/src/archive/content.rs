@@ -31,6 +31,7 @@ pub(super) struct Content {
     loader: Result<Box<Loader>>,
     /// The size of the rows that were dropped.
     dropped: u64,
+    dropped_footprint: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -42,7 +43,16 @@ enum Format {
 impl Content {
     pub fn new(purpose: Purpose) -> Content {
         let loader = Ok(Box::new(State::loader()));
-        Content { purpose, format: None, pending: Vec::new(), size: 0, chunks: Vec::new(), loader, dropped: 0 }
+        Content {
+            purpose,
+            format: None,
+            pending: Vec::new(),
+            size: 0,
+            chunks: Vec::new(),
+            loader,
+            dropped: 0,
+            dropped_footprint: 0,
+        }
     }
 
     pub fn capacity(&self) -> Option<Capacity> {
@@ -107,14 +117,15 @@ impl Content {
             (self.loader, self.chunks) = (Err(error), Vec::new());
             return Ok(());
         }
-        let data = self.dropped + loader.total_bytes();
-        self.purpose.capacity().map_or(Ok(()), |capacity| capacity.check_data(data))?;
-        if self.purpose.capacity().is_some() {
+        if let Some(capacity) = self.purpose.capacity() {
+            capacity.check_footprint(self.dropped_footprint + loader.footprint())?;
+            capacity.check_data(self.dropped + loader.total_bytes())?;
             self.chunks.push(Bytes::copy_from_slice(part));
         }
         if !matches!(self.purpose, Purpose::Load) {
             let rows = loader.take_rows();
-            self.dropped = data;
+            self.dropped += rows.total_bytes();
+            self.dropped_footprint += rows.footprint();
             if let Purpose::Inspect(summary) = &mut self.purpose {
                 summary.add_tables(&rows);
             }

@@ -364,6 +364,22 @@ fn the_quota_bounds_a_restore_before_its_rows_are_read() {
     }
 }
 
+/// tar's octal digits end below 8 GiB.
+#[test]
+fn a_backup_can_announce_more_than_8_gib() {
+    let mut state = State::default();
+    apply(&mut state, Command::Cluster(ClusterChange::Upgrade { version: 10, new: false }));
+    let header = header(STATE, 9 << 30);
+    assert_eq!(header.entry_size().unwrap(), 9 << 30);
+    let mut gz = GzEncoder::new(Vec::new(), Compression::fast());
+    gz.write_all(&[header.as_bytes(), &b"quorate state 1\n\0\0\x01\0"[..], &[0; 99]].concat()).unwrap();
+    let file = gz.finish().unwrap();
+    for (memory, expected) in [(16 << 30, "it ends early"), (8 << 30, "limits.memory")] {
+        let error = decode(&file, MIB, Purpose::Restore(Capacity::with_memory(&state, Some(memory)))).unwrap_err();
+        assert!(error.text().contains(expected), "{error}");
+    }
+}
+
 /// Go writes the size of a file of 8 GiB so.
 #[test]
 fn a_size_in_a_pax_header_counts() {

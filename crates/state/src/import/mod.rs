@@ -149,7 +149,10 @@ impl Foreign {
                  some in Consul, save another snapshot, and write them after the restore"
             )));
         }
-        self.capacity.check_data(import.builder.state().stored_bytes() + import.deferred)
+        let state = import.builder.state();
+        // In the end, the state and its encoded rows are in memory together.
+        self.capacity.check_footprint(state.footprint() + state.total_bytes() + import.deferred)?;
+        self.capacity.check_data(state.stored_bytes() + import.deferred)
     }
 }
 

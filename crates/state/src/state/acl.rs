@@ -23,6 +23,7 @@ pub use extension::{Extension, Owner, TemplatedPolicy};
 pub use login::{AuthMethod, BindingRule, Indexed};
 
 use super::catalog::node_key;
+use super::footprint::Collections;
 use super::lifecycle::Restoring;
 use super::refusal::{Entity, Field, Refusal, Result};
 use super::session::key_of;
@@ -165,6 +166,10 @@ stored!(RoleRow, "role row", version 1);
 
 impl Row for TokenRow {
     const TABLE: u8 = table::id::TOKENS;
+
+    fn overhead(&self) -> u64 {
+        self.token.grants.overhead()
+    }
 }
 
 impl Row for PolicyRow {
@@ -173,6 +178,10 @@ impl Row for PolicyRow {
 
 impl Row for RoleRow {
     const TABLE: u8 = table::id::ROLES;
+
+    fn overhead(&self) -> u64 {
+        self.role.grants.overhead()
+    }
 }
 
 /// A change of access control. New variants are added at the end.

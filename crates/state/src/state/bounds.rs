@@ -37,7 +37,7 @@ impl State {
         TABLES
             .iter()
             .copied()
-            .filter(|table| ceiling(*table, quota).is_some_and(|most| table.bytes(self) >= most))
+            .filter(|table| ceiling(*table, quota).is_some_and(|most| table.footprint(self) >= most))
             .collect()
     }
 
@@ -56,7 +56,7 @@ impl State {
             let has_grown = |table: &&dyn Declared| match table.id() {
                 // A delay must begin whenever a session ends, so the lock counts that can cause one.
                 id::DELAYS => !step.granted.is_empty(),
-                _ => table.bytes(state) > table.bytes(&before),
+                _ => table.footprint(state) > table.footprint(&before),
             };
             if tables.iter().any(has_grown) {
                 let quota = before.storage_quota().unwrap_or_default();

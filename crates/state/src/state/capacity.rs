@@ -42,7 +42,7 @@ impl State {
     }
 
     fn bytes_of(&self, rule: AtQuota) -> u64 {
-        TABLES.iter().filter(|table| table.decisions().quota == rule).map(|table| table.bytes(self)).sum()
+        TABLES.iter().filter(|table| table.decisions().quota == rule).map(|table| self.counted_bytes(*table)).sum()
     }
 
     /// Whether it changes the holders of a semaphore, or begins a maintenance.

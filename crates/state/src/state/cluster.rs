@@ -12,6 +12,7 @@ use uuid::Uuid;
 use super::digest::RowHash;
 use super::facts::{Facts, RestoreOrigin};
 use super::refusal::{Refusal, Result};
+use super::restore::RestorePlan;
 use super::{AclMode, Key, STATE_FORMAT, State, Step, Subject};
 use crate::error::Error;
 use crate::limits::MAX_RECOVERY_DELAY;
@@ -26,6 +27,8 @@ pub const FACTS_VERSION: u8 = 9;
 pub(super) const CODES_VERSION: u8 = 10;
 /// The first version that ties each write to its caller, and that has one policy for the leases of all protocols.
 pub const ISOLATION_VERSION: u8 = 10;
+/// The first version whose quota counts memory, and that decodes a backup part by part.
+pub const FOOTPRINT_VERSION: u8 = 10;
 
 /// A change of the cluster as a whole. Add new changes at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +60,10 @@ pub enum ClusterChange {
         /// The cluster that has made the backup.
         cluster: Option<Uuid>,
     },
+    /// Stores the smallest `limits.memory` among the servers.
+    ServerMemory(u64),
+    /// Comes between the beginning of a restore and its first part.
+    PlanRestore(RestorePlan),
 }
 
 impl ClusterChange {
@@ -65,6 +72,7 @@ impl ClusterChange {
         match self {
             // The leader has asked all servers.
             ClusterChange::Upgrade { .. } => BASE_VERSION,
+            ClusterChange::ServerMemory(_) | ClusterChange::PlanRestore(_) => FOOTPRINT_VERSION,
             ClusterChange::Configure { .. } => SETTINGS_VERSION,
             ClusterChange::RaiseAcl(_) | ClusterChange::LowerAcl(_) | ClusterChange::PrepareRestore { .. } => {
                 FACTS_VERSION
@@ -118,6 +126,8 @@ impl State {
     pub(super) fn change_cluster(&mut self, change: ClusterChange, step: &mut Step<'_>) -> Result<bool> {
         match change {
             ClusterChange::Upgrade { version, new } => self.upgrade(version, new),
+            ClusterChange::ServerMemory(bytes) => self.set_server_memory(bytes),
+            ClusterChange::PlanRestore(plan) => return Ok(self.plan_restore(plan, step)),
             ClusterChange::RaiseAcl(mode) => self.set_acl_mode(mode.max(self.acl_mode()), step)?,
             ClusterChange::LowerAcl(mode) => self.set_acl_mode(mode.min(self.acl_mode()), step)?,
             ClusterChange::PrepareRestore { id, time, cluster } => {
@@ -130,11 +140,13 @@ impl State {
                 if lock_delay.is_some_and(|delay| delay > MAX_RECOVERY_DELAY) {
                     return Err(Refusal::ClusterLockDelayTooLong);
                 }
-                cluster.quota = quota.unwrap_or(cluster.quota);
                 if let Some(enforce) = enforce_agent_tokens.filter(|enforce| *enforce != cluster.enforce_agent_tokens) {
                     cluster.enforce_agent_tokens = enforce;
                     step.touch(Subject::Acl, Key::from(""));
                     step.touch(Subject::Revoked, Key::from(""));
+                }
+                if let Some(quota) = quota {
+                    self.set_quota(quota);
                 }
                 if let Some(delay) = lock_delay {
                     self.delay_all_locks(delay, step);
@@ -146,9 +158,11 @@ impl State {
 
     /// Takes no revision, because no answer to a client changes.
     pub(super) fn upgrade(&mut self, version: u8, new: bool) {
+        let counted = self.stored_bytes();
         let quota = if new { crate::limits::DEFAULT_QUOTA } else { 0 };
         let cluster = self.cluster.get_or_insert(ClusterSettings { version, enforce_agent_tokens: new, quota });
         cluster.version = cluster.version.max(version);
+        self.convert_quota(counted);
     }
 
     /// The tokens of a backup have replaced those of the cluster. Its agents may have none, so the backup also decides

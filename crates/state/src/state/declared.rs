@@ -6,7 +6,7 @@ use super::digest::Digest;
 use super::history::{self, History, Recorded, Replaced};
 use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring};
 use super::stored::open;
-use super::table::{Row, Table, hashed_then};
+use super::table::{Row, Table, row_digest, stored_digest};
 use super::{Key, Loader, State, StoredRow};
 use crate::error::{Error, Result};
 
@@ -18,13 +18,28 @@ pub(super) trait Declared: Sync {
     fn decisions(&self) -> Decisions;
     fn digest(&self, state: &State) -> Digest;
     fn bytes(&self, state: &State) -> u64;
+    /// The memory of the rows and their indexes. A history counts that as its bytes.
+    fn footprint(&self, state: &State) -> u64 {
+        self.bytes(state)
+    }
     fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a>;
     /// Visits the differences from an older state: rows to write and rows to remove.
     fn visit_changes(&self, state: &State, older: &State, visit: &mut dyn FnMut(StoredRow));
     /// Loads a stored row, which can be from an older version.
     fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()>;
+    /// The table, if a backup has its rows.
+    fn saved(&self) -> Option<&dyn Insert> {
+        None
+    }
     /// Writes the rows into a state in which the table is empty.
     fn restore(&self, state: &mut State, at: &Restoring<'_>);
+}
+
+/// A table whose rows need no [`Loader`].
+pub(super) trait Insert {
+    /// Adds a stored row, with the revision of a restore if one is given. Returns the digest of the row as it was stored,
+    /// less the digest that it has now.
+    fn insert(&self, state: &mut State, key: Key, bytes: &[u8], revision: Option<u64>) -> Result<Digest>;
 }
 
 /// A [`Lifecycle`] without the type of its rows.
@@ -51,10 +66,10 @@ pub(super) enum RestoreKind {
 }
 
 impl<R> Lifecycle<R> {
-    fn decisions(&self, name: &'static str) -> Decisions {
+    pub fn decisions(&self, name: &'static str) -> Decisions {
         let Lifecycle { backup, ref restore, rebuild, import, replication, promotion, quota } = *self;
         let restore = match restore {
-            Restore::Replace(_) => RestoreKind::Replace,
+            Restore::Replace(_) | Restore::Adopt { .. } => RestoreKind::Replace,
             Restore::ReplaceUnless(..) => RestoreKind::ReplaceUnless,
             Restore::Clear => RestoreKind::Clear,
             Restore::Keep(_) => RestoreKind::Keep,
@@ -94,6 +109,10 @@ impl<R: Row> Declared for Rows<R> {
         (self.of)(state).bytes()
     }
 
+    fn footprint(&self, state: &State) -> u64 {
+        (self.of)(state).footprint()
+    }
+
     fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a> {
         Box::new((self.of)(state).stored_after(key))
     }
@@ -103,20 +122,21 @@ impl<R: Row> Declared for Rows<R> {
     }
 
     fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()> {
-        let row: R = open(bytes)?;
-        if bytes.first() != Some(&R::VERSION) {
-            let (then, now) = hashed_then(&key, &row, bytes);
-            loader.since.remove(now);
-            loader.since.add(then);
-        }
-        (self.load)(&mut loader.state, key, row);
+        loader.since.add(self.insert(&mut loader.state, key, bytes, None)?);
         Ok(())
+    }
+
+    fn saved(&self) -> Option<&dyn Insert> {
+        matches!(self.lifecycle.backup, Backup::Saved).then_some(self)
     }
 
     fn restore(&self, state: &mut State, at: &Restoring<'_>) {
         let (source, renew) = match self.lifecycle.restore {
             Restore::ReplaceUnless(keeps_own, renew) if keeps_own(at) => (at.own, renew),
-            Restore::Replace(renew) | Restore::ReplaceUnless(_, renew) => (at.backup, renew),
+            Restore::Adopt { adopt, .. } if at.is_stamped => return adopt(state, at),
+            Restore::Replace(renew) | Restore::Adopt { renew, .. } | Restore::ReplaceUnless(_, renew) => {
+                (at.backup, renew)
+            }
             Restore::Clear => return,
             Restore::Keep(write) | Restore::Merge(write) => return write(state, at),
         };
@@ -125,6 +145,26 @@ impl<R: Row> Declared for Rows<R> {
                 (self.load)(state, key.clone(), row);
             }
         }
+    }
+}
+
+impl<R: Row> Insert for Rows<R> {
+    fn insert(&self, state: &mut State, key: Key, bytes: &[u8], revision: Option<u64>) -> Result<Digest> {
+        let mut row: R = open(bytes)?;
+        let stamp = match self.lifecycle.restore {
+            Restore::Adopt { stamp, .. } => stamp.zip(revision),
+            _ => None,
+        };
+        let mut difference = Digest::default();
+        if stamp.is_some() || bytes.first() != Some(&R::VERSION) {
+            difference = stored_digest(&key, &row, bytes);
+            if let Some((stamp, revision)) = stamp {
+                stamp(&mut row, revision);
+            }
+            difference.remove(row_digest(&key, &row));
+        }
+        (self.load)(state, key, row);
+        Ok(difference)
     }
 }
 

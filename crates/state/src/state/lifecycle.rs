@@ -17,6 +17,21 @@ pub(super) struct Lifecycle<R> {
     pub quota: AtQuota,
 }
 
+impl<R> Lifecycle<R> {
+    /// For rows that never leave their cluster. `omit` is for [`Backup::Omitted`].
+    pub const fn unsaved(omit: fn(&mut State), restore: Restore<R>) -> Self {
+        Lifecycle {
+            backup: Backup::Omitted(omit),
+            restore,
+            rebuild: Rebuild::Nobody,
+            import: Import::Skipped,
+            replication: Replication::Local,
+            promotion: Promotion::Unchanged,
+            quota: AtQuota::Accepted,
+        }
+    }
+}
+
 #[derive(Clone, Copy)]
 pub(super) enum Backup {
     /// The rows are in a backup, and count towards the quota.
@@ -31,6 +46,14 @@ pub(super) type Renew<R> = fn(&R, &Restoring<'_>) -> Option<R>;
 pub(super) enum Restore<R> {
     /// The rows of the backup.
     Replace(Renew<R>),
+    /// The same for a table that can have millions of rows. If they were staged, the switch does not write them again.
+    Adopt {
+        renew: Renew<R>,
+        /// Gives a row the revision of the restore while it is staged. `None` if rows keep their revisions.
+        stamp: Option<fn(&mut R, u64)>,
+        /// Takes over the staged table and its indexes, with the result that `renew` would have.
+        adopt: fn(&mut State, &Restoring<'_>),
+    },
     /// The same, unless the condition keeps those of the cluster.
     ReplaceUnless(fn(&Restoring<'_>) -> bool, Renew<R>),
     /// No rows.
@@ -94,6 +117,8 @@ pub(super) struct Restoring<'a> {
     pub backup: &'a State,
     /// That of all restored rows.
     pub revision: u64,
+    /// The rows of the backup were staged with that revision.
+    pub is_stamped: bool,
     pub now: LogTime,
     pub jump: super::restore::Jump,
     pub origin: Option<super::facts::RestoreOrigin>,

@@ -24,6 +24,7 @@ mod digest;
 pub mod etcd;
 mod facts;
 pub mod folder;
+mod footprint;
 mod guard;
 pub mod history;
 mod invariants;
@@ -42,6 +43,7 @@ pub mod restore;
 mod revocations;
 mod semaphore;
 pub mod session;
+mod sizing;
 mod stored;
 mod subject;
 mod table;
@@ -62,7 +64,7 @@ pub(crate) use builder::Builder;
 pub use capacity::QUOTA_EXCEEDED;
 pub use catalog::Catalog;
 pub use cluster::ClusterChange;
-pub use cluster::{BASE_VERSION, FACTS_VERSION, ISOLATION_VERSION, SETTINGS_VERSION};
+pub use cluster::{BASE_VERSION, FACTS_VERSION, FOOTPRINT_VERSION, ISOLATION_VERSION, SETTINGS_VERSION};
 pub use command::{Command, Entry, GROWN, LogTime, Origin, Registration, Reply, RequestId, Response};
 pub use digest::Digest;
 pub use facts::AclMode;
@@ -120,6 +122,8 @@ pub struct State {
     cluster: Option<cluster::ClusterSettings>,
     /// At most one row, with the empty key.
     facts: table::Table<facts::Facts>,
+    /// The same.
+    sizing: Arc<table::Table<sizing::Sizing>>,
     folders: Arc<folder::Folders>,
     zookeeper: Arc<zookeeper::Namespace>,
 }

@@ -42,7 +42,7 @@ impl State {
         let (delay, mut touched) = (self.recovery_delay(), Vec::new());
         let mut step = Step::new(self.revision + 1, 0, self.log_time, &mut touched);
         let origin = RestoreOrigin { id: Uuid::nil(), time, cluster: None };
-        self.replace(&self.backup(), true, Some(origin), &mut step)?;
+        self.replace(&self.backup(), true, Some(origin), None, &mut step)?;
         self.revision = step.revision;
         // The delay of all locks covers the others.
         self.delays = self.delays.filtered(|key| self.is_claim_delay(key));

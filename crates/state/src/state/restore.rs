@@ -10,16 +10,23 @@
 //! From the seal on, no lease is renewed ([`State::is_sealed`]). The switch comes after the seal, so its delays are
 //! longer than any lease.
 //!
-//! Start at [`Stage`], then read `State::replace`.
+//! Start at [`Stage`], then read `State::replace`. With a plan (`restore/plan.rs`), the parts are decoded as they come.
+
+mod plan;
+mod staged;
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use uuid::Uuid;
 
-use super::digest::RowHash;
+pub(super) use self::plan::PLAN;
+pub use self::plan::RestorePlan;
+pub(super) use self::staged::StagedRows;
+use super::digest::{Digest, RowHash};
 use super::facts::RestoreOrigin;
 use super::kv::{KvRow, KvTable};
 use super::lifecycle::Restoring;
@@ -94,6 +101,10 @@ pub(super) struct Staging {
     pub(super) parts: Table<Part>,
     /// Derived from the parts, not stored.
     pub(super) bytes: u64,
+    /// At most one row, with the empty key.
+    plan: Arc<Table<plan::Plan>>,
+    /// The rows that were taken out of the parts and decoded. `None` until there is one.
+    rows: Option<Arc<State>>,
 }
 
 impl Staging {
@@ -158,6 +169,12 @@ fn bounded_rows<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<(u8, B
 
 stored!(Rows, "rows of a backup", version 1);
 
+impl Rows {
+    fn decode(part: &[u8]) -> Result<Rows, Error> {
+        codec::open(part).map_err(|e| Error::Operator(format!("a backup cannot be read: {e}")))
+    }
+}
+
 /// Making a backup.
 impl State {
     /// Passes all rows to `visit`, in parts of about [`RESTORE_PART`]. A larger row is a part of its own.
@@ -204,8 +221,7 @@ impl Iterator for Parts {
 /// # Errors
 /// [`Error::Operator`] if the part is damaged or from another version.
 pub fn unpack(part: &[u8], loader: &mut Loader) -> Result<(), Error> {
-    let rows: Rows = codec::open(part).map_err(|e| Error::Operator(format!("a backup cannot be read: {e}")))?;
-    rows.0.into_iter().try_for_each(|(table, key, row)| {
+    Rows::decode(part)?.0.into_iter().try_for_each(|(table, key, row)| {
         if key.len() > MAX_CHECKPOINT_KEY {
             return Err(Error::Operator(format!("a row of a backup has a key of {} bytes", key.len())));
         }
@@ -235,7 +251,7 @@ impl State {
         }
         if let Stage::Again = stage {
             self.staging = Staging::default();
-            return self.replace(&self.backup(), true, self.origin_of(id), step).map(|()| Reply::Done(true));
+            return self.replace(&self.backup(), true, self.origin_of(id), None, step).map(|()| Reply::Done(true));
         }
         let Some(mut head) = self.staging.head.filter(|head| head.id == id) else { return Ok(Reply::Done(false)) };
         let staged = self.staging.parts.len() as u64;
@@ -248,7 +264,8 @@ impl State {
                     return Err(Refusal::BackupTooLarge);
                 }
                 head.until = step.time + RESTORE_PATIENCE;
-                self.staging.load(Key::from(&number.to_be_bytes()[..]), Part(rows.clone()));
+                let rest = self.stage_part(*number, rows).inspect_err(|_| self.staging = Staging::default())?;
+                self.staging.load(Key::from(&number.to_be_bytes()[..]), Part(rest));
             }
             Stage::Seal { parts } => {
                 if u64::from(*parts) != staged {
@@ -277,28 +294,42 @@ impl State {
     }
 
     fn switch(&mut self, Head { id, foreign, .. }: Head, step: &mut Step<'_>) -> Result<()> {
-        let parts = std::mem::take(&mut self.staging).parts;
+        let staging = std::mem::take(&mut self.staging);
         // Every server must accept the same backups, also one that already runs a newer program.
         let mut loader = State::loader_of_format(self.cluster_version().max(super::FACTS_VERSION));
-        parts.prefix(b"", None).try_for_each(|(_, part)| unpack(&part.0, &mut loader)).map_err(unreadable)?;
-        self.replace(&loader.finish().map_err(unreadable)?, foreign, self.origin_of(id), step)
+        let plan = staging.plan.get(b"");
+        if let Some((plan, rows)) = plan.zip(staging.rows) {
+            loader.state = Arc::unwrap_or_clone(rows);
+            loader.since = Digest(plan.digest_difference);
+        }
+        staging.parts.prefix(b"", None).try_for_each(|(_, part)| unpack(&part.0, &mut loader)).map_err(unreadable)?;
+        let mut backup = loader.finish().map_err(unreadable)?;
+        if let Some(plan) = plan {
+            backup.rebase_drafts(plan.revision, |position| plan.outdated_drafts.contains(&position));
+        }
+        self.replace(&backup, foreign, self.origin_of(id), plan.map(|plan| plan.revision), step)
     }
 
     fn origin_of(&self, restore: Uuid) -> Option<RestoreOrigin> {
         self.facts().restore.filter(|origin| origin.id == restore)
     }
 
-    /// Replaces the content with a backup, each table as it is declared.
+    /// Replaces the content with a backup, each table as it is declared. `stamped` is the revision of a [`RestorePlan`].
     pub(super) fn replace(
         &mut self,
         backup: &State,
         foreign: bool,
         origin: Option<RestoreOrigin>,
+        stamped: Option<u64>,
         step: &mut Step<'_>,
     ) -> Result<()> {
-        let jump =
-            if foreign { Jump::foreign(backup, origin.map_or(0, |origin| origin.time)) } else { Jump::default() };
-        let revision = jump.beyond(step.revision, backup.revision.max(1) + 1);
+        let jump = Jump::new(foreign, backup.facts().jumped_at, origin);
+        let revision = jump.revision(step.revision, backup.revision).max(stamped.unwrap_or_default());
+        let is_stamped = stamped == Some(revision);
+        if stamped.is_some() && !is_stamped {
+            // Writes have overtaken the plan, so all rows are written a second time.
+            self.check_restore_fits(backup.footprint() + backup.footprint_of_copy())?;
+        }
         if revision >= MAX_REVISION {
             return Err(Refusal::BackupExhaustsRevisions);
         }
@@ -315,7 +346,7 @@ impl State {
             cluster: self.cluster,
             ..State::default()
         };
-        let at = Restoring { own: self, backup, revision, now: step.time, jump, origin };
+        let at = Restoring { own: self, backup, revision, is_stamped, now: step.time, jump, origin };
         TABLES.iter().for_each(|table| table.restore(&mut restored, &at));
         restored.protect_etcd_holders(&at, foreign);
         restored.record_unrestored(backup, step);
@@ -336,6 +367,17 @@ impl State {
         }
         *self = restored;
         Ok(())
+    }
+
+    /// Takes over the staged keys, without their locks.
+    pub(super) fn adopt_keys(&mut self, at: &Restoring<'_>) {
+        let staged = &at.backup.kv;
+        self.kv.rows = staged.rows.clone();
+        for (_, key) in staged.holds() {
+            if let Some(row) = self.kv.rows.remove(key.as_bytes()).and_then(|row| row.restored(at)) {
+                self.kv.load(key.clone(), row);
+            }
+        }
     }
 
     /// Carries over the delays of both states. Adds one for every lock and semaphore that is held there, for as long as
@@ -372,14 +414,23 @@ pub(super) struct Jump {
 }
 
 impl Jump {
-    fn foreign(backup: &State, time: u64) -> Jump {
-        let (time, last) = (time.min(*JUMP_TIMES.end()), backup.facts().jumped_at);
+    fn new(foreign: bool, jumped_at: u64, origin: Option<RestoreOrigin>) -> Jump {
+        if foreign { Jump::foreign(jumped_at, origin.map_or(0, |origin| origin.time)) } else { Jump::default() }
+    }
+
+    fn foreign(last: u64, time: u64) -> Jump {
+        let time = time.min(*JUMP_TIMES.end());
         let elapsed = time.saturating_sub(last.max(*JUMP_TIMES.start())) * JUMP_PER_MILLISECOND;
         match (elapsed, last) {
             (0, _) => Jump { own: FOREIGN_JUMP, backup: FOREIGN_JUMP, time: 0 },
             (_, 0) => Jump { own: 0, backup: FOREIGN_JUMP + elapsed, time },
             _ => Jump { own: 0, backup: elapsed, time },
         }
+    }
+
+    /// The lowest revision for a restore, from the next one of the cluster and the last one of the backup.
+    fn revision(self, next: u64, backup: u64) -> u64 {
+        self.beyond(next, backup.max(1).saturating_add(1))
     }
 
     /// The revision that follows these two.

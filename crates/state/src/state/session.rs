@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::catalog::Status;
+use super::footprint::Collections;
 use super::quota::Owners;
 use super::refusal::{Refusal, Result};
 use super::table::{self, Row, Table};
@@ -84,6 +85,10 @@ impl Stored for SessionRow {
 
 impl Row for SessionRow {
     const TABLE: u8 = table::id::SESSIONS;
+
+    fn overhead(&self) -> u64 {
+        self.session.overhead()
+    }
 }
 
 /// Whether a session can be renewed.

@@ -149,15 +149,16 @@ impl State {
     }
 
     /// The size of the data that a backup contains. It is the same on every server, and counts against the quota.
+    /// From cluster version 10 on it is the memory of the rows and their indexes.
     pub fn stored_bytes(&self) -> u64 {
         // Every write asks for this.
         static SAVED: LazyLock<Vec<&dyn Declared>> = LazyLock::new(|| {
             TABLES.iter().copied().filter(|table| matches!(table.decisions().backup, Backup::Saved)).collect()
         });
-        SAVED.iter().map(|table| table.bytes(self)).sum()
+        SAVED.iter().map(|table| self.counted_bytes(*table)).sum()
     }
 
-    /// The same with all else that a checkpoint has, such as the history.
+    /// The bytes of the keys and fields of all that a checkpoint has, such as the history.
     pub fn total_bytes(&self) -> u64 {
         TABLES.iter().map(|table| table.bytes(self)).sum()
     }
@@ -252,9 +253,18 @@ impl Loader {
         self.state.total_bytes()
     }
 
-    /// Takes the rows out. They still count for the digest that [`Loader::finish`] checks.
+    /// The footprint of the rows that it holds.
+    pub(crate) fn footprint(&self) -> u64 {
+        self.state.footprint()
+    }
+
+    /// Takes the rows out, except the facts, which the plan of a restore needs. They still count for the digest that
+    /// [`Loader::finish`] checks.
     pub(crate) fn take_rows(&mut self) -> State {
-        let rows = std::mem::take(&mut self.state);
+        let mut rows = std::mem::take(&mut self.state);
+        if let Some(facts) = rows.facts.remove(b"") {
+            self.state.facts.insert(Key::from(""), facts);
+        }
         self.since.add(TABLES.iter().map(|table| table.digest(&rows)).sum());
         rows
     }

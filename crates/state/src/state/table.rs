@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use super::digest::{Digest, RowHash};
+use super::footprint::row_overhead;
 use super::tree::{self, Dated, Tree};
 use super::{Key, StoredRow};
 use crate::codec::{self, Stored};
@@ -92,6 +93,12 @@ pub(super) mod id {
     pub const REVOCATIONS: u8 = 47;
     /// The prefixes whose versions are being trimmed.
     pub const TRIMS: u8 = 50;
+    /// The decoded rows of a backup that is being restored.
+    pub const STAGED: u8 = 59;
+    /// One row with the plan of that restore.
+    pub const RESTORE_PLAN: u8 = 60;
+    /// One row with the memory of the servers.
+    pub const SIZING: u8 = 61;
 }
 
 pub(super) trait Row: Stored + Eq {
@@ -101,6 +108,11 @@ pub(super) trait Row: Stored + Eq {
     /// slower but enough for rare writes.
     fn fields(&self, _hash: &mut RowHash) -> bool {
         false
+    }
+
+    /// The [overhead](super::footprint::Collections::overhead) of its lists and maps.
+    fn overhead(&self) -> u64 {
+        0
     }
 
     /// The revision of the last change. Only types that [`Table::newest`] is used for need it.
@@ -129,12 +141,14 @@ pub(super) struct Table<R> {
     digest: Digest,
     /// The size of all that the digest covers.
     bytes: u64,
+    /// The memory that the rows take beside those bytes.
+    overhead: u64,
 }
 
 // `derive` would require that rows can be cloned, too.
 impl<R> Clone for Table<R> {
     fn clone(&self) -> Self {
-        Table { rows: self.rows.clone(), digest: self.digest, bytes: self.bytes }
+        Table { rows: self.rows.clone(), digest: self.digest, bytes: self.bytes, overhead: self.overhead }
     }
 }
 
@@ -146,7 +160,7 @@ impl<R> PartialEq for Table<R> {
 
 impl<R> Default for Table<R> {
     fn default() -> Self {
-        Table { rows: Tree::default(), digest: Digest::default(), bytes: 0 }
+        Table { rows: Tree::default(), digest: Digest::default(), bytes: 0, overhead: 0 }
     }
 }
 
@@ -161,6 +175,10 @@ impl<R: Row> Table<R> {
 
     pub fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    pub fn footprint(&self) -> u64 {
+        self.bytes + self.overhead
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&Arc<R>> {
@@ -231,12 +249,14 @@ impl<R: Row> Table<R> {
     fn add(&mut self, key: &[u8], row: &R) {
         let hash = hash(key, row);
         self.bytes += hash.size();
+        self.overhead += row_overhead(R::TABLE) + row.overhead();
         self.digest.add(hash.finish());
     }
 
     fn subtract(&mut self, key: &[u8], row: &R) {
         let hash = hash(key, row);
         self.bytes -= hash.size();
+        self.overhead -= row_overhead(R::TABLE) + row.overhead();
         self.digest.remove(hash.finish());
     }
 
@@ -264,13 +284,17 @@ fn hash<R: Row>(key: &[u8], row: &R) -> RowHash {
     hash
 }
 
-/// The hash of a row as the older version computed it that stored the row, and as this version does.
-pub(super) fn hashed_then<R: Row>(key: &Key, row: &R, stored: &[u8]) -> (Digest, Digest) {
-    let mut then = RowHash::new(R::TABLE, key.as_bytes());
-    if !row.fields(&mut then) {
-        then.bytes(stored);
+/// The hash of a row as the version computed it that stored the row.
+pub(super) fn stored_digest<R: Row>(key: &Key, row: &R, stored: &[u8]) -> Digest {
+    let mut hash = RowHash::new(R::TABLE, key.as_bytes());
+    if !row.fields(&mut hash) {
+        hash.bytes(stored);
     }
-    (then.finish(), hash(key.as_bytes(), row).finish())
+    hash.finish()
+}
+
+pub(super) fn row_digest<R: Row>(key: &Key, row: &R) -> Digest {
+    hash(key.as_bytes(), row).finish()
 }
 
 fn stored<R: Row>(key: &Key, row: Option<&Arc<R>>) -> StoredRow {

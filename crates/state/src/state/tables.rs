@@ -10,7 +10,7 @@ use super::declared::{Changes, Declared, Rows};
 use super::folder::tables as folder;
 use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring};
 use super::zookeeper::tables as zookeeper;
-use super::{AuthorityRow, AutopilotRow, KvRow, QueryRow, RootRow, State};
+use super::{AuthorityRow, AutopilotRow, KvRow, QueryRow, RootRow, State, restore, sizing};
 
 /// All tables except table 0, in the order of their numbers.
 pub(super) static TABLES: &[&dyn Declared] = &[
@@ -21,7 +21,11 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.kv.load(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::Replace(KvRow::restored),
+            restore: Restore::Adopt {
+                renew: KvRow::restored,
+                stamp: Some(|row, revision| (row.create_index, row.modify_index) = (revision, revision)),
+                adopt: State::adopt_keys,
+            },
             rebuild: Rebuild::Nobody,
             import: Import::Imported,
             replication: Replication::Copied(State::key_records),
@@ -111,9 +115,11 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.catalog.load_node(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::Replace(|row, at| {
-                Some(NodeRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
-            }),
+            restore: Restore::Adopt {
+                renew: |row, at| Some(NodeRow { create_index: at.revision, modify_index: at.revision, ..row.clone() }),
+                stamp: Some(|row, revision| (row.create_index, row.modify_index) = (revision, revision)),
+                adopt: adopt_catalog,
+            },
             rebuild: Rebuild::Agents,
             import: Import::Imported,
             replication: Replication::Local,
@@ -128,9 +134,13 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.catalog.load_service(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::Replace(|row, at| {
-                Some(ServiceRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
-            }),
+            restore: Restore::Adopt {
+                renew: |row, at| {
+                    Some(ServiceRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
+                },
+                stamp: Some(|row, revision| (row.create_index, row.modify_index) = (revision, revision)),
+                adopt: adopt_catalog,
+            },
             rebuild: Rebuild::Agents,
             import: Import::Imported,
             replication: Replication::Local,
@@ -145,9 +155,11 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.catalog.load_check(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::Replace(|row, at| {
-                Some(CheckRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
-            }),
+            restore: Restore::Adopt {
+                renew: |row, at| Some(CheckRow { create_index: at.revision, modify_index: at.revision, ..row.clone() }),
+                stamp: Some(|row, revision| (row.create_index, row.modify_index) = (revision, revision)),
+                adopt: adopt_catalog,
+            },
             rebuild: Rebuild::Agents,
             import: Import::Imported,
             replication: Replication::Local,
@@ -477,7 +489,11 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.etcd.load(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::Replace(|row, _| Some(row.clone())),
+            restore: Restore::Adopt {
+                renew: |row, _| Some(row.clone()),
+                stamp: None,
+                adopt: |state, at| state.etcd.adopt_keys(&at.backup.etcd),
+            },
             rebuild: Rebuild::Nobody,
             import: Import::Skipped,
             replication: Replication::Local,
@@ -587,7 +603,15 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         },
     },
     &folder::TRIMS,
+    &restore::StagedRows,
+    &restore::PLAN,
+    &sizing::SIZING,
 ];
+
+/// The tables of the catalog share their indexes.
+fn adopt_catalog(state: &mut State, at: &Restoring<'_>) {
+    state.catalog = at.backup.catalog.clone();
+}
 
 /// A backup from before access control must not shut everybody out.
 pub(super) fn keeps_acl(at: &Restoring<'_>) -> bool {

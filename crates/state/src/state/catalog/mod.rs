@@ -18,6 +18,7 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::footprint::Collections;
 use super::table::{self, Row, Table};
 use super::{GROWN, Key};
 use crate::api::catalog::Mesh;
@@ -189,6 +190,10 @@ macro_rules! row {
 
         impl Row for $row {
             const TABLE: u8 = table::id::$table;
+
+            fn overhead(&self) -> u64 {
+                self.$field.overhead()
+            }
         }
     };
 }

@@ -408,6 +408,11 @@ impl KeySpace {
         }
     }
 
+    pub(super) fn adopt_keys(&mut self, backup: &KeySpace) {
+        self.rows = backup.rows.clone();
+        self.attached = backup.attached.clone();
+    }
+
     pub(super) fn forget_history(&mut self) {
         if self.head.len() > 0 {
             self.history = History::beginning(self.revision(), self.history.bounds());

@@ -164,6 +164,28 @@ impl State {
         rows.newest(prefix).unwrap_or(0) <= draft.base && count(rows, prefix) as u64 == draft.base_keys
     }
 
+    pub(in crate::state) fn draft_count(&self) -> usize {
+        self.folders.drafts.heads.len()
+    }
+
+    /// The positions of the drafts whose base is older than one of the keys of `part` in their folder.
+    pub(in crate::state) fn drafts_outdated_by(&self, part: &State) -> impl Iterator<Item = u32> {
+        let is_outdated = |draft: &Draft| part.kv.rows.newest(draft.prefix.as_bytes()) > Some(draft.base);
+        let drafts = (0..).zip(self.folders.drafts.heads.prefix(b"", None));
+        drafts.filter_map(move |(position, (_, draft))| is_outdated(draft).then_some(position))
+    }
+
+    /// All keys have got this revision. It becomes the base of the drafts that were current before.
+    pub(in crate::state) fn rebase_drafts(&mut self, revision: u64, is_outdated: impl Fn(u32) -> bool) {
+        let heads = self.folders.drafts.heads.clone();
+        for (position, (key, draft)) in (0..).zip(heads.prefix(b"", None)) {
+            let rebased = Draft { base: revision, ..Draft::clone(draft) };
+            if !is_outdated(position) && self.is_base_of(&rebased) {
+                self.folders_mut().drafts.heads.insert(key.clone(), rebased);
+            }
+        }
+    }
+
     pub(super) fn stage(&mut self, upload: Uuid, part: u32, edits: &[Edit], step: &mut Step<'_>) -> Result<()> {
         let (client, parts) = (step.stamp.clone().unwrap_or_default().client(), &self.folders.uploads.parts);
         let bytes = edits.iter().map(Edit::size).sum::<usize>() as u64;

@@ -5,8 +5,11 @@ use super::expiry::Expiry;
 use super::rules::RuleRow;
 use super::trims::Trim;
 use super::{Draft, Edit, ReportRow, Stamp, Version};
+use crate::state::State;
 use crate::state::declared::Rows;
-use crate::state::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore};
+use crate::state::lifecycle::{
+    AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring,
+};
 
 pub(in crate::state) static RULES: Rows<RuleRow> = Rows {
     name: "rules of folders",
@@ -31,7 +34,7 @@ pub(in crate::state) static VERSIONS: Rows<Version> = Rows {
     load: |state, key, row| state.tracking_mut().versions.load(key, row),
     lifecycle: Lifecycle {
         backup: Backup::Saved,
-        restore: Restore::Replace(|row, _| Some(row.clone())),
+        restore: Restore::Adopt { renew: |row, _| Some(row.clone()), stamp: None, adopt: adopt_versions },
         rebuild: Rebuild::Nobody,
         import: Import::Skipped,
         replication: Replication::Local,
@@ -47,7 +50,7 @@ pub(in crate::state) static STAMPS: Rows<Stamp> = Rows {
     load: |state, key, row| drop(state.tracking_mut().versions.stamps.insert(key, row)),
     lifecycle: Lifecycle {
         backup: Backup::Saved,
-        restore: Restore::Replace(|row, _| Some(row.clone())),
+        restore: Restore::Adopt { renew: |row, _| Some(row.clone()), stamp: None, adopt: adopt_versions },
         rebuild: Rebuild::Nobody,
         import: Import::Skipped,
         replication: Replication::Local,
@@ -151,3 +154,7 @@ pub(in crate::state) static TRIMS: Rows<Trim> = Rows {
         quota: AtQuota::Accepted,
     },
 };
+
+fn adopt_versions(state: &mut State, at: &Restoring<'_>) {
+    state.tracking_mut().versions = at.backup.kv.tracking.versions.clone();
+}

@@ -15,7 +15,7 @@ use crate::state::declared::{Decisions, Declared, RestoreKind};
 use crate::state::folder::{Commit, Edit, FolderChange, NewDraft, Report, Rule, Stamp, Value};
 use crate::state::lifecycle::{AtQuota, Backup, Import, Promotion, Rebuild, Replication};
 use crate::state::replica::{Ancestor, Dataset, Lineage, Position, ReplicaChange, Source, Staged, Update};
-use crate::state::restore::Stage;
+use crate::state::restore::{Parts, RestorePlan, Stage};
 use crate::state::table::id;
 use crate::state::tables::TABLES;
 
@@ -27,16 +27,16 @@ fn uuid(mark: &str, number: u8) -> Uuid {
     Uuid::from_slice(&[mark.as_bytes(), &[number; 8]].concat()).unwrap()
 }
 
-fn run(state: &mut State, command: Command) -> Reply {
+pub(super) fn run(state: &mut State, command: Command) -> Reply {
     state.apply(1, &entry(command), &mut Vec::new()).reply
 }
 
-fn must(state: &mut State, command: Command) {
+pub(super) fn must(state: &mut State, command: Command) {
     let reply = run(state, command.clone());
     assert!(!matches!(reply, Reply::Refused(_) | Reply::Done(false)), "{command:?}: {reply:?}");
 }
 
-fn empty() -> State {
+pub(super) fn empty() -> State {
     let mut state = State::default();
     state.upgrade(STATE_FORMAT, true);
     state
@@ -59,7 +59,7 @@ fn copy(state: &mut State, dataset: &Dataset, mark: &str, updates: Vec<Update>) 
 }
 
 /// Commands, each with the table that it adds to.
-fn commands(mark: &str) -> Vec<(u8, Command)> {
+pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     let (name, bytes) = (mark.to_owned(), <[u8; 8]>::try_from(mark.as_bytes()).unwrap());
     let node = Node { name: name.clone(), address: "10.0.0.1".into(), ..Node::default() };
     let on_node = |service, checks| {
@@ -121,6 +121,8 @@ fn commands(mark: &str) -> Vec<(u8, Command)> {
     let handshake = zookeeper::Handshake { session: 1, password: [0; 32], timeout: Duration::from_secs(9), zxid: 0 };
     let open = zookeeper::Change::Open(handshake, Quota { client: name.clone(), sessions: 1 });
     let znodes = zookeeper::Import { zxid: 1, nodes: vec![(format!("/{mark}"), Default::default())] };
+    let mut backup = empty();
+    must(&mut backup, set(mark, "staged"));
     vec![
         (id::ZOOKEEPER_SESSIONS, Command::ZooKeeper(open.into())),
         (id::ZNODES, Command::ZooKeeper(zookeeper::Change::Import(znodes).into())),
@@ -182,11 +184,16 @@ fn commands(mark: &str) -> Vec<(u8, Command)> {
         (id::ETCD_LEASES, etcd(etcd::Change::Grant { lease: i64::from_be_bytes(bytes), ttl: 9 })),
         (id::ETCD_ENDPOINTS, etcd(etcd::Change::Advertise { server: id, url: Some(name) })),
         (id::PARTS, Command::Restore { id, stage: Stage::Begin { foreign: false } }),
-        (id::PARTS, Command::Restore { id, stage: Stage::Part { number: 0, rows: bytes.to_vec().into() } }),
+        (id::RESTORE_PLAN, Command::Cluster(ClusterChange::PlanRestore(RestorePlan::new(id, &backup, 0)))),
+        (
+            id::STAGED,
+            Command::Restore { id, stage: Stage::Part { number: 0, rows: Parts::new(backup).next().unwrap() } },
+        ),
+        (id::SIZING, Command::Cluster(ClusterChange::ServerMemory(u64::from_le_bytes(bytes)))),
     ]
 }
 
-fn filled(mark: &str) -> State {
+pub(super) fn filled(mark: &str) -> State {
     let mut state = empty();
     commands(mark).into_iter().for_each(|(_, command)| must(&mut state, command));
     state.begin_trim(&mark.into());
@@ -348,6 +355,9 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::HISTORY, "history.bytes"),
     (id::ETCD_HISTORY, "the free quota, or etcd.history_bytes"),
     (id::PARTS, "MAX_RESTORE"),
+    (id::STAGED, "the memory of the smallest server, or MAX_ARCHIVE_DATA"),
+    (id::RESTORE_PLAN, "one row"),
+    (id::SIZING, "one row"),
     (id::UPLOADS, "MAX_UPLOADS"),
     (id::REPLICAS, "MAX_REPLICAS rows"),
     (id::LINEAGES, "MAX_LINEAGES rows"),

@@ -3,18 +3,21 @@
 
 mod bounds;
 mod folder;
+mod footprint;
 mod format;
 mod guards;
 mod heavy;
 mod lifecycle;
 mod model;
 mod past;
+mod planned;
 mod procedures;
 mod refusals;
 mod registrations;
 mod replicas;
 mod restored;
 mod script;
+mod sizing;
 mod tree;
 
 use super::*;

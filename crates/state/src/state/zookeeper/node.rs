@@ -12,6 +12,7 @@ use crate::api::zookeeper as api;
 use crate::codec::stored;
 use crate::state::LogTime;
 use crate::state::digest::RowHash;
+use crate::state::footprint::Collections;
 use crate::state::lifecycle::Restoring;
 use crate::state::table::{Row, id};
 
@@ -94,6 +95,10 @@ stored!(Znode, "znode", version 1);
 
 impl Row for Znode {
     const TABLE: u8 = id::ZNODES;
+
+    fn overhead(&self) -> u64 {
+        self.acl.overhead()
+    }
 
     fn fields(&self, hash: &mut RowHash) -> bool {
         let pair = |high: u32, low: u32| u64::from(high) << 32 | u64::from(low);

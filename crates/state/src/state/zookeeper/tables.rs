@@ -1,8 +1,11 @@
 //! The declarations of the tables of ZooKeeper's protocol, for the list in `state/tables.rs`.
 
-use super::{Head, Session, Znode};
+use super::{Head, Kind, Session, Znode};
+use crate::state::State;
 use crate::state::declared::Rows;
-use crate::state::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore};
+use crate::state::lifecycle::{
+    AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring,
+};
 
 const fn lifecycle<R>(restore: Restore<R>, quota: AtQuota) -> Lifecycle<R> {
     Lifecycle {
@@ -21,7 +24,7 @@ pub(in crate::state) static NODES: Rows<Znode> = Rows {
     kind: "Znode",
     of: |state| &state.zookeeper.nodes.rows,
     load: |state, key, row| state.zookeeper_mut().nodes.load(key, Some(row)),
-    lifecycle: lifecycle(Restore::Replace(Znode::restored), AtQuota::Refused),
+    lifecycle: lifecycle(Restore::Adopt { renew: Znode::restored, stamp: None, adopt: adopt_nodes }, AtQuota::Refused),
 };
 
 pub(in crate::state) static SESSIONS: Rows<Session> = Rows {
@@ -47,3 +50,12 @@ pub(in crate::state) static ZXID: Rows<Head> = Rows {
         AtQuota::Accepted,
     ),
 };
+
+fn adopt_nodes(state: &mut State, at: &Restoring<'_>) {
+    let staged = &at.backup.zookeeper.nodes;
+    let nodes = &mut state.zookeeper_mut().nodes;
+    *nodes = staged.clone();
+    for (key, node) in staged.rows.prefix(b"", None).filter(|(_, node)| matches!(node.kind, Kind::Ttl { .. })) {
+        nodes.load(key.clone(), node.restored(at));
+    }
+}

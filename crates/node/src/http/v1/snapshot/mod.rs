@@ -11,7 +11,7 @@ use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use hyper::body::Body as _;
 
-use crate::archive::{Capacity, Purpose};
+use crate::archive::Purpose;
 use crate::backup::{Decoder, Encoder};
 use crate::error::Error;
 use crate::http::parameters::FRESH;
@@ -78,14 +78,15 @@ pub async fn save(call: ServerCall) -> Outcome {
 /// `PUT /v1/snapshot`. The gate has checked the token.
 pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
     let store = call.store.unchecked();
-    let (world, capacity) = (store.world(), store.here(Capacity::of));
+    let world = store.world();
     let declared = body.size_hint().lower();
     let admitted = async {
-        capacity.check_file(declared)?;
-        call.edge.backups.restore.acquire(world).await
+        let permit = call.edge.backups.restore.acquire(world).await?;
+        let capacity = store.restore_capacity().await?;
+        capacity.check_file(declared).inspect_err(log_failure).map(|()| (permit, capacity))
     };
-    let _permit = match admitted.await {
-        Ok(permit) => permit,
+    let (_permit, capacity) = match admitted.await {
+        Ok(admitted) => admitted,
         Err(refusal) => {
             body::discard(world, &call.head.headers, body);
             return Err(refusal.into());
@@ -93,15 +94,20 @@ pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
     };
     let mut decoder = Decoder::new(world, Purpose::Restore(capacity));
     if let Err(refusal) = transfer::receive(world, &mut body, &mut decoder).await {
+        log_failure(&refusal);
         // The client is sending already.
         body::discard(world, &HeaderMap::new(), body);
         return Err(refusal);
     }
     let Decoded { archive, report, .. } = decoder.finish().await?;
-    let revision = store.restore(archive).await?;
+    let revision = store.restore(archive).await.inspect_err(log_failure)?;
     for (note, Note { count, .. }) in report.iter().flat_map(|report| &report.notes) {
         tracing::warn!("the snapshot was Consul's: {count} {note}");
     }
     let headers = HeaderMap::from_iter([(reply::INDEX, revision.into())]);
     Ok(reply::empty(StatusCode::OK, headers))
+}
+
+fn log_failure(error: &impl std::fmt::Display) {
+    tracing::warn!(%error, "a restore has failed");
 }

@@ -1,0 +1,60 @@
+//! Stores the smallest `limits.memory` among the servers in the state, where the quota and restores depend on it.
+
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+
+use super::message::{Nothing, call};
+use super::{Raft, Server};
+use crate::codec::stored;
+use crate::error::Result;
+use crate::limits;
+use crate::state::{ClusterChange, Command, FOOTPRINT_VERSION};
+
+/// `None` if the server's world knows no limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct MemoryLimitResponse(Option<u64>);
+
+stored!(MemoryLimitResponse, "limit of memory", version 1);
+
+impl Raft {
+    pub(super) fn memory_limit(&self) -> MemoryLimitResponse {
+        MemoryLimitResponse(self.inner.world.spawn.memory_limit())
+    }
+
+    /// Asks all servers for their memory, stores the smallest if it has changed, and returns it. A cluster that cannot
+    /// store it goes by this server's.
+    pub(crate) async fn update_server_memory(&self) -> Result<Option<u64>> {
+        let own = self.memory_limit().0;
+        let stored = self.view().state.server_memory();
+        if own.is_none() || self.view().state.cluster_version() < FOOTPRINT_VERSION {
+            return Ok(own.or(stored));
+        }
+        let request = async |Server { id, member, .. }: &Server| {
+            let response = self.inner.links.ask::<call::MemoryLimit>((*id, member), &Nothing, limits::PROFILE_WAIT);
+            // A server that does not answer may be the smallest.
+            response.await.map_or(stored, |response| response.0)
+        };
+        let servers = self.servers_here();
+        let others = join_all(servers.iter().filter(|server| server.id != self.inner.joining.id).map(request)).await;
+        let smallest = others.into_iter().flatten().chain(own).min();
+        if let Some(bytes) = smallest.filter(|_| smallest != stored) {
+            self.propose_typed(None, Command::Cluster(ClusterChange::ServerMemory(bytes))).await?;
+            tracing::info!(bytes, "stored the smallest limits.memory among the servers");
+        }
+        Ok(smallest)
+    }
+}
+
+/// Does that from time to time while this server leads.
+pub(super) async fn run(raft: Raft) {
+    while raft.memory_limit().0.is_some() {
+        let is_stored = raft.view().state.server_memory().is_some();
+        raft.inner.world.sleep(if is_stored { limits::PROFILE_POLL } else { limits::PROFILE_RETRY }).await;
+        if raft.leads_in().is_some()
+            && raft.is_writable()
+            && let Err(error) = raft.update_server_memory().await
+        {
+            tracing::warn!(%error, "cannot store the memory of the servers; trying again");
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! The *footprint* of rows: the memory that they and their indexes take.
+//!
+//! It decides the results of entries, so it comes from fixed numbers and never from `size_of`. They describe a 64-bit
+//! server, and only a new cluster version can change them. `tests/footprint.rs` compares them with the allocator.
+
+use std::collections::BTreeMap;
+
+use super::acl::Grants;
+use super::catalog::{Check, Node, Service};
+use super::cluster::FOOTPRINT_VERSION;
+use super::declared::Declared;
+use super::table::id;
+use super::tables::TABLES;
+use super::{Session, State, zookeeper};
+
+/// What each row of a table takes beside the bytes of its key and its fields.
+pub(super) const fn row_overhead(table: u8) -> u64 {
+    match table {
+        id::KV => 180,
+        id::NODES => 600,
+        id::SERVICES => 900,
+        id::CHECKS => 500,
+        _ => 200,
+    }
+}
+
+/// A text in a list.
+const TEXT: u64 = 32;
+/// A B-tree allocates whole nodes, and each split leaves two that are half full.
+const MAP_NODE: u64 = 640;
+const MAP_NODE_PAIRS: u64 = 11;
+
+fn texts(list: &[String]) -> u64 {
+    list.len() as u64 * TEXT
+}
+
+fn map<V>(map: &BTreeMap<String, V>) -> u64 {
+    match map.len() as u64 {
+        0 => 0,
+        1..=MAP_NODE_PAIRS => MAP_NODE,
+        pairs => MAP_NODE * (1 + pairs.div_ceil(MAP_NODE_PAIRS.div_ceil(2))),
+    }
+}
+
+/// A part of a row with lists or maps.
+pub(super) trait Collections {
+    /// What they take beside the bytes of their elements.
+    fn overhead(&self) -> u64;
+}
+
+impl Collections for Node {
+    fn overhead(&self) -> u64 {
+        map(&self.tagged_addresses) + map(&self.meta)
+    }
+}
+
+impl Collections for Service {
+    fn overhead(&self) -> u64 {
+        texts(&self.tags) + map(&self.tagged_addresses) + map(&self.meta)
+    }
+}
+
+impl Collections for Check {
+    fn overhead(&self) -> u64 {
+        texts(&self.service_tags)
+    }
+}
+
+impl Collections for Session {
+    fn overhead(&self) -> u64 {
+        texts(&self.node_checks) + texts(&self.service_checks)
+    }
+}
+
+impl Collections for Grants {
+    fn overhead(&self) -> u64 {
+        let datacenters: u64 = self.services.iter().map(|service| texts(&service.datacenters)).sum();
+        datacenters + (self.services.len() + self.nodes.len()) as u64 * 2 * TEXT
+    }
+}
+
+impl Collections for zookeeper::Acl {
+    fn overhead(&self) -> u64 {
+        const LIST: u64 = 80;
+        const GRANT: u64 = 72;
+        if *self == Self::default() { 0 } else { LIST + self.grants().len() as u64 * GRANT }
+    }
+}
+
+impl State {
+    /// The footprint of all tables, also of those that the quota does not count.
+    pub(crate) fn footprint(&self) -> u64 {
+        TABLES.iter().map(|table| table.footprint(self)).sum()
+    }
+
+    /// What a copy of all rows adds. It shares the values of keys with them.
+    pub(super) fn footprint_of_copy(&self) -> u64 {
+        self.footprint() - self.kv.rows.bytes() - self.etcd.rows.bytes()
+    }
+
+    /// The size of a table as the quota counts it.
+    pub(super) fn counted_bytes(&self, table: &dyn Declared) -> u64 {
+        if self.cluster_version() < FOOTPRINT_VERSION { table.bytes(self) } else { table.footprint(self) }
+    }
+}

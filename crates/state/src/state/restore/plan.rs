@@ -1,0 +1,125 @@
+//! A restore with a plan: each part is decoded when it is applied, and the switch only exchanges the large tables.
+//!
+//! Restored rows get the revision of the switch, so the plan reserves that revision in advance, with *headroom* for the
+//! writes in between. If they overtake it, the switch writes all rows again, as it does without a plan.
+//!
+//! A staged key has lost its own revision, which tells whether a draft is outdated. So the drafts must be staged before
+//! the keys, and the parts come last to first.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::staged::saved_table;
+use super::{Jump, Rows, Staging, unpack, unreadable};
+use crate::codec::stored;
+use crate::limits::{MAX_ARCHIVE_DATA, MAX_CHECKPOINT_KEY, MAX_DRAFTS, state_memory};
+use crate::state::lifecycle::{Lifecycle, Restore};
+use crate::state::refusal::{Refusal, Result};
+use crate::state::table::{self, Row};
+use crate::state::{FOOTPRINT_VERSION, Key, State, Step, declared};
+
+/// What the state must know to reserve the revision of a restore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestorePlan {
+    id: Uuid,
+    backup_revision: u64,
+    backup_jumped_at: u64,
+    headroom: u64,
+}
+
+impl RestorePlan {
+    /// `backup` needs no rows but its facts. `headroom` is the number of revisions that are left to other writes.
+    pub fn new(id: Uuid, backup: &State, headroom: u64) -> RestorePlan {
+        RestorePlan { id, backup_revision: backup.revision, backup_jumped_at: backup.facts().jumped_at, headroom }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(in crate::state) struct Plan {
+    /// The reserved revision.
+    pub revision: u64,
+    /// The digest that the staged rows have in the backup, less the one that they have now.
+    pub digest_difference: u128,
+    /// By their positions in their table.
+    pub outdated_drafts: BTreeSet<u32>,
+}
+
+stored!(Plan, "plan of a restore", version FOOTPRINT_VERSION);
+
+impl Row for Plan {
+    const TABLE: u8 = table::id::RESTORE_PLAN;
+}
+
+pub(in crate::state) static PLAN: declared::Rows<Plan> = declared::Rows {
+    name: "plan of a restore",
+    kind: "Restore",
+    of: |state| &state.staging.plan,
+    load: |state, key, row| drop(Arc::make_mut(&mut state.staging.plan).insert(key, row)),
+    lifecycle: Lifecycle::unsaved(|state| state.staging = Staging::default(), Restore::Clear),
+};
+
+impl Staging {
+    fn set_plan(&mut self, plan: Plan) {
+        Arc::make_mut(&mut self.plan).insert(Key::from(""), plan);
+    }
+
+    fn footprint(&self) -> u64 {
+        self.parts.footprint() + self.plan.footprint() + self.rows().footprint()
+    }
+}
+
+impl State {
+    /// Returns `false` unless this restore has just begun.
+    pub(in crate::state) fn plan_restore(&mut self, plan: RestorePlan, step: &Step<'_>) -> bool {
+        let head = self.staging.head.filter(|head| head.id == plan.id && self.staging.parts.len() == 0);
+        let Some(head) = head else { return false };
+        let jump = Jump::new(head.foreign, plan.backup_jumped_at, self.origin_of(plan.id));
+        let revision = jump.revision(step.revision.saturating_add(plan.headroom), plan.backup_revision);
+        self.staging.set_plan(Plan { revision, ..Plan::default() });
+        true
+    }
+
+    /// Decodes the rows of a part, and returns a part with those that are left for the switch, such as the header.
+    /// Without a plan these are all. After a refusal the restore cannot go on.
+    pub(super) fn stage_part(&mut self, number: u32, part: &Bytes) -> Result<Bytes> {
+        let Some(mut plan) = self.staging.plan.get(b"").map(|plan| Plan::clone(plan)) else { return Ok(part.clone()) };
+        let had_keys = !self.staging.rows().kv.is_empty();
+        let mut rest = Rows(Vec::new());
+        for (id, key, row) in Rows::decode(part).map_err(unreadable)?.0 {
+            if id == table::id::DRAFTS && had_keys {
+                return Err(Refusal::BackupPartOutOfOrder { number, staged: number.into() });
+            }
+            // The key of a staged row has one more byte.
+            let Some(table) = saved_table(id).filter(|_| key.len() < MAX_CHECKPOINT_KEY) else {
+                rest.0.push((id, key, row));
+                continue;
+            };
+            let difference = table.insert(self.staging.rows_mut(), Key::from(&key[..]), &row, Some(plan.revision));
+            plan.digest_difference = plan.digest_difference.wrapping_add(difference.map_err(unreadable)?.0);
+        }
+        if self.staging.rows().draft_count() > 0 {
+            let mut original = State::loader();
+            unpack(part, &mut original).map_err(unreadable)?;
+            let outdated = self.staging.rows().drafts_outdated_by(&original.state);
+            plan.outdated_drafts.extend(outdated.take_while(|position| (*position as usize) < MAX_DRAFTS));
+        }
+        self.staging.set_plan(plan);
+        self.check_restore_fits(self.staging.footprint())?;
+        Ok(table::seal(&rest).into())
+    }
+
+    /// The footprint that a backup may have beside this state, on servers with this much memory.
+    pub(crate) fn restore_capacity(&self, memory: Option<u64>) -> u64 {
+        let used = self.footprint() - self.staging.footprint();
+        memory.map_or(MAX_ARCHIVE_DATA, |memory| state_memory(memory).saturating_sub(used))
+    }
+
+    pub(super) fn check_restore_fits(&self, footprint: u64) -> Result<()> {
+        let capacity = self.restore_capacity(self.server_memory());
+        if footprint > capacity { Err(Refusal::BackupExceedsMemory { capacity }) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,88 @@
+//! The memory of the smallest server, as a fact of the cluster. The default quota and the capacity for a restore follow
+//! from it, so every server decides alike, whatever memory it has itself.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::cluster::FOOTPRINT_VERSION;
+use super::declared::Rows;
+use super::lifecycle::{Lifecycle, Restore};
+use super::table::{self, Row};
+use super::{Key, State};
+use crate::codec::stored;
+use crate::limits::{DEFAULT_QUOTA, MAX_DEFAULT_QUOTA, QUOTA_MEMORY_DIVISOR};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Sizing {
+    memory: Option<u64>,
+    /// No operator has chosen the quota.
+    has_default_quota: bool,
+}
+
+stored!(Sizing, "memory of the servers", version FOOTPRINT_VERSION);
+
+impl Row for Sizing {
+    const TABLE: u8 = table::id::SIZING;
+}
+
+pub(super) static SIZING: Rows<Sizing> = Rows {
+    name: "memory of the servers",
+    kind: "Cluster",
+    of: |state| &state.sizing,
+    load: |state, key, row| drop(Arc::make_mut(&mut state.sizing).insert(key, row)),
+    lifecycle: Lifecycle::unsaved(
+        |state| state.sizing = Arc::default(),
+        Restore::Keep(|state, at| state.sizing = at.own.sizing.clone()),
+    ),
+};
+
+impl State {
+    /// The smallest `limits.memory` among the servers, once a leader has stored it.
+    pub fn server_memory(&self) -> Option<u64> {
+        self.sizing().memory
+    }
+
+    pub(super) fn set_server_memory(&mut self, memory: u64) {
+        let sizing = Sizing { memory: Some(memory), ..self.sizing() };
+        let mut quota = self.storage_quota().unwrap_or_default();
+        if sizing.has_default_quota {
+            // A small server that joins does not stop the writes of a working cluster.
+            quota = (memory / QUOTA_MEMORY_DIVISOR).clamp(1, MAX_DEFAULT_QUOTA).max(quota.min(self.sufficient_quota()));
+        }
+        self.store_quota(quota, sizing);
+    }
+
+    pub(super) fn set_quota(&mut self, quota: u64) {
+        self.store_quota(quota, Sizing { has_default_quota: false, ..self.sizing() });
+    }
+
+    /// Follows an upgrade, before which the data counted this much. The quota rises until the data fills no larger part of
+    /// it than before, or until it is sufficient.
+    pub(super) fn convert_quota(&mut self, counted: u64) {
+        let Some(quota) = self.storage_quota() else { return };
+        let scaled = u128::from(quota) * u128::from(self.stored_bytes()) / u128::from(counted.max(1));
+        let converted = scaled.min(self.sufficient_quota().into()) as u64;
+        if converted > quota {
+            self.store_quota(converted, self.sizing());
+        }
+    }
+
+    /// The data fills two thirds of it, which is too little for a warning.
+    fn sufficient_quota(&self) -> u64 {
+        self.stored_bytes() / 2 * 3
+    }
+
+    fn sizing(&self) -> Sizing {
+        let unknown = Sizing { memory: None, has_default_quota: self.storage_quota() == Some(DEFAULT_QUOTA) };
+        self.sizing.get(b"").map_or(unknown, |sizing| **sizing)
+    }
+
+    fn store_quota(&mut self, quota: u64, sizing: Sizing) {
+        let Some(cluster) = &mut self.cluster else { return };
+        cluster.quota = quota;
+        if cluster.version >= FOOTPRINT_VERSION {
+            Arc::make_mut(&mut self.sizing).insert(Key::from(""), sizing);
+        }
+    }
+}

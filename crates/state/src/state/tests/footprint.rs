@@ -1,0 +1,96 @@
+//! Compares the footprint of each table with what the allocator hands out for it.
+
+use quorate_testkit::memory::{CountingAllocator, Measurement};
+
+use super::lifecycle::{commands, empty, must, run};
+use super::*;
+use crate::state::catalog::{Check, Node, Service};
+use crate::state::tables::TABLES;
+
+#[global_allocator]
+static ALLOCATOR: CountingAllocator = CountingAllocator;
+
+const ROWS: u32 = 200;
+
+/// Eight bytes. The tree has the most branches for keys that look random.
+fn name(number: u32) -> String {
+    format!("{:08x}", number.wrapping_mul(0x9e37_79b9))
+}
+
+/// Loads each table with many rows by itself, and returns their number. The footprint may be somewhat larger, because an
+/// allocator rounds up, and because the same table can have rows with more entries in indexes.
+fn assert_footprints(state: &State) -> usize {
+    let mut lines = Vec::new();
+    let mut is_right = true;
+    for table in TABLES.iter().filter(|table| table.saved().is_some()) {
+        let count = table.rows_after(state, None).count() as u64;
+        if count < u64::from(ROWS) / 2 {
+            continue;
+        }
+        let mut loader = State::loader();
+        let measurement = Measurement::start();
+        table.rows_after(state, None).for_each(|row| loader.row(row).unwrap());
+        let allocated = measurement.retained() as u64 / count;
+        let counted = table.footprint(state) / count;
+        assert_eq!(table.footprint(&loader.state), table.footprint(state));
+        is_right &= (allocated..=allocated * 3 / 2).contains(&counted);
+        lines.push(format!("{}: a row takes {allocated} bytes, and counts {counted}", table.decisions().name));
+    }
+    assert!(is_right, "{lines:#?}");
+    lines.len()
+}
+
+#[test]
+fn each_table_counts_what_its_rows_and_indexes_take() {
+    let mut state = empty();
+    for (_, command) in (0..ROWS).flat_map(|number| commands(&name(number))) {
+        run(&mut state, command);
+    }
+    assert!(assert_footprints(&state) >= 24);
+}
+
+#[test]
+fn tags_metadata_and_long_names_count() {
+    for width in [1, 12, 60] {
+        let mut state = empty();
+        let tags = Vec::from_iter((0..width).map(name));
+        let meta = BTreeMap::from_iter(tags.iter().map(|tag| (tag.clone(), "v".to_owned())));
+        for number in 0..ROWS {
+            let id = name(number).repeat(5);
+            let address = format!("10.0.0.{number}");
+            must(&mut state, set(&id, &"v".repeat(100)));
+            let node = Node { name: id.clone(), address: address.clone(), meta: meta.clone(), ..Node::default() };
+            let checks = vec![Check { id: id.clone(), service_id: id.clone(), ..Check::default() }];
+            let service = Service {
+                id,
+                name: name(number / 20),
+                address,
+                tags: tags.clone(),
+                meta: meta.clone(),
+                ..Service::default()
+            };
+            must(
+                &mut state,
+                Command::Register(Registration { node, skip_node: false, service: Some(service), checks }.into()),
+            );
+        }
+        assert_eq!(assert_footprints(&state), 4);
+    }
+}
+
+#[test]
+fn a_small_row_does_not_pin_the_entry_that_wrote_it() {
+    let put = |key: &str, size| txn::Operation::Kv {
+        key: key.into(),
+        verb: txn::KvVerb::Set { value: vec![0; size].into(), flags: 0 },
+    };
+    let mut state = empty();
+    let measurement = Measurement::start();
+    {
+        let bytes = crate::codec::seal(&entry(Command::Txn(vec![put("small", 2_000), put("large", 500_000)]))).unwrap();
+        state.apply(1, &crate::codec::open(&bytes).unwrap(), &mut Vec::new());
+    }
+    must(&mut state, Command::KvDelete { key: "large".into(), cas: None });
+    state = state.backup();
+    assert!(state.kv.len() == 1 && measurement.retained() < 20_000, "{}", measurement.retained());
+}
