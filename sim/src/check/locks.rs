@@ -20,13 +20,15 @@ const FAST: u32 = 10_000;
 /// Judges a book. What a restore brought back beside a lock was written before it.
 pub fn check(book: &Book, restores: &Restores) -> Verdict {
     let violation = |invariant, sentence: String| Some(Verdict::violation(invariant, sentence, []));
-    let split =
-        || overlap(book).and_then(|(one, other)| violation("L1", format!("two believe at once: {one}, and {other}")));
+    let split = || {
+        overlap(book)
+            .and_then(|(one, other)| violation("L1", format!("two clients rely on one lock: {one}, and {other}")))
+    };
     let fallen =
         || falling(book).and_then(|(one, other)| violation("L2", format!("a fence fell: {one}, and then {other}")));
     let late = || {
         stale_write(book, restores)
-            .and_then(|(one, other)| violation("L4", format!("written under {one:?}, and later under {other:?}")))
+            .and_then(|(one, other)| violation("L4", format!("written under {one}, and later under {other}")))
     };
     let early = || inside_delay(book).and_then(|text| violation("L10", text));
     let overtaken = || overtaking(book).and_then(|text| violation("L11", text));
@@ -70,7 +72,7 @@ fn inside_delay(book: &Book) -> Option<String> {
         let free = end.sent + end.delay * (1_000_000 - FAST) / 1_000_000;
         let next = book.claims.iter().filter(|claim| claim.lock == end.lock && claim.fence > end.fence);
         let early = next.filter(|claim| claim.from < free).min_by_key(|claim| claim.from)?;
-        (end.delay > Duration::ZERO).then(|| format!("{early}, inside the delay of {end:?}"))
+        (end.delay > Duration::ZERO).then(|| format!("{early}, inside the delay of {end}"))
     })
 }
 
@@ -78,9 +80,10 @@ fn inside_delay(book: &Book) -> Option<String> {
 /// seen, so that it, and no earlier one, is what was seen; and what is granted again is no new grant.
 fn overtaking(book: &Book) -> Option<String> {
     let waited = book.grants.iter().filter(|grant| grant.queued);
-    waited.filter_map(|late| Some((late, overtaker(book, late)?))).next().map(|(late, early)| {
-        format!("{early:?} was asked for after {late:?} was seen in the queue, and granted before it")
-    })
+    waited
+        .filter_map(|late| Some((late, overtaker(book, late)?)))
+        .next()
+        .map(|(late, early)| format!("{early} was sent after {late} was seen in the queue, and granted before it"))
 }
 
 fn overtaker<'a>(book: &'a Book, late: &Grant) -> Option<&'a Grant> {

@@ -34,7 +34,7 @@ fn name(tape: &Tape) -> String {
 
 /// What contradicts itself within a tape.
 fn chain(tape: &Tape) -> Option<String> {
-    let wrong = |index: u64, change: &Change, why: &str| Some(format!("{}: at {index} {why}: {change:?}", name(tape)));
+    let wrong = |index: u64, change: &Change, why: &str| Some(format!("{}: at {index} {why}: {change}", name(tape)));
     let mut known: BTreeMap<&str, Option<&Row>> = BTreeMap::new();
     let mut last = tape.begin;
     for (index, changes) in &tape.records {
@@ -53,7 +53,9 @@ fn chain(tape: &Tape) -> Option<String> {
             }
             let before = change.before.as_ref();
             match known.insert(&change.key, change.after.as_ref()) {
-                Some(known) if known != before => return wrong(*index, change, &format!("before it was {known:?}")),
+                Some(known) if known != before => {
+                    return wrong(*index, change, &format!("before it was {}", Row::describe(known)));
+                }
                 None if before.is_some_and(|row| row.modify_index > tape.begin) => {
                     return wrong(*index, change, "a change before it is missing");
                 }
@@ -78,7 +80,7 @@ fn agreement(tapes: &[Tape]) -> Option<String> {
                 let (other, first) = told.entry((*index, &change.key)).or_insert((tape, change));
                 if *first != change {
                     let (one, other) = (name(other), name(tape));
-                    return Some(format!("at {index} {one} was told {first:?}, and {other} {change:?}"));
+                    return Some(format!("at {index} {one} was told {first}, and {other} {change}"));
                 }
             }
         }
@@ -91,7 +93,7 @@ fn agreement(tapes: &[Tape]) -> Option<String> {
         let mut missing =
             covered.filter(|((_, key), _)| key.starts_with(&tape.prefix)).filter(|(place, _)| !own.contains(place));
         missing.next().map(|((index, _), (other, change))| {
-            format!("{} was not told what {} was at {index}: {change:?}", name(tape), name(other))
+            format!("{} was not told what {} was at {index}: {change}", name(tape), name(other))
         })
     })
 }
@@ -106,7 +108,7 @@ fn untold(tape: &Tape, read: &Operation, found: &Found) -> Option<String> {
     let changes = record.map(|place| &tape.records[place].1[..]).unwrap_or_default();
     let row = changes.iter().find(|change| change.key == read.key).and_then(|change| change.after.as_ref());
     let same = row.is_some_and(|row| row.value == found.value.to_string() && row.create_index == found.create_index);
-    (!same).then(|| format!("{} was told {row:?} at {index}, and a client read {found:?}", name(tape)))
+    (!same).then(|| format!("{} was told {} at {index}, and a client read {found}", name(tape), Row::describe(row)))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::text;
+use super::screen;
 use crate::record::player::Player;
 use crate::run::engine::Engine;
 use crate::run::{self, Report};
@@ -37,7 +37,7 @@ pub fn minimize<E: Engine>(seed: u64, options: &Options) -> bool {
     let last = run::run::<E>(seed, &search.best, || None);
     println!("\nafter {} runs:\n", search.runs + 1);
     last.film.happenings.iter().for_each(|happening| println!("{happening}"));
-    print!("{}", text::alarms(&last, &search.best.command(E::NAME, seed)));
+    print!("{}", screen::violations(&last, &search.best.command(E::NAME, seed)));
     true
 }
 

@@ -1,9 +1,12 @@
 //! The command line: which runs, and what to do with them.
 
 mod export;
+mod guarantees;
 mod meta;
 mod minimize;
 mod page;
+mod progress;
+mod screen;
 mod sweep;
 mod text;
 
@@ -88,6 +91,9 @@ struct Args {
     /// Writes what was done to registers, for checkers by others: as EDN, or as lines of JSON
     #[arg(long, value_name = "FILE.edn|FILE.json")]
     history: Option<PathBuf>,
+    /// Also prints all that the seed drew, each fault with its time, and all counts
+    #[arg(long, short)]
+    verbose: bool,
     /// Prints a line for each event
     #[arg(long)]
     trace: bool,
@@ -257,23 +263,28 @@ fn one<E: Engine>(args: &Args, options: &Options) -> io::Result<bool> {
     let traced = args.trace;
     let quiet = args.hash || args.bare;
     let began = Stopwatch::start();
-    if !quiet {
-        println!("{}\n", text::drawn(E::NAME, &Scene::draw(args.seed, options)));
+    let scene = Scene::draw(args.seed, options);
+    if args.verbose && !quiet {
+        println!("{}\n", text::drawn(E::NAME, &scene));
     }
     let sink = move || traced.then(|| Box::new(BufWriter::new(io::stdout())) as trace::Sink);
-    let report = run::run::<E>(args.seed, options, sink);
+    let play = |scene| run::play::<E>(scene, sink);
+    let played = if quiet || traced { play(scene) } else { progress::show(scene, play) };
+    let report = played.unwrap_or_else(|alarms| run::failed(Scene::draw(args.seed, options), alarms));
     let replay = options.command(E::NAME, args.seed);
     if args.hash {
         println!("{}", text::hash_line(&report));
     } else if !args.bare {
-        report.film.happenings.iter().for_each(|happening| println!("{happening}"));
-        println!("\n{}", text::summary(&report, began.took()));
-        print!("{}", text::alarms(&report, &replay));
+        if args.verbose {
+            report.film.happenings.iter().for_each(|happening| println!("{happening}"));
+            println!("\n{}\n", text::summary(&report, began.took()));
+        }
+        println!("{}", screen::screen(E::NAME, &report, began.took(), &replay, args.verbose));
     }
     let write = |what: &str, path: &Path, text: String| {
         fs::write(path, text).map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))?;
         if !quiet {
-            println!("{what:<11}{}", path.display());
+            println!("The {what} is in {}.", path.display());
         }
         io::Result::Ok(())
     };
@@ -285,9 +296,6 @@ fn one<E: Engine>(args: &Args, options: &Options) -> io::Result<bool> {
             return Err(io::Error::other("this run has restored a backup, and a history cannot say so: see --faults"));
         }
         write("history", path, export::history(&report.seen.recorder, path))?;
-    }
-    if !quiet {
-        println!("\n{}", text::verdict(&report));
     }
     Ok(report.alarms.is_empty())
 }

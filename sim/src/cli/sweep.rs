@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use super::screen;
 use super::text::{self, Stopwatch, Took};
 use crate::nemesis::Kind;
 use crate::reached::Reached;
@@ -67,7 +68,7 @@ impl Totals {
         if !report.alarms.is_empty() {
             self.bad += 1;
             // At once: a long sweep may be ended early.
-            println!("{}", text::alarms(report, replay).trim_end());
+            println!("{}", screen::violations(report, replay).trim_end());
         }
         self.hashes.insert(report.scene.seed, text::hash_line(report));
     }

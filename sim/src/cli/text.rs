@@ -1,4 +1,4 @@
-//! What a person reads of one run: what was drawn, what happened, what came of it.
+//! The details of one run, for `--verbose` and the report: what was drawn, and all counts.
 
 use std::time::Duration;
 
@@ -52,8 +52,10 @@ pub fn drawn(engine: &str, scene: &Scene) -> String {
     text.trim_end().to_owned()
 }
 
-fn count(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+/// A number with its noun.
+pub fn count(number: usize, noun: &str) -> String {
+    let plural = if noun.ends_with("sh") { "es" } else { "s" };
+    format!("{number} {noun}{}", if number == 1 { "" } else { plural })
 }
 
 /// The trace's hash and its number of events.
@@ -97,57 +99,6 @@ pub fn summary(report: &Report, took: Took) -> String {
     text.trim_end().to_owned()
 }
 
-/// What was checked and whether it held, in one sentence.
-pub fn verdict(report: &Report) -> String {
-    if let Some(alarm) = report.alarms.first() {
-        return format!(
-            "FAILED: seed {} has a violation: {}",
-            report.scene.seed,
-            alarm.text.lines().next().unwrap_or_default()
-        );
-    }
-    let history = match report.checks.gave_up() {
-        0 => "were linearizable".into(),
-        searches => format!("followed the order of their revisions ({searches} searches for another order gave up)"),
-    };
-    let history = format!("{} reads and writes {history}", report.operations.all);
-    let others =
-        report.scene.workloads.iter().filter_map(|workload| claim(workload.about().verdict, &workload.counts()));
-    let held: Vec<&str> = [&*history].into_iter().chain(others).collect();
-    let faults = count(report.faults.values().sum::<u64>() as usize, "fault");
-    wrap(&format!("PASSED: under {faults}, {}, and the cluster recovered.", held.join(", ")))
-}
-
-/// What a workload has shown: nothing, if its clients have achieved nothing.
-fn claim(verdict: &'static str, counts: &[(&str, u64)]) -> Option<&'static str> {
-    let idle = !counts.is_empty() && counts.iter().all(|(_, count)| *count == 0);
-    (!verdict.is_empty() && !idle).then_some(verdict)
-}
-
-/// Breaks a sentence into lines that fit a terminal.
-fn wrap(sentence: &str) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    for word in sentence.split(' ') {
-        match lines.last_mut().filter(|line| line.len() + word.len() < 100) {
-            Some(line) => *line += &format!(" {word}"),
-            None => lines.push(word.into()),
-        }
-    }
-    lines.join("\n")
-}
-
-/// What was wrong, and the command that shows it again.
-pub fn alarms(report: &Report, replay: &str) -> String {
-    let mut text = String::new();
-    for alarm in &report.alarms {
-        text += &format!("\nVIOLATION [{}] {}\n", alarm.checker, alarm.text);
-    }
-    if !report.alarms.is_empty() {
-        text += &format!("\nreplay     {replay}\n");
-    }
-    text
-}
-
 /// Real time and the processor's, for saying how fast it was; nothing in a run sees them.
 #[derive(Debug, Clone, Copy)]
 pub struct Stopwatch {
@@ -181,26 +132,4 @@ impl Stopwatch {
 fn busy() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     Duration::new(time.tv_sec.unsigned_abs(), u32::try_from(time.tv_nsec).unwrap_or_default())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::record::evidence::Alarm;
-    use crate::run;
-    use crate::scene::Options;
-    use crate::scene::scenario::Scenario;
-
-    #[test]
-    fn the_verdict_names_only_what_the_run_has_checked() {
-        let verdict = |scenario, alarms| {
-            let options = Options { scenario: Scenario::find(scenario).ok(), ..Options::of_everything() };
-            verdict(&run::failed(Scene::draw(7, &options), alarms)).replace('\n', " ")
-        };
-        let idle = verdict("lock-under-partition", Vec::new());
-        assert!(idle.starts_with("PASSED") && !idle.contains("lock"), "{idle}");
-        assert_eq!([0, 3].map(|locks| claim("held", &[("locks", locks), ("writes", 0)])), [None, Some("held")]);
-        let alarm = Alarm { checker: "locks", text: "L1: two holders\ndetails".into(), at: None };
-        assert_eq!(verdict("held-leaders", vec![alarm]), "FAILED: seed 7 has a violation: L1: two holders");
-    }
 }

@@ -5,6 +5,30 @@ use std::fmt;
 
 use super::{Fault, Host, Kind};
 
+impl Kind {
+    /// What a summary calls it, in the usual terms of the field.
+    pub fn category(self) -> &'static str {
+        match self {
+            Kind::Power | Kind::Brownout | Kind::Outage => "power failure",
+            Kind::Joint | Kind::Checkpointed | Kind::Installing => "power failure",
+            Kind::Kill => "crash",
+            Kind::Restart | Kind::Move | Kind::Upgrade => "restart",
+            Kind::Pause | Kind::Slow | Kind::Late => "process stall",
+            Kind::Partition => "partition",
+            Kind::Latency | Kind::Delay | Kind::Bandwidth | Kind::Hold => "slow link",
+            Kind::Loss | Kind::Reset | Kind::Call => "lossy link",
+            Kind::Trickle | Kind::Freeze => "client stall",
+            Kind::Sync | Kind::Stuck => "disk stall",
+            Kind::Fsync | Kind::Eio | Kind::Full | Kind::Checkpoint => "disk error",
+            Kind::Rot | Kind::Misdirect | Kind::Copy | Kind::Rollback => "disk corruption",
+            Kind::Clock => "clock jump",
+            Kind::Transfer => "leader transfer",
+            Kind::Replace | Kind::Destroy | Kind::Grow | Kind::Leave => "membership change",
+            Kind::Restore => "restore",
+        }
+    }
+}
+
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (node, site) = (Host::Node(self.place), Host::Site(self.place));

@@ -44,6 +44,13 @@ pub struct Grant {
     pub fence: u64,
 }
 
+impl fmt::Display for Grant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Grant { lock, session, sent, answered, fence, .. } = self;
+        write!(f, "the request of session {session} for {lock} ({sent:.3?} to {answered:.3?}, fence {fence})")
+    }
+}
+
 /// A look at a lock's queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Glimpse {
@@ -88,6 +95,12 @@ pub struct FencedWrite {
     pub revision: u64,
 }
 
+impl fmt::Display for FencedWrite {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "fence {} of {} at revision {}", self.fence, self.lock, self.revision)
+    }
+}
+
 /// The end of a hold that puts the lock under a delay.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Destroyed {
@@ -99,4 +112,11 @@ pub struct Destroyed {
     pub delay: Duration,
     /// When the session's end was asked for: it did not end earlier.
     pub sent: Duration,
+}
+
+impl fmt::Display for Destroyed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Destroyed { fence, delay, sent, .. } = self;
+        write!(f, "{delay:?} after the session with fence {fence} was destroyed at {sent:.3?}")
+    }
 }

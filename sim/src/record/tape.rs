@@ -1,5 +1,7 @@
 //! What a reader of the event stream was told: what `check::stream` judges.
 
+use std::fmt;
+
 use quorate::client::kv::Pair;
 
 use super::player::Player;
@@ -30,6 +32,12 @@ pub struct Change {
     pub after: Option<Row>,
 }
 
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} from {} to {}", self.key, Row::describe(self.before.as_ref()), Row::describe(self.after.as_ref()))
+    }
+}
+
 /// A row of the store, as the stream told it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
@@ -41,6 +49,17 @@ pub struct Row {
     pub modify_index: u64,
     /// Acquisitions, and who holds it.
     pub lock: (u64, Option<String>),
+}
+
+impl Row {
+    /// A row or its absence, in words.
+    pub fn describe(row: Option<&Row>) -> String {
+        let Some(Row { value, create_index, modify_index, lock: (locks, holder) }) = row else {
+            return "nothing".into();
+        };
+        let holder = holder.as_ref().map(|session| format!(", held by {session}")).unwrap_or_default();
+        format!("{value:?} (created {create_index}, modified {modify_index}, lock index {locks}{holder})")
+    }
 }
 
 impl From<Pair> for Row {

@@ -282,8 +282,9 @@ impl Cluster {
                 _ if exit == Exit::Left => Duration::MAX,
                 _ => now + RESPAWN,
             };
-            self.note(now, None, format!("{:<13}{} ended: {exit}", "", node.machine.name));
             let refused = self.damaged[place].is_some() && exit.refuses_data();
+            let label = if refused || self.excused[place] { "expected" } else { "" };
+            self.note(now, None, format!("{label:<13}{} ended: {exit}", node.machine.name));
             if let Exit::Failed(error) = &exit
                 && !self.excused[place]
                 && !refused

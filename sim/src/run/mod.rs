@@ -167,6 +167,10 @@ fn report(stage: Stage, trace: (u64, u64)) -> Report {
         let last = violation.proof.iter().map(|operation| operation.end.unwrap_or(operation.start)).max();
         Alarm { checker, text: violation.to_string(), at: last.map(|event| seen.recorder.time_of(event)) }
     }));
+    for node in &stage.nodes {
+        let address = node.http_addr().to_string();
+        alarms.iter_mut().for_each(|alarm| alarm.text = alarm.text.replace(&address, &node.machine.name));
+    }
     let operations = seen.recorder.history().operations();
     // Tasks and their worlds hold each other, and an engine may not drop them all: what is large is let go of here.
     stage.nodes.iter().for_each(|node| node.replace_machine());

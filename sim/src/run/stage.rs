@@ -7,6 +7,7 @@ use std::future::Future;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate::world::World;
@@ -137,6 +138,7 @@ impl Stage {
     /// Does what is due before the engine's next step; returns whether the run is over. It ends at its first violation.
     pub fn step(&mut self, hosts: &mut dyn Hosts, now: Duration) -> bool {
         self.ended = now;
+        self.scene.elapsed_secs.store(now.as_secs(), Ordering::Relaxed);
         self.cluster.step(hosts, now);
         if self.shared.phase() == Phase::Storm && now >= self.scene.span {
             crate::event!("calm", "");

@@ -12,6 +12,7 @@ mod shapes;
 use std::any::{Any, type_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use quorate::limits;
@@ -160,6 +161,8 @@ pub struct Scene {
     pub without: BTreeSet<String>,
     /// Whether the run ends with the clients of R10. A scenario that is asked for by name has only its own clients.
     pub audits_isolation: bool,
+    /// The virtual time so far, for a thread that shows the progress.
+    pub elapsed_secs: Arc<AtomicU64>,
     /// The scenario, if there is one.
     pub scenario: Option<&'static Scenario>,
 }
@@ -202,6 +205,7 @@ impl Scene {
             draw: Draw::default(),
             workloads: WORKLOADS.iter().map(|draw| draw(seed)).collect(),
             most: options.most,
+            elapsed_secs: Arc::default(),
             sites: Rng::named(seed, "sites").between(1, 3) as usize,
             datacenters: 0,
             headquarters: true,

@@ -123,7 +123,7 @@ impl Workload for Backups {
 /// A backup, and the state in it.
 pub(super) async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, State), String> {
     let reply = client.send(Method::GET, &format!("/v1/snapshot{mode}"), "", PATIENCE).await;
-    let Reply::Answer { status: 200, body, .. } = reply else { return Err(format!("a backup is answered {reply:?}")) };
+    let Reply::Answer { status: 200, body, .. } = reply else { return Err(format!("a backup is answered {reply}")) };
     let archive = archive::read(&mut &body[..]).map_err(|why| format!("a backup cannot be read: {why}"));
     let archive = archive.inspect_err(|why| client.shared.contradict("R4", why.clone()))?;
     Ok((body, archive.state))
@@ -133,7 +133,7 @@ pub(super) async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, Stat
 pub(super) async fn restore_into(client: &mut Client, backup: Bytes) -> Result<(), String> {
     match client.send(Method::PUT, "/v1/snapshot", backup, PATIENCE).await {
         Reply::Answer { status: 200, .. } => Ok(()),
-        reply => Err(format!("a restore at {} is answered {reply:?}", client.http.server())),
+        reply => Err(format!("a restore at {} is answered {reply}", client.http.server())),
     }
 }
 
@@ -155,7 +155,7 @@ async fn restore(
         let wait = async move {
             match line.send(Method::GET, &format!("{path}&index={index}&wait=5m"), None, "", PATIENCE * 2).await {
                 Reply::Answer { status: 200 | 404, index: newer, .. } if newer > index => Ok(()),
-                reply => Err(format!("R8: {path} with the index {index} is answered {reply:?} after a restore")),
+                reply => Err(format!("R8: {path} with the index {index} is answered {reply} after a restore")),
             }
         };
         waits.push((path, calm.world.spawn(wait)));
@@ -164,7 +164,7 @@ async fn restore(
     let attempt = calm.shared.begin_restore(client.player, Some(state));
     let reply = client.send(Method::PUT, "/v1/snapshot", backup, PATIENCE).await;
     let Reply::Answer { status: 200, index, .. } = reply else {
-        return Err(format!("a restore is answered {reply:?}"));
+        return Err(format!("a restore is answered {reply}"));
     };
     calm.shared.end_restore(attempt, Some(index));
     for (path, wait) in waits {

@@ -11,7 +11,7 @@ use quorate::world::{Instant, World};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::http::{Http, Reply, Sending};
+use super::http::{Http, Reply, Sending, excerpt, mismatch};
 use super::{Shared, Switch};
 use crate::node::Node;
 use crate::record::player::Player;
@@ -97,10 +97,13 @@ impl Client {
     /// # Errors
     /// What came in place of status 200.
     pub async fn call(&mut self, method: Method, path: &str, body: Value) -> Result<Value, String> {
-        let body = if body.is_null() { String::new() } else { body.to_string() };
-        match self.send(method.clone(), path, body, PATIENCE).await {
+        let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
+        match self.send(method.clone(), path, body.clone(), PATIENCE).await {
             Reply::Answer { status: 200, body, .. } => Ok(serde_json::from_slice(&body).unwrap_or_default()),
-            reply => Err(format!("{method} {path} at {} is answered {reply:?}", self.http.server())),
+            reply => {
+                let request = format!("{method} {path} {}", excerpt(&body));
+                Err(format!("a request fails at {}{}", self.http.server(), mismatch(&request, "200", reply)))
+            }
         }
     }
 

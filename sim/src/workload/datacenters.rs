@@ -191,7 +191,7 @@ impl Datacenters {
                 reply => {
                     let took = trace::now() - sent;
                     return Err(format!(
-                        "D2: {DOWN:?} after {datacenter} has stopped, a write is answered {reply:?} in {took:?}"
+                        "D2: {DOWN:?} after {datacenter} has stopped, a write is answered {reply} in {took:?}"
                     ));
                 }
             }

@@ -71,7 +71,7 @@ impl Workload for Freshness {
 
     fn about(&self) -> About {
         let what = "read stale, from caches and by DNS, and wait for changes through faults";
-        let verdict = "every answer was as fresh as it claimed, every blocking query woke up";
+        let verdict = "stale reads kept their bounds, watches woke up";
         About { name: NAME, letter: "o", what, verdict, checkers: &[] }
     }
 
@@ -282,7 +282,7 @@ async fn index_at(calm: &Calm, node: SocketAddr) -> Result<(Client, u64), String
     loop {
         match client.send(Method::GET, &format!("{PATH}?consistent"), "", PATIENCE).await {
             Reply::Answer { status: 200, index, .. } => return Ok((client, index)),
-            reply => retry.again(Err::<(), _>(format!("{node} answers {PATH} with {reply:?}"))).await?,
+            reply => retry.again(Err::<(), _>(format!("{node} answers {PATH} with {reply}"))).await?,
         };
     }
 }
@@ -291,6 +291,6 @@ async fn index_at(calm: &Calm, node: SocketAddr) -> Result<(Client, u64), String
 async fn wakes((mut client, index): (Client, u64)) -> Result<(), String> {
     match client.send(Method::GET, &format!("{PATH}?index={index}&wait=1m"), "", SOON).await {
         Reply::Answer { status: 200, index: newer, .. } if newer > index => Ok(()),
-        reply => Err(format!("a query for the index {index} at {} is answered {reply:?}", client.http.server())),
+        reply => Err(format!("a query for the index {index} at {} is answered {reply}", client.http.server())),
     }
 }

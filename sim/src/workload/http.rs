@@ -1,5 +1,6 @@
 //! A client's connection: HTTP/1.1 over a world's network, one request at a time.
 
+use std::fmt;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::time::Duration;
@@ -12,6 +13,9 @@ use hyper_util::rt::TokioIo;
 use quorate::world::World;
 
 use crate::node::ETCD;
+
+/// A violation shows so many bytes of a body.
+const SHOWN_BYTES: usize = 500;
 
 /// A connection to one server, opened when it is needed.
 pub struct Http {
@@ -53,6 +57,33 @@ pub enum Reply {
         /// The body.
         body: Bytes,
     },
+}
+
+impl fmt::Display for Reply {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Reply::NotSent => f.write_str("nothing (no connection)"),
+            Reply::Lost => f.write_str("nothing (a timeout, or a lost connection)"),
+            Reply::Answer { status, index, fence, body, .. } => {
+                write!(f, "{status} {}", excerpt(body))?;
+                if *index > 0 {
+                    write!(f, " (index {index})")?;
+                }
+                fence.map_or(Ok(()), |fence| write!(f, " (fence {fence})"))
+            }
+        }
+    }
+}
+
+/// The start of a body, on one line.
+pub fn excerpt(body: &[u8]) -> String {
+    let start = String::from_utf8_lossy(&body[..body.len().min(SHOWN_BYTES)]).replace(char::is_control, " ");
+    if body.len() > SHOWN_BYTES { format!("{start}… ({} bytes)", body.len()) } else { start.trim_end().into() }
+}
+
+/// The lines of a violation that follow its sentence.
+pub fn mismatch(request: &str, expected: &str, actual: impl fmt::Display) -> String {
+    format!("\n  request:  {}\n  expected: {expected}\n  actual:   {actual}", request.trim_end())
 }
 
 impl Http {

@@ -16,7 +16,7 @@ use hyper::Method;
 use quorate_model::{ISOLATION_VERSION, blames_revocations};
 use serde_json::json;
 
-use super::http::Reply;
+use super::http::{Reply, mismatch};
 use super::{About, Calm, Client, Shared, Workload};
 use crate::record::views::NodeView;
 use crate::rng::Rng;
@@ -75,7 +75,7 @@ impl Workload for Majority {
 
     fn about(&self) -> About {
         let what = "write, read and renew at each server of a healthy majority, while faults of the others last";
-        About { name: NAME, letter: "h", what, verdict: "a healthy majority has served", checkers: &[] }
+        About { name: NAME, letter: "h", what, verdict: "a healthy majority stayed available", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -108,7 +108,7 @@ impl Workload for Majority {
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
         vec![
-            ("requests that a majority served beside lasting faults", self.served.load(Relaxed)),
+            ("requests beside lasting faults", self.served.load(Relaxed)),
             ("repeats that these needed", self.repeated.load(Relaxed)),
         ]
     }
@@ -183,7 +183,8 @@ impl Majority {
                     continue;
                 }
             };
-            let sentence = format!("a majority is healthy, but {method} {path} fails at {node} {why}: {failure}");
+            let details = mismatch(&format!("{method} {path}"), "200", failure);
+            let sentence = format!("a majority is healthy, but a request fails at {node} {why}{details}");
             return client.shared.contradict("R9", sentence);
         }
     }

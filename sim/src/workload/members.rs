@@ -244,7 +244,7 @@ impl Judge {
         self.client.http.turn_to(self.nodes[node].1);
         match self.client.send(Method::PUT, path, body, PATIENCE).await {
             Reply::Answer { status: 200, body, .. } => Ok(serde_json::from_slice(&body).unwrap_or_default()),
-            reply => Err(format!("{path} of {} is answered {reply:?} in calm", self.nodes[node].0)),
+            reply => Err(format!("{path} of {} is answered {reply} in calm", self.nodes[node].0)),
         }
     }
 

@@ -142,12 +142,12 @@ async fn intrude(client: &Client, server: &Node, token: &str) -> Result<(), Stri
         }
         reply
     });
-    match join_all(requests).await.first() {
-        Some(Reply::Answer { status: 403, .. }) => {
+    match join_all(requests).await.swap_remove(0) {
+        Reply::Answer { status: 403, .. } => {
             reached::note(Situation::WrongConfiguration);
             Ok(())
         }
-        reply => Err(format!("A6: {} answers a read without rights with {reply:?}", server.machine.name)),
+        reply => Err(format!("A6: {} answers a read without rights with {reply}", server.machine.name)),
     }
 }
 

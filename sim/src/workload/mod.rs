@@ -103,7 +103,7 @@ pub struct About {
     pub letter: &'static str,
     /// What they do, for `cargo sim list`.
     pub what: &'static str,
-    /// What a run without a violation has shown, for its last sentence. Empty if it is a detail.
+    /// What a run without a violation has shown, for its summary. The first of its counts is the evidence.
     pub verdict: &'static str,
     /// Checkers that only this workload calls.
     pub checkers: &'static [Checker],

@@ -48,7 +48,7 @@ impl Workload for Rights {
 
     fn about(&self) -> About {
         let what = "take rights away from event streams, blocking queries and transactions under way";
-        About { name: "rights", letter: "a", what, verdict: "no token outlived its rights", checkers: &[] }
+        About { name: "rights", letter: "a", what, verdict: "no revoked permission had an effect", checkers: &[] }
     }
 
     fn clients(&self) -> u32 {
@@ -89,7 +89,7 @@ impl Workload for Rights {
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        vec![("streams that lost their right", self.streams.load(Ordering::Relaxed))]
+        vec![("revoked event streams", self.streams.load(Ordering::Relaxed))]
     }
 }
 
@@ -184,7 +184,7 @@ async fn is_refused_soon(keeper: &mut Client, mut client: Client) -> Result<(), 
     let path = format!("/v1/kv/{}first", grant.prefix);
     let found = client.send(Method::GET, &path, "", PATIENCE).await;
     let Reply::Answer { status: 200, index, .. } = found else {
-        return Err(format!("A1: a read at {node} in calm is answered {found:?}"));
+        return Err(format!("A1: a read at {node} in calm is answered {found}"));
     };
     let path = format!("{path}?index={index}&wait=30s");
     let waits = async { (client.send(Method::GET, &path, "", PATIENCE).await, trace::now()) };
@@ -196,7 +196,7 @@ async fn is_refused_soon(keeper: &mut Client, mut client: Client) -> Result<(), 
     let (revoked, second) = (revoked?, client.send(Method::GET, &path, "", PATIENCE).await);
     for (reply, late) in [(first, told.saturating_sub(revoked)), (second, trace::now() - told.max(revoked))] {
         if !matches!(reply, Reply::Answer { status: 403, .. }) || late > SOON {
-            return Err(format!("A2: {late:?} after its right was gone, a query at {node} is answered {reply:?}"));
+            return Err(format!("A2: {late:?} after its right was gone, a query at {node} is answered {reply}"));
         }
     }
     Ok(())

@@ -24,7 +24,7 @@ pub async fn read(client: &mut Client, path: &str) -> Result<Vec<Value>, String>
             row => vec![row],
         },
         Reply::Answer { status: 404, .. } => Vec::new(),
-        reply => return Err(format!("{path} at {} is answered {reply:?}", client.http.server())),
+        reply => return Err(format!("{path} at {} is answered {reply}", client.http.server())),
     };
     // The list of the policies lacks their rules.
     if path.starts_with("/v1/acl/policies") {

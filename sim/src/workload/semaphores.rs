@@ -200,7 +200,7 @@ impl Semaphore {
         let path = format!("/v1/kv/{}/{session}?acquire={session}&flags={SEMAPHORE_FLAGS}", self.prefix);
         match client.send(Method::PUT, &path, "", TIMEOUT).await {
             Reply::Answer { status: 200, fence: Some(fence), .. } => Ok(fence),
-            reply => Err(format!("the key of a contender is answered {reply:?}")),
+            reply => Err(format!("the key of a contender is answered {reply}")),
         }
     }
 
@@ -234,7 +234,7 @@ impl Semaphore {
             Reply::Answer { status: 200 | 404, index, body, .. } => {
                 (serde_json::from_slice(&body).unwrap_or_default(), index)
             }
-            reply => return Err(format!("{path} is answered {reply:?}")),
+            reply => return Err(format!("{path} is answered {reply}")),
         };
         let alive = pairs.iter().filter_map(|pair| Some(pair["Session"].as_str()?.to_owned())).collect();
         let mut listing = Listing { alive, ..Listing::default() };

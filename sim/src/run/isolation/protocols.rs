@@ -28,7 +28,7 @@ pub async fn keys_and_locks(Tenant { mut client, name, .. }: Tenant) -> Result<(
     match client.send(Method::PUT, &lock, "", TIMEOUT).await {
         // A recovery delays all locks (G1.9).
         Reply::Answer { status: 200 | 423, .. } => {}
-        reply => return Err(format!("PUT {lock} at {} is answered {reply:?}", client.http.server())),
+        reply => return Err(format!("PUT {lock} at {} is answered {reply}", client.http.server())),
     }
     client.put(&format!("/v1/session/renew/{session}"), Value::Null).await?;
     client.put(&format!("/v1/session/destroy/{session}"), Value::Null).await?;

@@ -108,6 +108,6 @@ async fn lock(client: &mut Client) -> Result<Option<u64>, String> {
     let session = client.put("/v1/session/create", json!({"Node": "backups", "Checks": [], "LockDelay": "0s"})).await?;
     let id = session["ID"].as_str().unwrap_or_default();
     let reply = client.send(Method::PUT, &format!("{LOCK}?acquire={id}"), "", PATIENCE).await;
-    let Reply::Answer { status: 200, fence, .. } = reply else { return Err(format!("a lock is answered {reply:?}")) };
+    let Reply::Answer { status: 200, fence, .. } = reply else { return Err(format!("a lock is answered {reply}")) };
     client.put(&format!("/v1/session/destroy/{id}"), Value::Null).await.map(|_| fence)
 }

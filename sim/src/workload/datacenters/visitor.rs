@@ -106,7 +106,7 @@ pub async fn lock(calm: &Calm, datacenter: &str) -> Result<(), String> {
                 (Reply::Answer { status: 200, fence: Some(fence), .. }, true) => fences.push(fence),
                 (Reply::Answer { status: 423, .. }, false) => {}
                 (reply, _) => {
-                    return Err(format!("G1: in turn {turn}, client {place} is answered {reply:?} by {datacenter}"));
+                    return Err(format!("G1: in turn {turn}, client {place} is answered {reply} by {datacenter}"));
                 }
             }
         }

@@ -143,7 +143,7 @@ impl Kind {
                 let [a, b] = &entries[..] else { return Err(format!("half a pair was found: {entries:?}")) };
                 let (a, b) = (entry(Some(a))?, entry(Some(b))?);
                 if a != b {
-                    return Err(format!("two halves of different transactions were found: {a:?} and {b:?}"));
+                    return Err(format!("two halves of different transactions were found: {a} and {b}"));
                 }
                 Some(a)
             }

@@ -66,7 +66,7 @@ pub(super) async fn lagging_server(calm: &Calm, keeper: &mut Client) -> Result<(
     revoked?;
     match reply {
         Reply::Answer { status: 403, .. } => Ok(()),
-        reply => Err(format!("A1: {follower} lags, and answers a write without a right with {reply:?}")),
+        reply => Err(format!("A1: {follower} lags, and answers a write without a right with {reply}")),
     }
 }
 

@@ -7,6 +7,7 @@
 //! Instances are told apart by their ports: every way of looking shows these.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -19,6 +20,12 @@ pub struct Shape {
     pub status: Status,
     /// Which of its registrations it is.
     pub version: u32,
+}
+
+impl fmt::Display for Shape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} in its registration {}", super::word(self.status), self.version)
+    }
 }
 
 /// What an agent has acknowledged.
@@ -153,15 +160,15 @@ fn fault(certain: Option<Shape>, look: Look, found: Option<Option<Shape>>) -> Op
     match (certain, found) {
         (None, Some(_)) => Some(("S1", "was taken back, and is found".into())),
         // By its node's checks it may be left out elsewhere.
-        (Some(shape), None) if look == Look::All => Some(("S1", format!("is {shape:?}, and is not found"))),
+        (Some(shape), None) if look == Look::All => Some(("S1", format!("is {shape}, and is not found"))),
         (Some(shape), Some(_)) if look == Look::Names && shape.status == Status::Critical => {
             Some(("S2", "is critical, and is handed out".into()))
         }
         (Some(shape), Some(_)) if look == Look::Passing && shape.status != Status::Passing => {
-            Some(("S2", format!("is {shape:?}, and is handed out")))
+            Some(("S2", format!("is {shape}, and is handed out")))
         }
         (Some(shape), Some(Some(other))) if shape != other => {
-            Some(("S1", format!("is {shape:?}, and is shown as {other:?}")))
+            Some(("S1", format!("is {shape}, and is shown as {other}")))
         }
         _ => None,
     }
