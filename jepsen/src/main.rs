@@ -47,6 +47,7 @@ const SPAN: Duration = Duration::from_secs(60);
 /// the kernel keeps its connections.
 const IMPOSSIBLE: &[Kind] = &[
     Kind::Call,
+    Kind::Point,
     Kind::Slow,
     Kind::Late,
     Kind::Checkpoint,

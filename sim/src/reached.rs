@@ -1,4 +1,4 @@
-//! What a run has reached: rare situations, and the routes and parameters of its requests.
+//! What a run has reached: rare situations, fault points, and the routes and parameters of its requests.
 //!
 //! A check proves nothing about a situation that never happens, so sweeps count them. Each run has its own thread, so the
 //! counts belong to the thread.
@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use hyper::Method;
 use quorate::http::parameters::COMMON;
 use quorate::http::routes::{self, Route};
+use quorate::world::FaultPoint;
 
 /// Declares the situations. A row has words for people, and may have the line of the product's log that shows it.
 macro_rules! situations {
@@ -73,6 +74,7 @@ situations! {
 #[derive(Debug, Clone, Default)]
 pub struct Reached {
     situations: BTreeMap<Situation, u64>,
+    fired: BTreeMap<FaultPoint, u64>,
     /// By the position of the route and the name of a parameter, which is empty for the route itself.
     requests: BTreeMap<(usize, &'static str), u64>,
 }
@@ -89,6 +91,11 @@ pub fn note(situation: Situation) {
 /// How often it has happened in this run.
 pub fn count(situation: Situation) -> u64 {
     REACHED.with_borrow(|reached| reached.count(situation))
+}
+
+/// A fault was injected at this point.
+pub fn fired(point: FaultPoint) {
+    REACHED.with_borrow_mut(|reached| *reached.fired.entry(point).or_default() += 1);
 }
 
 /// A node has written this line to its log.
@@ -136,6 +143,7 @@ impl Reached {
     /// Adds the counts of another run.
     pub fn add(&mut self, other: &Reached) {
         other.situations.iter().for_each(|(situation, count)| *self.situations.entry(*situation).or_default() += count);
+        other.fired.iter().for_each(|(point, count)| *self.fired.entry(*point).or_default() += count);
         other.requests.iter().for_each(|(request, count)| *self.requests.entry(*request).or_default() += count);
     }
 
@@ -146,6 +154,11 @@ impl Reached {
     /// All situations in words, with their counts.
     pub fn situations(&self) -> impl Iterator<Item = (&'static str, u64)> {
         SITUATIONS.iter().map(|(situation, words)| (*words, self.count(*situation)))
+    }
+
+    /// The names of all fault points, and how often each has fired.
+    pub fn fault_points(&self) -> impl Iterator<Item = (String, u64)> {
+        FaultPoint::ALL.iter().map(|point| (format!("{point:?}"), self.fired.get(point).copied().unwrap_or(0)))
     }
 
     /// All counts, as `cargo sim coverage` reads them.

@@ -103,7 +103,7 @@ struct Args {
     /// Runs seeds until one fails or this many seconds are over, and prints one line: what `planted` reads
     #[arg(long, hide = true)]
     hunt: Option<u64>,
-    /// Fails a sweep in which one of the rare situations never happens
+    /// Fails a sweep in which one of the rare situations never happens, or a fault point never fires
     #[arg(long, requires = "seeds")]
     require_situations: bool,
     /// Writes what a sweep has reached, in place of its table: what `coverage` reads
@@ -227,7 +227,9 @@ fn many<E: Engine>(args: &Args, options: &Options, count: u64) -> io::Result<boo
     }
     let missing = totals.reached.situations().filter(|(_, count)| args.require_situations && *count == 0);
     let missing = missing.inspect(|(words, _)| println!("FAILED: in none of the seeds, {words}.")).count();
-    Ok(totals.bad == 0 && missing == 0)
+    let unfired = totals.reached.fault_points().filter(|(_, count)| args.require_situations && *count == 0);
+    let unfired = unfired.inspect(|(name, _)| println!("FAILED: the fault point {name} never fired.")).count();
+    Ok(totals.bad == 0 && missing == 0 && unfired == 0)
 }
 
 fn meta<E: Engine>(args: &Args, options: &Options, count: u64) -> io::Result<bool> {

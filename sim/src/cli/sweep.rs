@@ -143,6 +143,11 @@ impl Totals {
         ];
         section("clients", rows(registers.into_iter().chain(self.counts.iter().copied())));
         section("rare situations", rows(self.reached.situations()));
+        section(
+            "faults injected at each fault point",
+            rows(self.reached.fault_points().filter(|(_, count)| *count > 0)),
+        );
+        section("fault points that never fired", rows(self.reached.fault_points().filter(|(_, count)| *count == 0)));
         section("violations, by checker", rows(self.alarms.clone()));
         text.trim_end().to_owned()
     }

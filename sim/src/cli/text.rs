@@ -92,6 +92,10 @@ pub fn summary(report: &Report, took: Took) -> String {
             line(workload.about().name, counts.join("; "));
         }
     }
+    let mut title = "injected";
+    for (point, count) in report.reached.fault_points().filter(|(_, count)| *count > 0) {
+        line(std::mem::take(&mut title), format!("at {point}: {count}"));
+    }
     let mut title = "rare";
     for (words, count) in report.reached.situations().filter(|(_, count)| *count > 0) {
         line(std::mem::take(&mut title), format!("{words}: {count}"));

@@ -13,6 +13,8 @@ impl Fault {
             // Probes fall back to TCP when datagrams are lost.
             Kind::Loss | Kind::Clock | Kind::Transfer | Kind::Restore | Kind::Grow => BTreeSet::new(),
             Kind::Trickle | Kind::Freeze => BTreeSet::new(),
+            // No point is in the way of a probe or a heartbeat.
+            Kind::Point => BTreeSet::new(),
             Kind::Latency | Kind::Outage => (0..size.nodes).collect(),
             Kind::Hold | Kind::Call if decides_alone(self.place) => (0..size.nodes).collect(),
             Kind::Delay if 2 * self.time() <= super::ROUND_TRIP => BTreeSet::new(),

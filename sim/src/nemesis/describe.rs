@@ -25,6 +25,7 @@ impl Kind {
             Kind::Transfer => "leader transfer",
             Kind::Replace | Kind::Destroy | Kind::Grow | Kind::Leave => "membership change",
             Kind::Restore => "restore",
+            Kind::Point => "fault point",
         }
     }
 }
@@ -68,6 +69,11 @@ impl fmt::Display for Fault {
             Kind::Replace => format!("{node} is removed and wiped, and joins as a new server"),
             Kind::Destroy => format!("{node} loses its disk, and joins as a new server"),
             Kind::Move => format!("{node} moves to a new address, and is down"),
+            Kind::Point => {
+                let (point, per_mille) = self.point();
+                let effect = if point.can_fail() { "fails or stalls" } else { "stalls" };
+                format!("{point:?} {effect} {} % of the time", per_mille / 10)
+            }
             Kind::Grow => "the spare servers join".into(),
             Kind::Restore => "a backup is restored".into(),
             Kind::Copy => format!("the data directory of {node} will be replaced by a copy of now"),

@@ -15,6 +15,7 @@ use std::fmt;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use quorate::world::FaultPoint;
 
 use crate::rng::Rng;
 
@@ -104,6 +105,8 @@ pub enum Kind {
     Delay,
     /// Some links carry few bytes a second
     Bandwidth,
+    /// One fault point of the product often stalls, fails or loses its result, at all nodes
+    Point,
 }
 
 /// Whom a kind of fault strikes.
@@ -170,6 +173,8 @@ impl Kind {
             // Milliseconds, and kilobytes a second.
             Kind::Delay => spec(Everyone, 8_000, (50, 2_000)),
             Kind::Bandwidth => spec(Everyone, 8_000, (10, 200)),
+            // See `Fault::at_point`.
+            Kind::Point => spec(Everyone, 20_000, (0, 0)),
             Kind::Trickle => spec(Site, 8_000, (1, 30)),
             Kind::Freeze => spec(Site, 8_000, (0, 0)),
         }
@@ -193,6 +198,8 @@ impl Kind {
             Kind::Replace | Kind::Destroy | Kind::Rot | Kind::Misdirect | Kind::Copy | Kind::Rollback => {
                 size.founders > 2
             }
+            // The scene knows which points its nodes can pass.
+            Kind::Point => false,
             Kind::Move => size.founders > 1,
             Kind::Grow => size.servers > size.founders,
             Kind::Leave | Kind::Outage => size.nodes > size.servers,
@@ -268,6 +275,17 @@ impl Fault {
     /// A fault of the links between those of so many nodes for which it is so.
     pub fn of_links(kind: Kind, size: i64, nodes: usize, struck: &dyn Fn(usize, usize) -> bool) -> Self {
         Fault { kind, place: 0, size, cuts: pairs(nodes, struck) }
+    }
+
+    /// So many of a thousand passes of a point meet a fault, and less than all.
+    pub fn at_point(point: FaultPoint, per_mille: u64) -> Self {
+        Fault { size: point as i64 * 1_000 + per_mille.min(999).cast_signed(), ..Fault::of(Kind::Point, 0) }
+    }
+
+    /// The arguments of [`Fault::at_point`].
+    pub fn point(&self) -> (FaultPoint, u64) {
+        let size = self.size.unsigned_abs();
+        (FaultPoint::ALL[(size / 1_000) as usize], size % 1_000)
     }
 
     /// This server's syncs take so long.

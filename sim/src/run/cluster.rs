@@ -372,6 +372,10 @@ impl Cluster {
             }
             Kind::Partition => fault.cuts.iter().for_each(|(from, to)| self.cut(hosts, *from, *to)),
             Kind::Latency => self.set_latency(hosts, fault.time()),
+            Kind::Point => {
+                let (point, per_mille) = fault.point();
+                self.nodes.iter().for_each(|node| node.machine.fault_points.turn_on(point, per_mille, until));
+            }
             Kind::Reset => self.wires.reset(self.nodes[place].ip),
             Kind::Hold => self.wires.hold(self.nodes[place].ip, which(fault)),
             Kind::Fsync => self.nodes[place].machine.disk.set_faults(|faults| faults.fail_sync_in = Some(0)),
@@ -407,7 +411,7 @@ impl Cluster {
             }
             Kind::Power | Kind::Kill | Kind::Restart | Kind::Move | Kind::Partition | Kind::Latency => {}
             Kind::Leave | Kind::Outage | Kind::Upgrade | Kind::Joint | Kind::Checkpointed | Kind::Installing => {}
-            Kind::Reset | Kind::Hold | Kind::Fsync | Kind::Rot | Kind::Misdirect | Kind::Transfer => {}
+            Kind::Reset | Kind::Hold | Kind::Fsync | Kind::Rot | Kind::Misdirect | Kind::Transfer | Kind::Point => {}
             Kind::Replace | Kind::Destroy | Kind::Grow | Kind::Restore | Kind::Copy | Kind::Rollback => {}
         }
     }

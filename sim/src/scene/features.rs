@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::{Options, Scene, lasting};
+use super::{Options, Scene, fault_points, lasting};
 use crate::nemesis::{Fault, Host, Kind, Planned};
 use crate::node::{Autopilot, Timeouts};
 use crate::rng::Rng;
@@ -48,6 +48,7 @@ pub const FEATURES: &[Feature] = &[
     row("datacenters", 25, "one or two other datacenters, whose links fail; promotions and rebuilds", datacenters),
     row(quota::NAME, 20, "the storage quota is full for a while", |scene, _| scene.setup.fills_quota = true),
     row(misconfigured::NAME, 25, "with acl, a server joins or restarts without it in its file", misconfigure),
+    row(fault_points::FEATURE, 70, "a few retries, hand-overs or steps of a sync often fail or stall", |_, _| {}),
     row(lasting::FEATURE, 33, "faults outside a majority never end, and this majority must serve", lasting::enable),
     row(lasting::IDLE, 12, "with lasting-faults, most clients stay away", |scene, _| {
         scene.the::<Majority>().set_idle()

@@ -3,6 +3,7 @@
 //! Everything that differs between two runs is in a [`Scene`], so it can be printed, set by hand, and cut down. Who plays in
 //! it is its [cast](Scene::cast). Start with [`Scene::draw`].
 
+mod fault_points;
 pub mod features;
 pub mod lasting;
 mod patterns;
@@ -248,6 +249,9 @@ impl Scene {
         if !self.features.contains(&lasting::FEATURE) {
             self.features.retain(|name| *name != lasting::IDLE);
         }
+        if self.scenario.is_some_and(|scenario| scenario.faults.is_empty()) {
+            self.features.retain(|name| *name != fault_points::FEATURE);
+        }
     }
 
     /// Drops the workloads that this cluster or this scenario has no use for.
@@ -279,6 +283,9 @@ impl Scene {
         self.draw.plan.extend(of_features);
         if options.faults.contains(&Kind::Kill) {
             patterns::boots_with_wrong_clocks(self);
+        }
+        if self.features.contains(&fault_points::FEATURE) && options.faults.contains(&Kind::Point) {
+            fault_points::plan(self);
         }
         // Otherwise hardly a node would be a bystander to the end.
         if self.agents > 1 && Rng::named(self.seed, "spared").chance(400) {

@@ -4,10 +4,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate::world::{CallFault, Entropy};
+use quorate::world::{CallFault, Entropy, FaultPoint, InjectedFault};
 
-use super::hold;
+use super::fault_points::FaultPoints;
+use super::{Machine, hold};
 use crate::rng::Rng;
+use crate::{event, reached, trace};
 
 /// See the module.
 pub struct SimEntropy {
@@ -15,12 +17,18 @@ pub struct SimEntropy {
     small_portions: bool,
     /// Of a thousand.
     failing_calls: Arc<AtomicU64>,
+    fault_points: Arc<FaultPoints>,
 }
 
 impl SimEntropy {
-    /// The bytes of a stream.
-    pub fn new(rng: Rng, small_portions: bool, failing_calls: Arc<AtomicU64>) -> Self {
-        SimEntropy { rng: Mutex::new(rng), small_portions, failing_calls }
+    /// The bytes of a stream, and the faults of a machine.
+    pub fn new(rng: Rng, machine: &Machine) -> Self {
+        SimEntropy {
+            rng: Mutex::new(rng),
+            small_portions: machine.small_portions,
+            failing_calls: machine.failing_calls.clone(),
+            fault_points: machine.fault_points.clone(),
+        }
     }
 }
 
@@ -46,6 +54,13 @@ impl Entropy for SimEntropy {
 
     fn computation_time(&self) -> Duration {
         if self.small_portions { hold(&self.rng).within(Duration::from_millis(60)) } else { Duration::ZERO }
+    }
+
+    fn fault_at(&self, point: FaultPoint) -> Option<InjectedFault> {
+        let fault = self.fault_points.draw(point, trace::now(), &mut hold(&self.rng))?;
+        reached::fired(point);
+        event!("point", "{point:?} {fault:?}");
+        Some(fault)
     }
 
     /// The square root suits counts and bytes alike: 64 messages become 1 to 8, and 1 MiB becomes 128 to 1,024 bytes.

@@ -8,6 +8,7 @@
 pub mod checkpoint;
 pub mod clock;
 pub mod entropy;
+pub mod fault_points;
 pub mod primitives;
 pub mod spawn;
 pub mod wires;
@@ -23,6 +24,7 @@ use self::checkpoint::{Platter, Step};
 use self::clock::{Drift, SimClock};
 use self::disk::SimDisk;
 use self::entropy::SimEntropy;
+use self::fault_points::FaultPoints;
 use self::primitives::Primitives;
 use self::spawn::{Gate, SimSpawn};
 use crate::nemesis::{Kind, moments};
@@ -43,6 +45,8 @@ pub struct Machine {
     pub drift: Arc<Drift>,
     /// Of a thousand calls to other nodes, so many fail.
     pub failing_calls: Arc<AtomicU64>,
+    /// Those that are turned on.
+    pub fault_points: Arc<FaultPoints>,
     seed: u64,
     small_portions: bool,
     boots: AtomicU32,
@@ -65,6 +69,7 @@ impl Machine {
             gate: Arc::new(Gate::new(name, stream("gate"))),
             drift: Arc::default(),
             failing_calls: Arc::default(),
+            fault_points: Arc::default(),
             seed,
             small_portions,
             boots: AtomicU32::new(0),
@@ -100,7 +105,7 @@ impl Machine {
             clock: Arc::new(SimClock::new(engine.time.clone(), self.drift.clone())),
             net: engine.net,
             disk: Arc::new(self.disk.mount(engine.time.clone())),
-            entropy: Arc::new(SimEntropy::new(entropy, self.small_portions, self.failing_calls.clone())),
+            entropy: Arc::new(SimEntropy::new(entropy, self)),
             spawn: Arc::new(SimSpawn::new(self.gate.clone(), engine.time.clone(), engine.spawn)),
         }
     }

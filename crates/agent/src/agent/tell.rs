@@ -20,7 +20,7 @@ use crate::secret::Secret;
 use crate::state::catalog::{Check, Node};
 use crate::state::session::SERF_HEALTH;
 use crate::state::{Catalog, Command, Registration};
-use crate::world::Instant;
+use crate::world::{FaultPoint, Instant};
 
 /// The service of the servers, which the leader registers.
 pub(super) const CONSUL: &str = "consul";
@@ -158,7 +158,9 @@ impl Batch {
 
     async fn send(&self, agent: &Inner) -> Result<(), SyncError> {
         let token = self.credential.resolve(&agent.tokens);
+        agent.world.fault_point(FaultPoint::SyncWrite).await?;
         let outcome = agent.servers.sync(self.command.clone(), &token).await;
+        agent.world.fault_point(FaultPoint::SyncResult).await?;
         if !matches!(outcome, Err(SyncError::Denied(_))) {
             return outcome;
         }
@@ -332,6 +334,7 @@ pub(super) async fn look(agent: Opaque<Inner>) {
         let token = Credential::AGENT.resolve(&agent.tokens);
         let round = async {
             let view = agent.servers.watch_node(&agent.node.name, index, &token).await;
+            let view = agent.world.fault_point(FaultPoint::SyncComparison).await.map_err(SyncError::from).and(view);
             if matches!(view, Err(SyncError::Denied(_) | SyncError::Refused(_) | SyncError::Failed(Error::Bug(_)))) {
                 agent.change(Local::send_deferred);
             }

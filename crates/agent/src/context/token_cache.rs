@@ -16,7 +16,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::store::AccessError;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
-use crate::world::{Instant, World};
+use crate::world::{FaultPoint, Instant, World};
 
 type Resolved = Result<Resolution>;
 
@@ -165,6 +165,7 @@ impl TokenCache {
         self.world.spawn(async move {
             let resolved = cache.world.timeout(limits::TOKEN_RESOLVE_TIMEOUT, resolving).await;
             let resolved = resolved.unwrap_or_else(|| Err(timed_out()));
+            let resolved = cache.world.fault_point(FaultPoint::TokenResolution).await.and(resolved);
             cache.tables().finish(secret, started, &resolved);
             done.send_replace(Some(resolved));
         });

@@ -24,7 +24,7 @@ use crate::limits;
 use crate::lru::Lru;
 use crate::opaque::{Opaque, WeakOpaque};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
-use crate::world::{Instant, Task};
+use crate::world::{FaultPoint, Instant, Task};
 
 /// Whether the answer was in the cache: `HIT` or `MISS`.
 const X_CACHE: HeaderName = HeaderName::from_static("x-cache");
@@ -335,6 +335,9 @@ async fn read(forwarder: &Forwarder, room: &Arc<Semaphore>, request: Parts) -> K
         Err(error) if error.is::<http_body_util::LengthLimitError>() => return Known::TooLarge,
         Err(error) => return Known::Failed(Err(Error::Retry(format!("the answer of a server was cut off: {error}")))),
     };
+    if let Err(error) = forwarder.world().fault_point(FaultPoint::CacheRefresh).await {
+        return Known::Failed(Err(error));
+    }
     let index = head.headers.get(INDEX).and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or(0);
     let size = u32::try_from(body.len() / 1024 + 1).unwrap_or(u32::MAX);
     let place = head.status.is_success().then(|| room.clone().try_acquire_many_owned(size));

@@ -52,7 +52,7 @@ use crate::opaque::Opaque;
 use crate::rpc::{self, Pool, StreamKind};
 use crate::store::Store;
 use crate::sync::{Mutex, MutexExt};
-use crate::world::{CallFault, Instant, Task, World};
+use crate::world::{CallFault, FaultPoint, Instant, Task, World};
 
 use generation::Generation;
 use health::{Health, Status};
@@ -357,8 +357,9 @@ impl Inner {
         if let Some(CallFault::ResponseDelayed(delay)) = fault {
             world.sleep(delay).await;
         }
+        let is_lost = world.fault_point(FaultPoint::ForwardedResponse).await.is_err();
         match sent {
-            Ok(_) if fault == Some(CallFault::ResponseLost) => lost(false),
+            Ok(_) if is_lost || fault == Some(CallFault::ResponseLost) => lost(false),
             Ok(answer) => Ok(answer.map(Body::new)),
             Err(mut error) => {
                 let undone = error.take_message().is_some() || was_not_read(error.error());

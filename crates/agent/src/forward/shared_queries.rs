@@ -22,7 +22,7 @@ use super::{Content, Forwarder};
 use crate::error::Result;
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
-use crate::world::Instant;
+use crate::world::{FaultPoint, Instant};
 
 /// The waiting queries of this host.
 #[derive(Default)]
@@ -95,7 +95,7 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, head
             // Other rights end a wait without raising the index, so the next group would wait for what has happened.
             let is_early = until.since(forwarder.now()) > until.since(now) / 100 + limits::EARLY_ANSWER;
             rights_changed = is_early && answer.as_ref().is_ok_and(|answer| has_old_index(&head, answer));
-            copies(answer, count).await
+            copies(forwarder.world().fault_point(FaultPoint::SharedQuery).await.and(answer), count).await
         };
         let gone = async {
             for one in &mut group {

@@ -15,6 +15,7 @@ use crate::rpc::StreamKind;
 use crate::state::replica::{Cursor, Dataset, Position, ReplicaChange, Staged, Update};
 use crate::state::{FACTS_VERSION, State};
 use crate::store::ReadOptions;
+use crate::world::FaultPoint;
 
 /// What an attempt to follow the source has achieved.
 #[derive(Default)]
@@ -123,6 +124,7 @@ impl Replica {
             self.check_size(attempt)?;
             batch.extend(updates);
             let Some((position, complete)) = end else { continue };
+            self.node.store.world().fault_point(FaultPoint::ReplicaBatch).await?;
             // The source can have been restored or replaced since it was asked.
             if complete {
                 offer = self.accept(self.ask().await??)?;
@@ -185,6 +187,7 @@ impl Replica {
                 ReplicaChange::Stage { staged: before, updates }
             };
             self.node.change(&self.dataset, change).await?.then_some(()).ok_or_else(outdated)?;
+            self.node.store.world().fault_point(FaultPoint::ReplicaResult).await?;
         }
         Ok(())
     }

@@ -31,7 +31,7 @@ use crate::limits;
 use crate::raft::{Observer, Raft, View};
 use crate::state::{self, Command, SessionRow, Standing, State, Subject, Touched, etcd, zookeeper};
 use crate::sync::MutexExt;
-use crate::world::{Instant, World};
+use crate::world::{FaultPoint, Instant, World};
 
 /// A row that ends unless it is renewed.
 pub(super) trait Leased: Sized + Send + Sync + 'static {
@@ -170,6 +170,7 @@ impl<R: Leased> Lessor<R> {
         if !raft.confirm_renewals().await?.covers(R::SUBJECT, session) {
             raft.confirmed().await?;
         }
+        self.world.stall_point(FaultPoint::Renewal).await;
         let deciding = async {
             loop {
                 let mut decided = pin!(self.decided.notified());
@@ -193,6 +194,7 @@ impl<R: Leased> Lessor<R> {
     /// [`Error::Retry`] if this server does not lead, or if no majority confirms it.
     pub(super) async fn renew_all(&self, raft: &Raft, sessions: &[Uuid]) -> Result<Vec<bool>> {
         let confirmation = raft.confirm_renewals().await?;
+        self.world.stall_point(FaultPoint::Renewal).await;
         let renew = |id| confirmation.covers(R::SUBJECT, id) && matches!(self.step(raft, id).0, Renewal::Granted(_));
         Ok(sessions.iter().copied().map(renew).collect())
     }

@@ -17,6 +17,7 @@ use super::{Raft, View, no_leader, stopped, unknown};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::{Command, LogTime, Response};
+use crate::world::FaultPoint;
 
 /// Answers questions on the leader.
 #[async_trait]
@@ -49,7 +50,8 @@ impl Raft {
                 }
                 None => Err(no_leader().into()),
             };
-            let failed = match asked {
+            let arrived = self.inner.world.fault_point(FaultPoint::LeaderResponse).await;
+            let failed = match arrived.map_err(Failed::lost).and(asked) {
                 Ok(answer) => return Ok(answer),
                 Err(failed) => failed,
             };
@@ -110,11 +112,13 @@ impl Raft {
     /// [`Error::Retry`] if the command was not proposed. [`Error::Unknown`] if another leader decides about it.
     pub async fn propose_in(&self, term: u64, command: Command) -> Result<Response> {
         let inner = &*self.inner;
+        inner.world.fault_point(FaultPoint::LeaderProposal).await?;
         let clock = inner.leadership.borrow().filter(|clock| clock.term == term).ok_or_else(no_leader)?;
         let proposal = inner.seal(clock, None.into(), command)?;
         let (responder, answer) = ProgressResponder::complete_only();
         let write = inner.raft.write(proposal).with_leader(term).responder(responder);
         write.await.map_err(|fatal| stopped(&inner.wal, &fatal))?;
+        inner.world.fault_point(FaultPoint::LeaderProposalResult).await?;
         match answer.await {
             Ok(Ok(written)) => Ok(written.data.into()),
             Ok(Err(_)) => Err(unknown("the leader has changed")),

@@ -23,7 +23,7 @@ use crate::rpc::Call;
 use crate::state::refusal::{EncodedResponse, TypedResponse};
 use crate::state::{Command, GuardedOrigin, ISOLATION_VERSION, Reply, RequestId};
 use crate::sync::MutexExt;
-use crate::world::Instant;
+use crate::world::{FaultPoint, Instant};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Leader {
@@ -241,7 +241,9 @@ impl Carrying<'_> {
             }
             id => id,
         };
-        match leader {
+        let world = &self.raft.inner.world;
+        world.fault_point(FaultPoint::Proposal).await?;
+        let response = match leader {
             Leader::Here => {
                 let outcome = self.raft.propose_here(GuardedOrigin { request: id, ..self.origin }, command).await;
                 outcome.map_err(Failed::answered)
@@ -254,7 +256,9 @@ impl Carrying<'_> {
             }
         }
         .inspect(|_| self.copies += 1)
-        .inspect_err(|failed| self.copies += u32::from(!failed.nothing_was_done))
+        .inspect_err(|failed| self.copies += u32::from(!failed.nothing_was_done))?;
+        world.fault_point(FaultPoint::ProposalResult).await.map_err(Failed::lost)?;
+        Ok(response)
     }
 
     /// The error for the caller. `None` if the write can be tried again.

@@ -53,6 +53,11 @@ pub(super) struct Failed {
 }
 
 impl Failed {
+    /// The call may have been executed, and its response has not arrived.
+    pub(super) fn lost(error: Error) -> Self {
+        Failed { error, nothing_was_done: false, refused: false }
+    }
+
     /// An error that the other server returned.
     pub(super) fn answered(error: Error) -> Self {
         let nothing_was_done = !matches!(error, Error::Unknown(_) | Error::Bug(_));
@@ -88,7 +93,7 @@ impl From<CallError> for Failed {
         match error {
             CallError::Encode(error) => error.into(),
             CallError::Rpc(error) => error.into(),
-            CallError::Decode(error) => Failed { error, nothing_was_done: false, refused: false },
+            CallError::Decode(error) => Failed::lost(error),
         }
     }
 }

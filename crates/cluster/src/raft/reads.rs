@@ -18,7 +18,7 @@ use super::message::{ReadIndex, Target, call};
 use super::view::{Published, View};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::world::World;
+use crate::world::{FaultPoint, World};
 
 pub(super) type Waiting = oneshot::Sender<Result<Round>>;
 
@@ -119,6 +119,7 @@ pub(super) async fn run(raft: Raft, mut waiting: Queue) {
         // The time-out ends a round that waits for a lost majority, so that the next one can begin.
         let round = raft.inner.world.timeout(limits::READ_ROUND, round(&raft)).await;
         let round = round.unwrap_or_else(|| Err(unconfirmed()));
+        let round = raft.inner.world.fault_point(FaultPoint::ReadRound).await.and(round);
         for read in reads.drain(..) {
             // The reader may be gone.
             let _ = read.send(round.clone());

@@ -18,7 +18,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::{Receiver, Sender};
 use crate::state::{State, StoredRow};
-use crate::world::World;
+use crate::world::{FaultPoint, World};
 
 type Snapshot = SnapshotOf<TypeConfig, Arc<State>>;
 
@@ -167,6 +167,7 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     let owner = world.clone();
     let finish = move || loading.into_inner().finish().map(|state| Large::new(&owner, state));
     let state = world.blocking(finish).await.map_err(|e| Error::Retry(e.to_string()))??;
+    world.fault_point(FaultPoint::SnapshotInstall).await?;
     let (turn, raft) = (installing.clone().lock_owned().await, raft.clone());
     // The leader counts the answer like that to any message, and a snapshot does not say whether it wants a lease.
     server.admit_message(&vote, true)?;
@@ -182,6 +183,7 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     });
     let response = installed.await.map_err(|e| Error::Retry(e.to_string()))?;
     let response = response.map_err(|e| Error::Retry(e.to_string()))?;
+    world.fault_point(FaultPoint::SnapshotResult).await?;
     outgoing.send(message::seal(&SnapshotTaken { vote: Ticket::of(&response.vote) })?).await?;
     Ok(outgoing.end().await?)
 }

@@ -15,6 +15,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::refusal::Refusal;
 use crate::state::{Command, GuardedOrigin, Key, Reply, Subject};
+use crate::world::FaultPoint;
 
 impl Store {
     /// Waits in the queue of a lock, and returns the fence. Returns `None` if the session has not got the lock when the
@@ -132,6 +133,7 @@ impl InLine {
                 }
                 return Ok(None);
             }
+            inner.world.stall_point(FaultPoint::LockWait).await;
             wait.changed().await;
         }
     }

@@ -9,6 +9,7 @@ use crate::error::Result;
 use crate::limits;
 use crate::raft::View;
 use crate::state::{Key, State};
+use crate::world::FaultPoint;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Consistency {
@@ -92,6 +93,7 @@ impl Store {
             return Ok(self.answer(evaluate(&look.view.state), &look));
         }
         let world = &self.inner.world;
+        world.stall_point(FaultPoint::QueryRegistration).await;
         let wait = self.inner.watch.wait(scope.clone())?;
         let deadline = world.clock.now() + self.wait_time(options.wait);
         let mut threshold = options.index;
@@ -115,6 +117,7 @@ impl Store {
             // A waiting read must not keep its state, or the rows that change meanwhile could not be freed.
             let consistency = look.consistency;
             drop(look);
+            world.stall_point(FaultPoint::QueryWait).await;
             let left = deadline.since(world.clock.now());
             let over = left.is_zero() || world.timeout(left, wait.changed()).await.is_none();
             // The server may have fallen behind by more than `max_stale` during the wait.

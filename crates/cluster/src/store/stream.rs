@@ -15,7 +15,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::View;
 use crate::state::{Change, Key, KvTable, Subject, history};
-use crate::world::Instant;
+use crate::world::{FaultPoint, Instant};
 
 /// The history no longer reaches back to what was asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -191,6 +191,7 @@ impl Stream {
     /// Waits until there may be an event.
     pub async fn changed(&self) {
         let world = &self.store.inner.world;
+        world.stall_point(FaultPoint::StreamWait).await;
         let left = self.bookmark.since(world.clock.now());
         let _ = world.timeout(left, self.wait.changed()).await;
     }

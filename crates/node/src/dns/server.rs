@@ -29,7 +29,7 @@ use crate::meter::Meter;
 use crate::secret::Secret;
 use crate::serve::{Accepted, Capacity, Port, Ports, Protocol, Reload};
 use crate::wan::Wan;
-use crate::world::{BoxListener, BoxStream, Requester, Socket, World};
+use crate::world::{BoxListener, BoxStream, FaultPoint, Requester, Socket, World};
 
 /// A running DNS server.
 pub(crate) struct Server {
@@ -304,7 +304,10 @@ impl Edge {
                 let caller = self.caller(Secret(token.into()), client);
                 Resolver::new(store, self.wan.as_ref()).resolve(request, &caller).await
             }
-            Backend::Client(carrier) => distant::ask(carrier, request).await,
+            Backend::Client(carrier) => {
+                let reply = distant::ask(carrier, request).await;
+                self.world.fault_point(FaultPoint::DnsResponse).await.and(reply)
+            }
         };
         found.inspect_err(|error| tracing::debug!(%error, "no state to answer DNS from")).ok()
     }

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
+use super::{FaultPoint, InjectedFault};
+
 /// What a simulated network does to one call between nodes. A real network can do all of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CallFault {
@@ -51,6 +53,12 @@ pub trait Entropy: Send + Sync {
     /// The time to add to a long computation. In the real world it takes its own time, and in a simulated one none.
     fn computation_time(&self) -> Duration {
         Duration::ZERO
+    }
+
+    /// What happens to the task that passes this point now. In the real world, nothing.
+    #[doc(hidden)]
+    fn fault_at(&self, _point: FaultPoint) -> Option<InjectedFault> {
+        None
     }
 
     /// A random UUID, version 4.

@@ -10,6 +10,7 @@ mod address;
 mod clock;
 mod disk;
 mod entropy;
+mod fault_point;
 mod limited;
 mod machine;
 mod memory;
@@ -28,6 +29,7 @@ use std::time::Duration;
 pub use clock::{Clock, Instant, Sleep, WallTime};
 pub use disk::{Disk, File, FileType, Lock, OpenMode};
 pub use entropy::{CallFault, Entropy};
+pub use fault_point::{FaultPoint, InjectedFault};
 pub use machine::{Machine, Space, Usage};
 pub use memory::MemoryDisk;
 pub use net::{

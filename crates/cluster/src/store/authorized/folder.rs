@@ -8,6 +8,7 @@ use crate::limits;
 use crate::state::folder::{Commit, Edit, FolderChange, Outcome};
 use crate::state::{Command, Entry, IdempotencyKey, Reply};
 use crate::store::{ReadOptions, WriteError};
+use crate::world::FaultPoint;
 
 impl AuthorizedStore {
     /// Writes a change of any size as one revision, or stores it as a draft.
@@ -36,6 +37,7 @@ impl AuthorizedStore {
                     Reply::Done(true) => has_staged = true,
                     other => return Ok(other),
                 }
+                world.stall_point(FaultPoint::PushPart).await;
             }
             self.write_with_typed(caller, request, FolderChange::Commit(commit).into(), options).await
         };

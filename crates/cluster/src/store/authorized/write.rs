@@ -14,6 +14,7 @@ use crate::state::folder::{Commit, FolderChange};
 use crate::state::txn::{self, Operation};
 use crate::state::{Command, GuardedOrigin, IdempotencyKey, Key, Quota, Reply, Session, State, Subject, etcd};
 use crate::store::{Alive, ReadOptions, WriteError, unlogged};
+use crate::world::FaultPoint;
 
 /// A command that its caller may send. The default is that of a cluster without access control.
 #[derive(Default)]
@@ -197,6 +198,7 @@ impl AuthorizedStore {
             let rewritten = annotated.or(restricted.map(|command| *command));
             let rights = rights.into_iter().chain(index).min();
             let origin = GuardedOrigin::new(request, token, rights);
+            self.0.store.world().stall_point(FaultPoint::AuthorizedWrite).await;
             let revision = match propose(Attempt { origin, rewritten, unlogged }).await {
                 Err(WriteError::RightsChanged(revision)) => revision,
                 done => return done.map_err(WriteError::widen),

@@ -24,6 +24,7 @@ use crate::state::etcd::{
 use crate::state::{Command, Key, State, Subject};
 use crate::store::WriteError;
 use crate::store::{Caller, Consistency, Scope};
+use crate::world::FaultPoint;
 
 /// One call's position in the queue of a lock or an election.
 pub struct Candidate {
@@ -172,6 +173,7 @@ impl EtcdStore {
         ahead: (Key, u64),
     ) -> Result<(), EtcdError> {
         let store = self.store();
+        store.world().stall_point(FaultPoint::EtcdLockWait).await;
         let wait = |key: &Key| store.inner.watch.wait(Scope::Key(Subject::Etcd, key.clone()));
         let (own, other) = (wait(key)?, wait(&ahead.0)?);
         let may = |rights: &Rights| {

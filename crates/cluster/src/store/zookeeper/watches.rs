@@ -20,6 +20,7 @@ use crate::state::zookeeper::{Code, Event, EventKind};
 use crate::state::{Key, Subject};
 use crate::store::{Scope, Store};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
+use crate::world::FaultPoint;
 
 /// Kinds of watches. A connection can have several on one path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -136,6 +137,7 @@ impl WatchTable {
                 self.store.world().sleep(limits::FULL_DISK_RETRY).await;
             };
             while self.advance_if_used() {
+                self.store.world().stall_point(FaultPoint::ZooKeeperWatchWait).await;
                 tokio::select! {
                     biased;
                     () = wait.changed() => {}

@@ -26,7 +26,7 @@ use crate::secret::Secret;
 use crate::sync::{Mutex, MutexExt};
 use crate::tls::ca::Description;
 use crate::tls::issue::KeyPair;
-use crate::world::{Instant, WallTime};
+use crate::world::{FaultPoint, Instant, WallTime};
 
 pub static ROUTES: &[Route] = &[Route {
     method: Method::GET,
@@ -176,6 +176,7 @@ async fn sign(call: &Call, service: &str, index: u64) -> Result<Cached, Failure>
     let request = SignRequest { service: service.into(), public_key: STANDARD.encode(public) };
     let (asked, generation) = (world.clock.now(), call.edge.backend.generation());
     let (_, response) = call.subrequest(Method::POST, SIGN, json::to_vec(&request, json::Style::Compact)).await?;
+    world.fault_point(FaultPoint::LeafCertificate).await?;
     let SignResponse { mut leaf, root_id, roots_index, lifetime } = response;
     // The time, so that the index also rises over a restart of the agent.
     let index = world.clock.wall().0.max(index + 1);
