@@ -27,6 +27,7 @@ macro_rules! situations {
 
 situations! {
     Snapshot "a server catches up by a snapshot", "receiving a snapshot";
+    SlowCatchUp "a snapshot and the log after it pass a slow link";
     JointLeftOver "a leader finishes another's change of the voters", "that another leader began";
     Removal "autopilot removes a dead server", "autopilot a server is removed";
     NewAddress "a server returns at a new address", "a server has a new address";

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::node::Setup;
 use crate::run::{Operations, Report};
 use crate::scene::Scene;
+use crate::world::entropy::Limits;
 
 /// What the seed drew.
 pub fn drawn(engine: &str, scene: &Scene) -> String {
@@ -33,7 +34,7 @@ pub fn drawn(engine: &str, scene: &Scene) -> String {
     timing.extend((scene.jitter > 0).then(|| "tasks run in a shuffled order".into()));
     timing.extend(scene.late.map(|late| format!("new tasks start up to {} ms late", late.as_millis())));
     line("timing", timing.join(", "));
-    let small = if scene.small_portions { "; small batches and caches" } else { "" };
+    let small = if scene.limits != Limits::Real { "; small batches and caches" } else { "" };
     let every = checkpoint_every.as_secs_f64();
     line(
         "storage",

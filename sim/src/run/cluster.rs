@@ -260,6 +260,10 @@ impl Cluster {
             }
             (Switch::Pause, _) => self.nodes[place].machine.gate.set_paused(true),
             (Switch::Resume, _) => self.nodes[place].machine.gate.set_paused(false),
+            (Switch::Throttle(bandwidth), _) => {
+                let others = self.nodes.iter().filter(|node| node.ip != machine);
+                others.for_each(|node| self.wires.throttle(node.ip, machine, bandwidth));
+            }
             (Switch::Isolate, _) => {
                 let fault = Fault::alone(place, self.nodes.len());
                 fault.cuts.iter().for_each(|(from, to)| self.cut(hosts, *from, *to));

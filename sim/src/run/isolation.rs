@@ -64,7 +64,7 @@ fn violation(failures: String) -> String {
 }
 
 /// Waits until no earlier fault can explain a failure. Returns the leader, and a follower and a client agent if there are any.
-async fn settle(calm: &Calm, client: &mut Client) -> Result<Vec<SocketAddr>, String> {
+pub(super) async fn settle(calm: &Calm, client: &mut Client) -> Result<Vec<SocketAddr>, String> {
     let shared = &calm.shared;
     let is_settled = || shared.is_undisturbed_since(trace::now().saturating_sub(AFTERMATH));
     calm.until(RECOVERY, || is_settled().then_some(()).ok_or("the faults do not end".into())).await?;

@@ -5,6 +5,7 @@
 //!
 //! Start with [`run`].
 
+mod catch_up;
 pub mod cluster;
 pub mod engine;
 mod isolation;

@@ -13,7 +13,7 @@ use hyper::Method;
 use quorate::world::{Instant, World};
 use serde::Deserialize;
 
-use super::{isolation, rest, tamper};
+use super::{catch_up, isolation, rest, tamper};
 use crate::event;
 use crate::node::Node;
 use crate::record::views::NodeView;
@@ -55,8 +55,15 @@ const LET_GO: Duration = Duration::from_secs(10);
 /// The audits of these workloads cause faults of their own, which can repair what the storm has left wrong.
 const DISTURBING: [&str; 6] = ["members", "bystanders", "minority", misconfigured::NAME, "backups", datacenters::NAME];
 
+/// Which audits follow those of the workloads.
+#[derive(Clone, Copy)]
+pub struct LastAudits {
+    pub isolation: bool,
+    pub catch_up: bool,
+}
+
 /// Looks until calm has brought all servers together, or should have; then audits what the run left behind.
-pub async fn observe(client: Client, nodes: Vec<Arc<Node>>, workloads: Vec<Arc<dyn Workload>>, audits_isolation: bool) {
+pub async fn observe(client: Client, nodes: Vec<Arc<Node>>, workloads: Vec<Arc<dyn Workload>>, last: LastAudits) {
     let (world, shared) = (&client.world, &client.shared);
     let servers: Vec<Arc<Node>> = nodes.iter().filter(|node| node.is_server()).cloned().collect();
     let mut services = BTreeSet::new();
@@ -66,7 +73,7 @@ pub async fn observe(client: Client, nodes: Vec<Arc<Node>>, workloads: Vec<Arc<d
         () = rest::fill_caches(&client, &mut services) => unreachable!("it goes on until it is dropped"),
     };
     let verdict = match together {
-        Ok(()) => audit(&client, &workloads, &services, audits_isolation).await,
+        Ok(()) => audit(&client, &workloads, &services, last).await,
         apart => apart,
     };
     shared.enter(Phase::Quiet);
@@ -132,7 +139,7 @@ async fn audit(
     client: &Client,
     workloads: &[Arc<dyn Workload>],
     services: &BTreeSet<String>,
-    audits_isolation: bool,
+    last: LastAudits,
 ) -> Result<(), String> {
     let enlisted = client.shared.hosts.iter().filter(|node| node.enlisted());
     let calm = Calm::new(client, enlisted.map(|node| node.http_addr()).collect());
@@ -148,7 +155,10 @@ async fn audit(
     // It repeats no write. The engines do not resend a lost segment, so its connection hangs until a node gives it up.
     client.world.sleep(reconnected.since(client.world.clock.now())).await;
     tamper::run(&calm, services).await?;
-    if audits_isolation { isolation::audit(&calm).await } else { Ok(()) }
+    if last.isolation {
+        isolation::audit(&calm).await?;
+    }
+    if last.catch_up { catch_up::audit(&calm).await } else { Ok(()) }
 }
 
 /// Once all clients have hung up, nodes have nothing left but what they always have: no connection, no wait, no task.

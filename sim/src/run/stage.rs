@@ -13,13 +13,14 @@ use std::time::Duration;
 use quorate::world::World;
 
 use super::cluster::{Cluster, Hosts, Site};
-use super::observer;
+use super::observer::{self, LastAudits};
 use crate::node::Node;
 use crate::record::player::{OBSERVER, OPERATOR, Player};
 use crate::rng::Rng;
 use crate::scene::Scene;
 use crate::workload::registers::Registers;
 use crate::workload::{Client, Phase, Shared, operator};
+use crate::world::entropy::Limits;
 use crate::world::wires::Wires;
 use crate::world::{Machine, hold};
 
@@ -64,7 +65,7 @@ impl Stage {
     /// Sets a scene up on hosts with these addresses, in the order of [`Scene::hosts`].
     pub fn set(mut scene: Scene, ips: &[IpAddr]) -> Self {
         let registers = scene.find::<Registers>().map(|registers| registers.names()).unwrap_or_default();
-        let machine = |name: &str| Machine::new(scene.seed, name, scene.small_portions);
+        let machine = |name: &str| Machine::new(scene.seed, name, scene.limits);
         let machines: Vec<Arc<Machine>> = scene.hosts()[..scene.nodes()].iter().map(|name| machine(name)).collect();
         // Up to ρ = 1 % either way.
         let drift = |machine: &Machine| {
@@ -120,7 +121,7 @@ impl Stage {
         let (seed, workload, workloads) =
             (self.scene.seed, self.scene.workload_of(player), self.scene.workloads.clone());
         let (machine, shared, nodes) = (machine.clone(), self.shared.clone(), self.nodes.clone());
-        let audits_isolation = self.scene.audits_isolation;
+        let last = LastAudits { isolation: self.scene.audits_isolation, catch_up: self.scene.limits == Limits::Scaled };
         Box::new(move |world| {
             let rng = Rng::named(seed, &format!("{player}/choices"));
             let client = Client::new(player, world, machine, shared.clone(), rng);
@@ -128,7 +129,7 @@ impl Stage {
                 match (workload, player.role) {
                     (Some(workload), _) => shared.until_quiet(workload.has_servers(), workload.play(client)).await,
                     (None, OPERATOR) => shared.until_quiet(false, operator::run(client, nodes)).await,
-                    (None, OBSERVER) => observer::observe(client, nodes, workloads, audits_isolation).await,
+                    (None, OBSERVER) => observer::observe(client, nodes, workloads, last).await,
                     (None, role) => unreachable!("{role} is of no workload"),
                 }
             })

@@ -8,6 +8,7 @@ use quorate::world::FaultPoint;
 use super::Scene;
 use crate::nemesis::{Fault, Planned};
 use crate::rng::Rng;
+use crate::world::entropy::Limits;
 
 /// The name of the feature.
 pub const FEATURE: &str = "fault-points";
@@ -40,7 +41,7 @@ fn can_pass(scene: &Scene, point: FaultPoint) -> bool {
         FaultPoint::ReplicaBatch | FaultPoint::ReplicaResult => scene.setup.federated,
         FaultPoint::EtcdLockWait => scene.setup.etcd,
         FaultPoint::ZooKeeperWatchWait => scene.setup.zookeeper,
-        FaultPoint::PushPart => scene.small_portions,
+        FaultPoint::PushPart => scene.limits == Limits::Tiny,
         _ => true,
     }
 }

@@ -10,7 +10,12 @@ use crate::node::{Autopilot, Timeouts};
 use crate::rng::Rng;
 use crate::workload::datacenters::Datacenters;
 use crate::workload::majority::Majority;
+use crate::workload::registers::Registers;
 use crate::workload::{misconfigured, quota};
+use crate::world::entropy::Limits;
+
+/// The feature whose runs end with `run/catch_up.rs`.
+pub const SLOW_FOLLOWER: &str = "slow-follower";
 
 /// Something that a cluster has or has not.
 #[derive(Debug)]
@@ -49,6 +54,7 @@ pub const FEATURES: &[Feature] = &[
     row(quota::NAME, 20, "the storage quota is full for a while", |scene, _| scene.setup.fills_quota = true),
     row(misconfigured::NAME, 25, "with acl, a server joins or restarts without it in its file", misconfigure),
     row(fault_points::FEATURE, 70, "a few retries, hand-overs or steps of a sync often fail or stall", |_, _| {}),
+    row(SLOW_FOLLOWER, 20, "the log is small, and at last a follower must catch up over a slow link", slow_follower),
     row(lasting::FEATURE, 33, "faults outside a majority never end, and this majority must serve", lasting::enable),
     row(lasting::IDLE, 12, "with lasting-faults, most clients stay away", |scene, _| {
         scene.the::<Majority>().set_idle()
@@ -87,6 +93,15 @@ fn agents(scene: &mut Scene, rng: &mut Rng) {
     // A scenario may have its own number.
     if scene.agents == 0 {
         scene.agents = *rng.pick(&[1, 2, 2, 3, 3, 4]);
+    }
+}
+
+/// The majority must do without the follower, and large values would fill the small log.
+fn slow_follower(scene: &mut Scene, _: &mut Rng) {
+    if scene.founders >= 3 && scene.the::<Registers>().padding == 0 {
+        scene.limits = Limits::Scaled;
+        // More entries would spare the follower its snapshot.
+        scene.setup.trailing = scene.setup.trailing.min(5);
     }
 }
 

@@ -9,6 +9,7 @@ use crate::nemesis::{Fault, Kind, Planned, ROUND_TRIP};
 use crate::rng::Rng;
 use crate::workload::majority::{BOUND, Majority};
 use crate::workload::quota::Quota;
+use crate::world::entropy::Limits;
 
 /// The name of the feature.
 pub const FEATURE: &str = "lasting-faults";
@@ -27,7 +28,7 @@ pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
     let from = Duration::from_millis(rng.between(6_000, 10_000));
     let agent = (scene.servers()..scene.nodes()).next().filter(|_| scene.features.contains(&"agents"));
     let nodes = (0..scene.founders).filter(|place| !faulty.contains(place)).chain(agent).collect();
-    let is_small = scene.small_portions;
+    let is_small = scene.limits != Limits::Real;
     scene.the::<Majority>().set(nodes, faulty, from, is_small);
     // Every write to the majority must succeed.
     scene.the::<Quota>().in_storm = false;
@@ -100,7 +101,7 @@ impl Lasting {
     /// In some runs all servers are far apart, also those of the majority.
     fn add_distance(&mut self, scene: &Scene) {
         // With small portions, too few entries would be under way.
-        if scene.small_portions || !self.rng.chance(500) {
+        if scene.limits != Limits::Real || !self.rng.chance(500) {
             return;
         }
         let most = (ROUND_TRIP / 2).saturating_sub(scene.latency + scene.tick).as_millis() as u64;

@@ -28,6 +28,7 @@ use crate::record::player::{OBSERVER, OPERATOR, Player};
 use crate::rng::Rng;
 use crate::workload::registers::Registers;
 use crate::workload::{WORKLOADS, Workload, datacenters, majority, misconfigured, quota};
+use crate::world::entropy::Limits;
 
 /// Cluster sizes, as often as they are to be drawn.
 const DRAWN_NODES: &[usize] = &[1, 3, 3, 5];
@@ -144,8 +145,8 @@ pub struct Scene {
     pub jitter: u64,
     /// How long half of the servers' new tasks may wait before they begin.
     pub late: Option<Duration>,
-    /// Whether the batches, chunks, windows and caches of the nodes are small.
-    pub small_portions: bool,
+    /// How large the limits of the nodes are.
+    pub limits: Limits,
     /// What goes wrong.
     pub draw: Draw,
     /// What the clients do, in the order of the cast.
@@ -202,7 +203,7 @@ impl Scene {
             latency: Duration::from_millis(rng.between(2, 25)),
             jitter: if rng.chance(500) { rng.below(300) } else { 0 },
             late: None,
-            small_portions: Rng::named(seed, "portions").chance(300),
+            limits: if Rng::named(seed, "portions").chance(300) { Limits::Tiny } else { Limits::Real },
             draw: Draw::default(),
             workloads: WORKLOADS.iter().map(|draw| draw(seed)).collect(),
             most: options.most,
@@ -231,7 +232,9 @@ impl Scene {
             self.the::<Registers>().pause = Duration::from_millis(pause);
         }
         // Large values reach the real bounds, and would take too long in small portions.
-        self.small_portions &= self.the::<Registers>().padding == 0;
+        if self.the::<Registers>().padding > 0 {
+            self.limits = Limits::Real;
+        }
     }
 
     fn enable_features(&mut self, options: &Options) {
@@ -248,6 +251,9 @@ impl Scene {
         }
         if !self.features.contains(&lasting::FEATURE) {
             self.features.retain(|name| *name != lasting::IDLE);
+        }
+        if self.limits != Limits::Scaled {
+            self.features.retain(|name| *name != features::SLOW_FOLLOWER);
         }
         if self.scenario.is_some_and(|scenario| scenario.faults.is_empty()) {
             self.features.retain(|name| *name != fault_points::FEATURE);

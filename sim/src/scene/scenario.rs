@@ -24,6 +24,7 @@ use crate::workload::rights::Rights;
 use crate::workload::services::Services;
 use crate::workload::watchers::Watchers;
 use crate::workload::zookeeper::{self, ZooKeeper};
+use crate::world::entropy::Limits;
 
 /// A kind of run.
 #[derive(Debug)]
@@ -694,7 +695,7 @@ pub const SCENARIOS: &[Scenario] = &[
             (registers.abandons, registers.hurry) = (1000, Duration::from_secs(1));
             (registers.reads, registers.waits, registers.pairs, registers.machines) = (800, 0, 0, 0);
             (scene.sites, scene.headquarters, scene.spare) = (1, false, 0);
-            scene.small_portions = false;
+            scene.limits = Limits::Real;
             // A message to a host whose turn in a step is still to come arrives in the same step: as many operations with half
             // the steps. The receiver's clock may then be behind the sender's by a step, which no client of this scenario can
             // tell: all of them are on one host.

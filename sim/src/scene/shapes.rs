@@ -10,6 +10,7 @@ use crate::workload::members::Members;
 use crate::workload::readers::Readers;
 use crate::workload::registers::Registers;
 use crate::workload::services::Services;
+use crate::world::entropy::Limits;
 
 /// So many nodes gossip, on a few hosts: an engine looks at each pair of hosts in every step.
 pub fn crowd(scene: &mut Scene, nodes: u32) {
@@ -27,7 +28,7 @@ pub fn real_processes(scene: &mut Scene) {
     scene.the::<Registers>().padding = 0;
     scene.the::<Counters>().clients = 3;
     scene.the::<Readers>().clients = 2;
-    scene.small_portions = false;
+    scene.limits = Limits::Real;
     scene.the::<Services>().programs = 2;
     // fjall needs more time for a checkpoint than the simulated store.
     scene.setup.checkpoint_every = scene.setup.checkpoint_every.max(Duration::from_secs(1));

@@ -46,6 +46,8 @@ pub enum Switch {
     Isolate,
     /// They arrive again.
     Reconnect,
+    /// Its links from the other nodes carry so many bytes a second, or any number again.
+    Throttle(Option<u64>),
 }
 
 impl Switch {
@@ -59,6 +61,8 @@ impl Switch {
             Switch::Resume => "resumes",
             Switch::Isolate => "is cut off",
             Switch::Reconnect => "is connected again",
+            Switch::Throttle(Some(_)) => "gets slow links",
+            Switch::Throttle(None) => "gets fast links again",
         }
     }
 }

@@ -11,10 +11,22 @@ use super::{Machine, hold};
 use crate::rng::Rng;
 use crate::{event, reached, trace};
 
+/// The size of the log, and of the batches, chunks, windows and caches of the nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Limits {
+    /// As in production.
+    Real,
+    /// 64 times smaller, but at least 16. So they keep their proportions, and a link stays busy.
+    Scaled,
+    /// Up to their square root, which suits counts and bytes alike: 64 messages become 1 to 8, and 1 MiB becomes 128 to
+    /// 1,024 bytes.
+    Tiny,
+}
+
 /// See the module.
 pub struct SimEntropy {
     rng: Mutex<Rng>,
-    small_portions: bool,
+    limits: Limits,
     /// Of a thousand.
     failing_calls: Arc<AtomicU64>,
     fault_points: Arc<FaultPoints>,
@@ -25,7 +37,7 @@ impl SimEntropy {
     pub fn new(rng: Rng, machine: &Machine) -> Self {
         SimEntropy {
             rng: Mutex::new(rng),
-            small_portions: machine.small_portions,
+            limits: machine.limits,
             failing_calls: machine.failing_calls.clone(),
             fault_points: machine.fault_points.clone(),
         }
@@ -53,7 +65,7 @@ impl Entropy for SimEntropy {
     }
 
     fn computation_time(&self) -> Duration {
-        if self.small_portions { hold(&self.rng).within(Duration::from_millis(60)) } else { Duration::ZERO }
+        if self.limits == Limits::Tiny { hold(&self.rng).within(Duration::from_millis(60)) } else { Duration::ZERO }
     }
 
     fn fault_at(&self, point: FaultPoint) -> Option<InjectedFault> {
@@ -63,9 +75,12 @@ impl Entropy for SimEntropy {
         Some(fault)
     }
 
-    /// The square root suits counts and bytes alike: 64 messages become 1 to 8, and 1 MiB becomes 128 to 1,024 bytes.
     fn portion(&self, most: usize) -> usize {
         let root = most.isqrt() as u64;
-        if self.small_portions { hold(&self.rng).between(root.div_ceil(8), root) as usize } else { most }
+        match self.limits {
+            Limits::Real => most,
+            Limits::Scaled => (most / 64).max(16).min(most),
+            Limits::Tiny => hold(&self.rng).between(root.div_ceil(8), root) as usize,
+        }
     }
 }

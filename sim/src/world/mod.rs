@@ -23,7 +23,7 @@ pub(crate) use quorate_testkit::hold;
 use self::checkpoint::{Platter, Step};
 use self::clock::{Drift, SimClock};
 use self::disk::SimDisk;
-use self::entropy::SimEntropy;
+use self::entropy::{Limits, SimEntropy};
 use self::fault_points::FaultPoints;
 use self::primitives::Primitives;
 use self::spawn::{Gate, SimSpawn};
@@ -48,7 +48,7 @@ pub struct Machine {
     /// Those that are turned on.
     pub fault_points: Arc<FaultPoints>,
     seed: u64,
-    small_portions: bool,
+    limits: Limits,
     boots: AtomicU32,
 }
 
@@ -60,7 +60,7 @@ pub struct Image {
 
 impl Machine {
     /// A new machine with an empty disk.
-    pub fn new(seed: u64, name: &str, small_portions: bool) -> Arc<Self> {
+    pub fn new(seed: u64, name: &str, limits: Limits) -> Arc<Self> {
         let stream = |part: &str| Rng::named(seed, &format!("{name}/{part}"));
         Arc::new(Machine {
             name: name.into(),
@@ -71,7 +71,7 @@ impl Machine {
             failing_calls: Arc::default(),
             fault_points: Arc::default(),
             seed,
-            small_portions,
+            limits,
             boots: AtomicU32::new(0),
         })
     }

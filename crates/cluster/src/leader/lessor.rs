@@ -236,6 +236,7 @@ impl<R: Leased> Lessor<R> {
 
     /// Proposes the end of every session whose lease runs out. Never returns.
     async fn expire(&self, raft: &Raft) {
+        let in_flight = self.world.entropy.portion(limits::EXPIRIES_IN_FLIGHT);
         let mut proposed = FuturesUnordered::new();
         // No renewal from before this moment waits for the state.
         let mut drained = Instant::default();
@@ -246,7 +247,7 @@ impl<R: Leased> Lessor<R> {
                 drained = now;
             }
             let writable = raft.is_writable();
-            let room = if writable { limits::EXPIRIES_IN_FLIGHT - proposed.len() } else { 0 };
+            let room = if writable { in_flight - proposed.len() } else { 0 };
             let (expired, next) = {
                 let mut leases = self.hold();
                 (leases.expire(drained, room), leases.next())
