@@ -46,6 +46,8 @@ pub struct Setup {
     pub trailing: u64,
     /// `history.revisions`
     pub history: u64,
+    /// Whether `limits.memory` has its lowest value, and with it all budgets.
+    pub least_memory: bool,
     /// Whether they answer DNS, and if so, whether they ask the leader first.
     pub names: Option<bool>,
     /// `encrypt`: whether they have a key, and encrypt what they say to each other.
@@ -153,6 +155,9 @@ impl Node {
             set("raft_trailing_logs", json!(self.setup.trailing)),
             set("history.revisions", json!(self.setup.history)),
         ];
+        if self.setup.least_memory {
+            scalars.push(set("limits.memory", json!(limits::MIN_MEMORY)));
+        }
         if self.is_read_replica() {
             scalars.push(set("read_replica", json!(true)));
         }

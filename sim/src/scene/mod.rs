@@ -255,8 +255,11 @@ impl Scene {
         if self.limits != Limits::Scaled {
             self.features.retain(|name| *name != features::SLOW_FOLLOWER);
         }
+        // Without faults, the model sends the largest requests, and nothing excuses a failure.
         if self.scenario.is_some_and(|scenario| scenario.faults.is_empty()) {
             self.features.retain(|name| *name != fault_points::FEATURE);
+        } else {
+            self.setup.least_memory = self.limits != Limits::Real;
         }
     }
 
