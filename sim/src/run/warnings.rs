@@ -1,5 +1,5 @@
-//! Judges the warnings and errors in the logs of the nodes: no request meets a bug, and autopilot removes no server
-//! without a cause (N6).
+//! Judges the warnings and errors in the logs of the nodes: no request meets a bug, no view gets a wrong delta, and
+//! autopilot removes no server without a cause (N6).
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use crate::workload::Shared;
 /// Looks at the lines since the last call.
 pub fn judge(shared: &Shared, now: Duration) {
     for (host, line) in trace::take_warnings() {
-        if line.contains("because of a bug") {
+        // A view that fails forwards its queries, so no client would notice.
+        if line.contains("because of a bug") || line.contains("a view has failed") {
             shared.contradict("bug", format!("{host} logs: {line}"));
         }
         for node in shared.hosts.iter().filter(|node| line.contains(&format!("name {} is taken", node.machine.name))) {

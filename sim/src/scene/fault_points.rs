@@ -35,13 +35,15 @@ fn can_pass(scene: &Scene, point: FaultPoint) -> bool {
         FaultPoint::ForwardedResponse
         | FaultPoint::CacheRefresh
         | FaultPoint::SharedQuery
+        | FaultPoint::Subscription
+        | FaultPoint::ViewPoll
         | FaultPoint::TokenResolution
         | FaultPoint::DnsResponse => scene.agents > 0,
         FaultPoint::SnapshotInstall | FaultPoint::SnapshotResult => scene.servers() > 1,
         FaultPoint::ReplicaBatch | FaultPoint::ReplicaResult => scene.setup.federated,
         FaultPoint::EtcdLockWait => scene.setup.etcd,
         FaultPoint::ZooKeeperWatchWait => scene.setup.zookeeper,
-        FaultPoint::PushPart => scene.limits == Limits::Tiny,
+        FaultPoint::PushPart | FaultPoint::HeavyEntry => scene.limits == Limits::Tiny,
         _ => true,
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
-use crate::world::{Instant, World};
+use crate::world::{FaultPoint, Instant, World};
 
 /// Runs the heavy steps of the state machine, one at a time.
 pub(super) struct Offload {
@@ -35,6 +35,7 @@ impl Offload {
         if !simulated.is_zero() {
             world.sleep(simulated).await;
         }
+        world.stall_point(FaultPoint::HeavyEntry).await;
         let result = world.blocking(step).await;
         let total = self.busy_time();
         *self.busy.locked() = Busy { total, since: None };

@@ -56,6 +56,8 @@ fault_points! {
     LeaderProposalResult: LoseResult,
     /// The response to a request for the leader, such as a renewal, comes back.
     LeaderResponse: LoseResult,
+    /// An entry that changes many rows is applied beside raft's thread.
+    HeavyEntry: Stall,
     /// A majority has confirmed the leader, which has not renewed the lease yet.
     Renewal: Stall,
     /// The result of a read-index round goes to the reads that share it.
@@ -84,6 +86,12 @@ fault_points! {
     CacheRefresh: Fail,
     /// A response goes to the equal blocking queries that share it.
     SharedQuery: Fail,
+    /// A read is authorized, and has not got the list that it shares with others.
+    SharedList: Stall,
+    /// A server looks up the subscription of a poll. It fails as if it had forgotten it.
+    Subscription: Fail,
+    /// The deltas for a view arrive at a client agent.
+    ViewPoll: Fail,
     /// The rights of a token go into the cache of a client agent.
     TokenResolution: Fail,
     /// A server's response to a DNS question arrives.

@@ -64,7 +64,7 @@ impl EtcdStore {
     /// The caller has lost the right to the range.
     pub fn advance(&self, caller: &Caller, watch: &mut Watch, state: &State) -> Result<Batch, AccessError> {
         self.permit(caller, state, |rights| rights.demand_range(&watch.range, Access::Read))?;
-        Ok(watch.advance(state.etcd()))
+        Ok(watch.advance(state.etcd(), self.store().world().entropy.portion(limits::ETCD_WATCH_SCAN)))
     }
 }
 
@@ -82,7 +82,8 @@ impl Watch {
         self.start > revision + 1
     }
 
-    fn advance(&mut self, keys: &KeySpace) -> Batch {
+    /// Stops at the end of the revision in which it has seen `scan` changes.
+    fn advance(&mut self, keys: &KeySpace, scan: usize) -> Batch {
         // Only a new watch notices a compaction of what the history still has.
         let compacted = if std::mem::replace(&mut self.has_started, true) { 0 } else { keys.compacted() };
         // So a compaction does not end a watch that has missed nothing.
@@ -100,7 +101,7 @@ impl Watch {
         let unannounced = unannounced.into_iter().flat_map(|after| keys.history().after(after));
         let (mut events, mut bytes) = (Vec::new(), 0);
         for (seen, event) in announced.chain(unannounced).enumerate() {
-            let is_full = seen >= limits::ETCD_WATCH_SCAN || bytes >= limits::ETCD_WATCH_BYTES;
+            let is_full = seen >= scan || bytes >= limits::ETCD_WATCH_BYTES;
             if is_full && event.revision > self.position {
                 self.wait.wake();
                 return Batch::Events { events, is_complete: false };
@@ -145,7 +146,7 @@ mod tests {
                 index.published(&Arc::new(view), Some(&touched));
             }
         }
-        let Batch::Events { events, is_complete: true } = watch.advance(state.etcd()) else {
+        let Batch::Events { events, is_complete: true } = watch.advance(state.etcd(), limits::ETCD_WATCH_SCAN) else {
             panic!("it needs two turns")
         };
         assert_eq!(Vec::from_iter(events.iter().map(|event| event.revision)), [2, state.etcd().revision()]);

@@ -23,6 +23,7 @@ use crate::limits;
 use crate::lru::Lru;
 use crate::state::{Key, State};
 use crate::sync::{Mutex, MutexExt};
+use crate::world::FaultPoint;
 
 type ListKey = (String, Visibility);
 
@@ -137,6 +138,7 @@ impl ListQuery {
 
     async fn lock<'a>(&self, call: &'a ServerCall, rights: &Rights) -> Result<Locked<'a>, Error> {
         let key = (target(&call.head.uri, NOT_SELECTING), self.table.visibility(rights));
+        call.edge.world.stall_point(FaultPoint::SharedList).await;
         call.edge.world.timeout(limits::OFFLOAD_WAIT * 2, call.edge.lists.lock(key)).await.ok_or_else(offload::busy)
     }
 

@@ -26,7 +26,7 @@ use crate::lru::Lru;
 use crate::state::{ISOLATION_VERSION, State};
 use crate::store::{Answer, Caller, CallerGroup, Found, ReadOptions};
 use crate::sync::{Mutex, MutexExt};
-use crate::world::Instant;
+use crate::world::{FaultPoint, Instant};
 
 type Shared = Arc<AsyncMutex<Subscription>>;
 
@@ -78,6 +78,7 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
     let request =
         request.ok_or_else(|| Failure::bad_request("Invalid X-Quorate-Poll: only agents send this header"))?;
     let known = call.edge.subscriptions.get(&(request.subscription, call.head.uri.path().into()));
+    let known = call.edge.world.fault_point(FaultPoint::Subscription).await.ok().and(known);
     let new_subscription = known.is_none().then(|| NewSubscription {
         id: call.edge.world.entropy.uuid(),
         default_wait: store.query_time(None),

@@ -30,7 +30,7 @@ use crate::store::ReadOptions;
 use crate::sync::{Mutex, MutexExt};
 use crate::telemetry::metrics::Metric;
 use crate::telemetry::metrics::Value::{Counter, Gauge};
-use crate::world::{Instant, World};
+use crate::world::{FaultPoint, Instant, World};
 
 /// The routes whose handlers define a [`ListQuery`](super::ListQuery).
 const ROUTES: [&str; 6] = [
@@ -313,6 +313,7 @@ impl Poller {
             });
         }
         let body = body.await?;
+        self.world.fault_point(FaultPoint::ViewPoll).await.map_err(|_| PollError::Interrupted)?;
         self.views.received_bytes.fetch_add(body.len() as u64, Relaxed);
         Ok((head.headers, postcard::from_bytes(&body).map_err(|_| InvalidDelta)?))
     }
