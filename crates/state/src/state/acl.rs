@@ -14,7 +14,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -24,6 +23,7 @@ pub use login::{AuthMethod, BindingRule, Indexed};
 
 use super::catalog::node_key;
 use super::footprint::Collections;
+use super::index::{OrdMap, OrdSet};
 use super::lifecycle::Restoring;
 use super::refusal::{Entity, Field, Refusal, Result};
 use super::session::key_of;

@@ -7,9 +7,9 @@
 
 use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
+use super::index::{OrdMap, OrdSet};
 use super::refusal::{Refusal, Result, Unmet};
 use super::table::{self, Row, Table};
 use super::{Key, Step, Subject};
@@ -261,7 +261,7 @@ impl ConfigTable {
     /// Checks what a change of this entry can have broken.
     fn check_requirements(&self, kind: &str, name: &str) -> Result<()> {
         let changed = key(kind, name);
-        for (own, requirements) in &self.requirements {
+        for (own, requirements) in self.requirements.iter() {
             let is_affected = |requirement: &&Requirement| match requirement {
                 _ if *own == changed => true,
                 Requirement::Http { service } => kind == PROXY_DEFAULTS || (kind, name) == (SERVICE_DEFAULTS, service),

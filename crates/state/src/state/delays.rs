@@ -5,10 +5,10 @@
 //! delay. A restored backup delays every lock that was held, for as long as its session could live. The row with
 //! the empty key, which is no lock, delays all locks (`recovery.rs`).
 
-use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 
 use super::digest::RowHash;
+use super::index::OrdSet;
 use super::table::{self, Row, Table};
 use super::{Key, LogTime};
 use crate::codec::stored;

@@ -40,6 +40,13 @@ impl From<&[u8]> for Key {
     }
 }
 
+/// The empty key, which is the least one.
+impl Default for Key {
+    fn default() -> Self {
+        "".into()
+    }
+}
+
 impl From<&str> for Key {
     fn from(text: &str) -> Self {
         text.as_bytes().into()

@@ -6,13 +6,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::digest::RowHash;
 use super::folder::Tracking;
 use super::history::{Bounds, History};
+use super::index::OrdSet;
 use super::refusal::{Refusal, Result};
 use super::table::{self, Row, Rows, Table};
 use super::tombstones::Tombstones;

@@ -27,6 +27,8 @@ pub mod folder;
 mod footprint;
 mod guard;
 pub mod history;
+#[doc(hidden)]
+pub mod index;
 mod invariants;
 mod key;
 mod kv;

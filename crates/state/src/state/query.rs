@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::catalog::node_key;
+use super::index::{OrdMap, OrdSet};
 use super::lifecycle::Restoring;
 use super::refusal::{Refusal, Result};
 use super::session::key_of;

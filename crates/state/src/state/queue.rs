@@ -10,11 +10,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::digest::RowHash;
+use super::index::OrdSet;
 use super::refusal::{Refusal, Result};
 use super::table::{self, Row, Table};
 use super::{Key, LogTime, Reply, State, Step, Subject};

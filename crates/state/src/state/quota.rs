@@ -3,10 +3,10 @@
 //! The count is part of the state. So it is the same on all servers, and it survives restarts. The limit comes with the
 //! command, because servers can have different configurations. A session without a quota is not counted.
 
-use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::index::OrdMap;
 use super::refusal::{Refusal, Result};
 use super::session::{Session, key_of};
 use super::table::{self, Row, Table};

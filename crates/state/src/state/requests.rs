@@ -28,11 +28,11 @@
 
 mod responses;
 
-use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use self::responses::Responses;
 use super::digest::RowHash;
+use super::index::OrdMap;
 use super::refusal::{EncodedResponse, Refusal, TypedResponse};
 use super::table::{self, Row, Table};
 use super::{GROWN, Guard, ISOLATION_VERSION, Key, LogTime, Reply, RequestId, Response, State};

@@ -11,12 +11,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::catalog::Status;
 use super::footprint::Collections;
+use super::index::OrdSet;
 use super::quota::Owners;
 use super::refusal::{Refusal, Result};
 use super::table::{self, Row, Table};

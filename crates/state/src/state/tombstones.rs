@@ -5,10 +5,10 @@
 //! tombstone is removed, the floor rises to its revision. No list answers an index below the floor. So indexes do not
 //! go back even when tombstones are gone.
 
-use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 
 use super::digest::RowHash;
+use super::index::OrdSet;
 use super::table::{self, Row, Table};
 use super::{Key, LogTime};
 use crate::codec::stored;

@@ -14,7 +14,6 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -25,6 +24,7 @@ use crate::api::catalog::Mesh;
 use crate::api::sidecar::PROXY;
 use crate::codec::{Grown, Stored};
 use crate::coordinate::Coordinate;
+use crate::state::index::{OrdMap, OrdSet};
 
 /// The status of a check. The best is the smallest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]

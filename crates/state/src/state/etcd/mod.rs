@@ -19,7 +19,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -33,6 +32,7 @@ use crate::limits::{
     DUE_ETCD_CHANGES, ETCD_COMPACTION_GRACE, ETCD_HISTORY_BYTES, MAX_ETCD_KEY, MAX_ETCD_NESTED_OPERATIONS,
     MAX_ETCD_OPERATIONS, MAX_ETCD_REQUEST, MAX_ETCD_TTL, MAX_ETCD_URL, MAX_REVISION,
 };
+use crate::state::index::OrdSet;
 use crate::state::refusal::{self, InvalidEtcdKey, Result};
 
 pub use execute::{Executed, OpResult};

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 
 use super::{Tracking, row};
 use crate::limits::{DUE_KEYS, EXPIRY_TICK};
+use crate::state::index::OrdSet;
 use crate::state::lifecycle::Restoring;
 use crate::state::table::Table;
 use crate::state::{Key, LogTime, State, Step};

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use super::{check_name, row, row_key, split};
 use crate::limits::{DUE_KEYS, MAX_NAME, MAX_REPORT_ERROR, MAX_REPORTS, REPORT_TTL, REPORTS_PER_CLIENT};
+use crate::state::index::{OrdMap, OrdSet};
 use crate::state::kv::check_length;
 use crate::state::refusal::{Entity, Refusal, Result};
 use crate::state::table::Table;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::row;
 use crate::limits::{MAX_RULES, MAX_SCHEMA, MAX_VERSION_GAPS, MAX_VERSIONS};
+use crate::state::index::OrdMap;
 use crate::state::kv::check_length;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::revocations::rule_key;

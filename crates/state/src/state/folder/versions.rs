@@ -5,13 +5,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 
 use super::{Stamp, Tracking, count, escaped, number_of, row_key, split};
 use crate::codec::stored;
 use crate::limits::VERSIONS_AT_ONCE;
 use crate::state::digest::RowHash;
+use crate::state::index::OrdSet;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{self, Row, Table};
 use crate::state::{FACTS_VERSION, ISOLATION_VERSION, Key, KvRow, State, Step, Subject};

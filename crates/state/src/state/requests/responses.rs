@@ -3,10 +3,10 @@
 //! The key of a row is the incarnation, the sequence, and then the fingerprint and the token of the [`Guard`], as far as it has
 //! them. The sequence is big-endian, so that the order of the keys is the order of the numbers.
 
-use imbl::OrdSet;
 use uuid::Uuid;
 
 use crate::limits::{MAX_ANSWER_BYTES, SMALL_ANSWER};
+use crate::state::index::OrdSet;
 use crate::state::refusal::{EncodedResponse, TypedResponse};
 use crate::state::table::Table;
 use crate::state::{Guard, ISOLATION_VERSION, Key, Reply, RequestId};

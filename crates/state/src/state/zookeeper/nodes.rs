@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use imbl::OrdSet;
 
 use super::{Acl, Grant, Permission, Znode, path};
+use crate::state::index::OrdSet;
 use crate::state::table::Table;
 use crate::state::{Key, LogTime};
 

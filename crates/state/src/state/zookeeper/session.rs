@@ -6,13 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Namespace, Outcome, path};
 use crate::codec::stored;
 use crate::limits::{MAX_NAME, MAX_ZOOKEEPER_TIMEOUT};
+use crate::state::index::OrdMap;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Row, Table, id};
 use crate::state::{Key, Quota, Step, Subject};

@@ -1,0 +1,106 @@
+//! The persistent maps and sets for indexes: imbl's, with iterators that count their [visits].
+//!
+//! An index is derived from rows. It is built again when they are loaded, and no digest covers it.
+
+use std::borrow::Borrow;
+use std::ops::{Deref, DerefMut, RangeBounds};
+
+use imbl::shared_ptr::DefaultSharedPtr;
+use imbl::{ordmap, ordset};
+use quorate_base::visits;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OrdMap<K: Ord, V>(imbl::OrdMap<K, V>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OrdSet<T: Ord>(imbl::OrdSet<T>);
+
+/// All methods that do not iterate are imbl's.
+macro_rules! wrapper {
+    ($name:ident<$key:ident $(, $value:ident)?>) => {
+        impl<$key: Ord $(, $value)?> Default for $name<$key $(, $value)?> {
+            fn default() -> Self {
+                $name(imbl::$name::new())
+            }
+        }
+
+        impl<$key: Ord $(, $value)?> Deref for $name<$key $(, $value)?> {
+            type Target = imbl::$name<$key $(, $value)?>;
+
+            fn deref(&self) -> &Self::Target {
+                &self.0
+            }
+        }
+
+        impl<$key: Ord $(, $value)?> DerefMut for $name<$key $(, $value)?> {
+            fn deref_mut(&mut self) -> &mut Self::Target {
+                &mut self.0
+            }
+        }
+    };
+}
+
+wrapper!(OrdMap<K, V>);
+wrapper!(OrdSet<T>);
+
+impl<K: Ord, V> OrdMap<K, V> {
+    pub fn iter(&self) -> Counted<ordmap::Iter<'_, K, V, DefaultSharedPtr>> {
+        Counted(self.0.iter())
+    }
+
+    pub fn keys(&self) -> impl DoubleEndedIterator<Item = &K> {
+        self.iter().map(|(key, _)| key)
+    }
+
+    pub fn values(&self) -> impl DoubleEndedIterator<Item = &V> {
+        self.iter().map(|(_, value)| value)
+    }
+
+    pub fn range<R, Q>(&self, range: R) -> Counted<ordmap::RangedIter<'_, K, V, DefaultSharedPtr>>
+    where
+        R: RangeBounds<Q>,
+        K: Borrow<Q>,
+        Q: Ord + ?Sized,
+    {
+        Counted(self.0.range(range))
+    }
+}
+
+impl<T: Ord> OrdSet<T> {
+    pub fn iter(&self) -> Counted<ordset::Iter<'_, T, DefaultSharedPtr>> {
+        Counted(self.0.iter())
+    }
+
+    pub fn range(&self, range: impl RangeBounds<T>) -> Counted<ordset::RangedIter<'_, T, DefaultSharedPtr>> {
+        Counted(self.0.range(range))
+    }
+}
+
+impl<G: Ord + Clone, M: Ord + Default> OrdSet<(G, M)> {
+    /// The members of a group, in their order. The default of their type must be its least value.
+    pub fn group(&self, group: G) -> impl Iterator<Item = &M> {
+        self.range((group.clone(), M::default())..).take_while(move |(own, _)| *own == group).map(|(_, member)| member)
+    }
+}
+
+pub struct Counted<I>(I);
+
+impl<I: Iterator> Iterator for Counted<I> {
+    type Item = I::Item;
+
+    fn next(&mut self) -> Option<I::Item> {
+        visits::record();
+        self.0.next()
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        self.0.size_hint()
+    }
+}
+
+impl<I: DoubleEndedIterator> DoubleEndedIterator for Counted<I> {
+    fn next_back(&mut self) -> Option<I::Item> {
+        visits::record();
+        self.0.next_back()
+    }
+}
