@@ -150,7 +150,7 @@ pub(crate) const DRAFTS_PER_CLIENT: usize = 1_000;
 pub(crate) const DRAFTS_BEYOND_QUOTA: u64 = 8 * MIB as u64;
 /// The bytes that the checks of one registration may copy and visit.
 pub(crate) const REGISTRATION_WORK: usize = 256 * MIB;
-/// What an instance or a session of the node counts for each of them.
+/// What an instance of the node counts for each of them.
 pub(crate) const REGISTRATION_VISIT: usize = 64;
 /// Staged bytes of all pushes, and of those of one token or address. They are outside of the quota.
 pub(crate) const MAX_UPLOADS: u64 = 256 * MIB as u64;

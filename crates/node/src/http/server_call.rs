@@ -121,7 +121,7 @@ impl ServerCall {
 
     /// The body of [`ServerCall::answer_subject`]. It is not generic, so that all handlers share one copy.
     async fn answer_encoded(&self, scope: Scope, encode: &Encode<'_>) -> Outcome {
-        let subject = scope.subject();
+        let subject = scope.subject().parent();
         let (seen, headers) = self.read_subject(scope, subject).await?;
         let shown =
             || Encoded::new(&self.head.headers, encode(&seen.state, &seen.authorizer).into()).json(headers.clone());
@@ -180,6 +180,10 @@ impl ServerCall {
                 return Ok(response);
             }
         }
+        // Every registration ends a wait for the list of services, as in Consul, but few change its body.
+        let lists_names =
+            scope.subject() == Subject::NodeServices && !self.query.has("filter") && !self.query.has("node-meta");
+        let scope = if lists_names { whole(Subject::ServiceNames) } else { scope };
         // The order by distance depends on the client and on coordinates. Lists of checks also depend on nodes.
         let shared = subject != Subject::Check && !(self.route.declares("near") && self.query.has("near"));
         let unchanged = |from, to| {
@@ -219,9 +223,8 @@ impl ServerCall {
             Scope::Prefix(Subject::Service, key) if let Some(name) = key.as_bytes().strip_suffix(b"\0") => {
                 catalog.instance_count(&String::from_utf8_lossy(name))
             }
-            Scope::Prefix(Subject::NodeServices, _) if !self.query.has("filter") && !self.query.has("node-meta") => {
-                catalog.names_and_tags()
-            }
+            Scope::Prefix(Subject::ServiceNames, _) => catalog.names_and_tags(),
+            Scope::Key(Subject::FailingCheck, _) => catalog.failing_count(),
             Scope::Prefix(Subject::Node, _) => catalog.counts().nodes,
             Scope::Prefix(Subject::Check, _) => catalog.counts().checks,
             _ => catalog.counts().instances,

@@ -33,7 +33,5 @@ pub fn sort<T>(catalog: &Catalog, near: &str, asking: Asking<'_>, all: &mut [T],
 }
 
 fn node_at(catalog: &Catalog, client: IpAddr) -> Option<&str> {
-    let client = client.to_canonical();
-    let mut nodes = catalog.nodes().map(|row| &row.node);
-    nodes.find(|node| node.address.parse() == Ok(client)).map(|node| &*node.name)
+    catalog.nodes_at(client.to_canonical()).next().map(|row| &*row.node.name)
 }

@@ -2,6 +2,8 @@
 //!
 //! The checks look only at the rows that the entry has changed, so their cost does not grow with the state.
 
+use std::collections::BTreeSet;
+
 use uuid::Uuid;
 
 use super::catalog::Status;
@@ -18,6 +20,8 @@ impl State {
         let history = self.kv.history();
         assert!(history.bytes() <= history.bounds().bytes, "the history is larger than history.bytes");
         assert!(history.revisions() <= history.bounds().revisions, "the history is longer than history.revisions");
+        let subjects = BTreeSet::from_iter(touched.iter().map(|change| change.subject));
+        assert!(subjects.iter().all(|own| subjects.contains(&own.parent())), "one of {subjects:?} lacks its parent");
         for change in touched {
             let Touched { revision, subject, key } = change;
             assert!(before < *revision && *revision == self.revision, "{change:?} has not the entry's revision");

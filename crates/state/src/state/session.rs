@@ -14,7 +14,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::catalog::Status;
+use super::catalog::{Status, inner_key, node_key};
 use super::footprint::Collections;
 use super::index::OrdSet;
 use super::quota::Owners;
@@ -68,6 +68,11 @@ impl Session {
     pub(super) fn checks(&self) -> impl Iterator<Item = &String> + Clone {
         self.node_checks.iter().chain(&self.service_checks)
     }
+
+    /// The keys of the checks with which the session ends at once.
+    fn binding_checks(&self) -> impl Iterator<Item = Key> {
+        self.checks().filter(|_| self.ttl.is_zero()).map(|check| inner_key(&self.node, check))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,6 +114,8 @@ pub struct SessionTable {
     pub(super) rows: Table<SessionRow>,
     /// The sessions of each node. Derived from the rows, not stored.
     by_node: OrdSet<(Key, Uuid)>,
+    /// The sessions without a TTL, by the keys of their checks. Also derived.
+    by_check: OrdSet<(Key, Uuid)>,
     pub(super) owners: Owners,
 }
 
@@ -122,10 +129,7 @@ impl SessionTable {
     }
 
     pub fn on_node(&self, node: &str) -> impl Iterator<Item = (Uuid, &Arc<SessionRow>)> {
-        let key = super::catalog::node_key(node);
-        let from = (key.clone(), Uuid::nil());
-        let ids = self.by_node.range(from..).take_while(move |(node, _)| *node == key);
-        ids.filter_map(|(_, id)| Some((*id, self.get(*id)?)))
+        self.by_node.group(node_key(node)).filter_map(|id| Some((*id, self.get(*id)?)))
     }
 
     pub fn len(&self) -> usize {
@@ -137,13 +141,15 @@ impl SessionTable {
     }
 
     pub(super) fn load(&mut self, key: Key, row: SessionRow) {
-        self.by_node.insert((super::catalog::node_key(&row.session.node), id_of(&key)));
+        self.by_node.insert((node_key(&row.session.node), id_of(&key)));
+        self.by_check.extend(row.session.binding_checks().map(|check| (check, id_of(&key))));
         self.rows.insert(key, row);
     }
 
     fn remove(&mut self, id: Uuid) -> Option<Arc<SessionRow>> {
         let row = self.rows.remove(id.as_bytes())?;
-        self.by_node.remove(&(super::catalog::node_key(&row.session.node), id));
+        self.by_node.remove(&(node_key(&row.session.node), id));
+        row.session.binding_checks().for_each(|check| drop(self.by_check.remove(&(check, id))));
         self.owners.remove(id);
         Some(row)
     }
@@ -226,6 +232,7 @@ impl State {
                 return Err(Refusal::SessionCheckCritical { check: check.clone() });
             }
         }
+        step.touch(Subject::NodeSessions, node_key(&session.node));
         self.sessions.load(key_of(id), SessionRow { session, create_index: step.revision });
         step.touch(Subject::Session, key_of(id));
         Ok(Reply::Session(id))
@@ -250,6 +257,7 @@ impl State {
     fn end_session(&mut self, id: Uuid, step: &mut Step<'_>) {
         let Some(row) = self.sessions.remove(id) else { return };
         step.touch(Subject::Session, key_of(id));
+        step.touch(Subject::NodeSessions, node_key(&row.session.node));
         self.leave_all(id, step);
         self.end_queries(id, step);
         let Session { behavior, lock_delay, .. } = row.session;
@@ -264,14 +272,16 @@ impl State {
         }
     }
 
-    /// Ends the node's sessions without a TTL that have lost their node or one of their checks.
-    pub(super) fn end_sessions_without_checks(&mut self, node: &str, step: &mut Step<'_>) {
-        let there = self.catalog.node(node).is_some();
-        let lost = |session: &Session| !there || session.checks().any(|check| !self.passes(node, check));
-        let ended = |session: &Session| session.ttl.is_zero() && lost(session);
-        let ids: Vec<Uuid> =
-            self.sessions.on_node(node).filter(|(_, row)| ended(&row.session)).map(|(id, _)| id).collect();
-        ids.into_iter().for_each(|id| self.end_session(id, step));
+    /// Ends the sessions without a TTL of a node that is gone.
+    pub(super) fn end_sessions_of_node(&mut self, node: &str, step: &mut Step<'_>) {
+        let ended = self.sessions.on_node(node).filter(|(_, row)| row.session.ttl.is_zero());
+        Vec::from_iter(ended.map(|(id, _)| id)).into_iter().for_each(|id| self.end_session(id, step));
+    }
+
+    /// Ends the sessions without a TTL that depend on a check that is gone or critical.
+    pub(super) fn end_sessions_of_check(&mut self, check: Key, step: &mut Step<'_>) {
+        let ended = Vec::from_iter(self.sessions.by_check.group(check).copied());
+        ended.into_iter().for_each(|id| self.end_session(id, step));
     }
 }
 

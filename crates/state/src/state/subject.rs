@@ -57,12 +57,32 @@ pub enum Subject {
     ZooKeeperSession,
     /// The deletion of many keys, by their prefix. It is a change of [`Subject::Kv`] for each key with this prefix.
     KvTree,
+    // The following subjects only select the reads to wake. Each has the index of its `parent`, and is never stored.
+    /// Checks that do not pass, or did not before the change, by [status](super::catalog::Status::watch_key).
+    FailingCheck,
+    /// The set of the names and tags of all services, with the empty key.
+    ServiceNames,
+    /// Sessions, by the name of their node in lower case.
+    NodeSessions,
+    /// Intentions, by destination in lower case.
+    Intention,
 }
 
 impl Subject {
     /// The subject whose index and whose waits a change of this one concerns.
     pub fn watched(self) -> Subject {
         if self == Subject::KvTree { Subject::Kv } else { self }
+    }
+
+    /// The subject whose index this one has. Every change of this subject is also one of its parent.
+    pub fn parent(self) -> Subject {
+        match self {
+            Subject::FailingCheck => Subject::Check,
+            Subject::ServiceNames => Subject::NodeServices,
+            Subject::NodeSessions => Subject::Session,
+            Subject::Intention => Subject::Config,
+            stored => stored,
+        }
     }
 }
 
@@ -109,11 +129,11 @@ impl Indexes {
     }
 
     pub fn of(&self, subject: Subject) -> u64 {
-        self.0[subject.watched() as usize]
+        self.0[subject.watched().parent() as usize]
     }
 
     pub fn raise(&mut self, subject: Subject, revision: u64) {
-        self.0[subject.watched() as usize] = revision;
+        self.0[subject.watched().parent() as usize] = revision;
     }
 
     pub fn fields(&self, hash: &mut RowHash) {

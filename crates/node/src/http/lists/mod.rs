@@ -50,26 +50,27 @@ fn parameters(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
 
 /// The rows that a list selects from. The key of a row is that of its changes, without the prefix of the scope.
 pub(super) enum Table {
-    Nodes,
+    /// The nodes that have these pairs in their metadata.
+    Nodes(Vec<(String, String)>),
     /// The instances that the catalog lists under this name.
     Instances(String),
 }
 
 impl Table {
     pub fn scope(&self) -> Scope {
-        Scope::Prefix(if matches!(self, Table::Nodes) { Subject::Node } else { Subject::Service }, self.prefix())
+        Scope::Prefix(if matches!(self, Table::Nodes(_)) { Subject::Node } else { Subject::Service }, self.prefix())
     }
 
     pub fn count(&self, catalog: &Catalog) -> usize {
         match self {
-            Table::Nodes => catalog.counts().nodes,
+            Table::Nodes(_) => catalog.counts().nodes,
             Table::Instances(name) => catalog.instance_count(name),
         }
     }
 
     pub fn visibility(&self, rights: &Rights) -> Visibility {
         let service = match self {
-            Table::Nodes => Some(""),
+            Table::Nodes(_) => Some(""),
             // The proxies of a service have any names.
             Table::Instances(name) => Some(name.as_str()).filter(|name| !name.contains('\0')),
         };
@@ -78,7 +79,7 @@ impl Table {
 
     fn prefix(&self) -> Key {
         match self {
-            Table::Nodes => "".into(),
+            Table::Nodes(_) => "".into(),
             Table::Instances(name) => watch_key(name, "", ""),
         }
     }
@@ -86,7 +87,7 @@ impl Table {
     fn keys(&self, catalog: &Catalog) -> Vec<Key> {
         let key = |text: &str| Key::from(&*text.to_ascii_lowercase());
         match self {
-            Table::Nodes => catalog.nodes().map(|row| key(&row.node.name)).collect(),
+            Table::Nodes(meta) => catalog.nodes_with_meta(meta).map(|row| key(&row.node.name)).collect(),
             Table::Instances(name) => {
                 catalog.instances(name).map(|row| key(&format!("{}\0{}", row.node_name, row.service.id))).collect()
             }
@@ -101,8 +102,12 @@ pub(super) struct Part<'a>(Option<&'a str>);
 impl Part<'_> {
     pub const ALL: Part<'static> = Part(None);
 
-    pub fn nodes(self, catalog: &Catalog) -> impl Iterator<Item = &Arc<NodeRow>> {
-        let all = self.0.is_none().then(|| catalog.nodes());
+    pub fn nodes<'a>(
+        self,
+        catalog: &'a Catalog,
+        meta: &'a [(String, String)],
+    ) -> impl Iterator<Item = &'a Arc<NodeRow>> {
+        let all = self.0.is_none().then(|| catalog.nodes_with_meta(meta));
         self.0.and_then(|name| catalog.node(name)).into_iter().chain(all.into_iter().flatten())
     }
 

@@ -137,12 +137,14 @@ pub async fn datacenters(call: ServerCall) -> Outcome {
 pub async fn nodes(call: ServerCall) -> Outcome {
     let query = &call.query;
     let (wanted, filter, near) = (Wanted::on_nodes(query), call.filter::<NodeRow>().await?, call.near());
+    let table = Table::Nodes(wanted.meta.clone());
     let nodes = move |state: &State, sight: &Authorizer, part: Part<'_>| {
         let catalog = state.catalog();
-        let nodes = part.nodes(catalog).filter(|row| wanted.has_meta(&row.node.meta) && sight.node(&row.node.name));
+        let nodes = part.nodes(catalog, &wanted.meta);
+        let nodes = nodes.filter(|row| wanted.has_meta(&row.node.meta) && sight.node(&row.node.name));
         to_api::all(near.sorted(catalog, nodes.filter(|row| filter.wants(row)), |row| &row.node.name), to_api::node)
     };
-    call.answer_rows(Table::Nodes, nodes).await
+    call.answer_rows(table, nodes).await
 }
 
 /// `GET /v1/catalog/services`
@@ -159,7 +161,7 @@ pub async fn services(call: ServerCall) -> Outcome {
             return services;
         }
         let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        let rows = catalog.all_services().filter(|row| wanted.has_node(catalog, &row.node_name));
+        let rows = wanted.nodes(catalog).flat_map(|row| catalog.services_on(&row.node.name));
         for row in rows.filter(selector(&filter, catalog)).filter(|row| sight.service(&row.service.name)) {
             let tags = found.entry(row.service.name.clone()).or_default();
             tags.extend(row.service.tags.iter().cloned());
@@ -319,6 +321,11 @@ impl Wanted {
     pub fn has(&self, catalog: &Catalog, row: &ServiceRow) -> bool {
         let tagged = |tag: &String| row.service.tags.iter().any(|own| own.to_lowercase() == *tag);
         self.tags.iter().all(tagged) && self.has_node(catalog, &row.node_name)
+    }
+
+    /// The selected nodes, by name.
+    pub(super) fn nodes<'a>(&'a self, catalog: &'a Catalog) -> impl Iterator<Item = &'a Arc<NodeRow>> {
+        catalog.nodes_with_meta(&self.meta)
     }
 
     /// Whether a node is selected.

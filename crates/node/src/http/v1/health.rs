@@ -102,10 +102,7 @@ pub async fn checks(call: ServerCall) -> Outcome {
     let checks = move |state: &State, sight: &Authorizer, part: Part<'_>| {
         let catalog = state.catalog();
         let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
-        let own = rows.flat_map(|row| {
-            let of_it = |check: &&std::sync::Arc<CheckRow>| !check.check.service_id.is_empty();
-            catalog.checks_of(&row.node_name, &row.service.id).filter(of_it)
-        });
+        let own = rows.flat_map(|row| catalog.own_checks(&row.node_name, &row.service.id));
         to_api::all(near.sorted(catalog, own.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
     call.answer_rows(table, checks).await
@@ -151,16 +148,25 @@ pub async fn state(call: ServerCall) -> Outcome {
     let name = named(&call, STATE, "Missing check state")?;
     let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.filter::<CheckRow>().await?, call.near());
     let status = to_api::status_named(&name);
+    let failing = status.filter(|status| *status != Status::Passing);
+    let scope = match failing {
+        Some(status) => Scope::Key(Subject::FailingCheck, status.watch_key()),
+        None => Scope::Prefix(Subject::Check, "".into()),
+    };
     let checks = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         // An unknown state gives an empty list: some programs ask for Consul's "maintenance".
         let in_state = |row: &CheckRow| name == "any" || status == Some(row.check.status);
-        let rows = catalog
-            .checks()
-            .filter(|row| in_state(row) && wanted.has_node(catalog, &row.node_name) && sight.check(row));
+        let candidates: Box<dyn Iterator<Item = _>> = match failing {
+            Some(status) => Box::new(catalog.checks_with_status(status)),
+            None if status.is_none() && name != "any" => Box::new(std::iter::empty()),
+            None => Box::new(wanted.nodes(catalog).flat_map(|row| catalog.checks_on(&row.node.name))),
+        };
+        let rows =
+            candidates.filter(|row| in_state(row) && wanted.has_node(catalog, &row.node_name) && sight.check(row));
         to_api::all(near.sorted(catalog, rows.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
-    call.answer_list((Scope::Prefix(Subject::Check, "".into()), Subject::Check), checks).await
+    call.answer_list((scope, Subject::Check), checks).await
 }
 
 fn named(call: &Call, route: &str, missing: &'static str) -> Result<String, Failure> {

@@ -176,11 +176,12 @@ pub async fn node(call: ServerCall) -> Outcome {
     if node.is_empty() {
         return Err(Failure::bad_request("Missing node name"));
     }
+    let scope = Scope::Key(Subject::NodeSessions, Key::from(&*node.to_ascii_lowercase()));
     let on_node = move |state: &State, sight: &Authorizer| {
         let rows = state.sessions().on_node(&node).filter(|(_, row)| sight.session(row));
         rows.map(|(id, row)| to_api::session(id, row)).collect()
     };
-    list(call, Scope::Prefix(Subject::Session, "".into()), on_node).await
+    list(call, scope, on_node).await
 }
 
 /// `GET /v1/session/list`

@@ -15,6 +15,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
 use super::footprint::Collections;
@@ -34,6 +35,13 @@ pub enum Status {
     /// Also the status of a check that has not run yet.
     #[default]
     Critical,
+}
+
+impl Status {
+    /// Reads that wait for the checks with this status wait for this key of `Subject::FailingCheck`.
+    pub fn watch_key(self) -> Key {
+        Key::from(&[self as u8][..])
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -225,6 +233,10 @@ pub struct Catalog {
     by_target: OrdSet<(Key, Key)>,
     /// The number of instances for each name and each tag: see [`offers`].
     offered: OrdMap<Key, usize>,
+    /// The keys of the checks that do not pass.
+    failing: OrdSet<(Status, Key)>,
+    /// The keys of the nodes, by the hash of each pair of their metadata.
+    by_meta: OrdSet<(u64, Key)>,
 }
 
 /// The numbers of the instances do not count, only the rows that they lead to.
@@ -238,7 +250,8 @@ impl PartialEq for Catalog {
                 .iter()
                 .map(|(key @ (name, _), (number, row))| (key, row, catalog.numbered.get(&(name.clone(), *number))));
             let instances = (Vec::from_iter(listed), catalog.numbered.len());
-            (nodes, services, checks, places, by_id, nodes_at, services_at, by_target, offered, instances)
+            let indexes = (by_id, nodes_at, services_at, by_target, offered, &catalog.failing, &catalog.by_meta);
+            (nodes, services, checks, places, indexes, instances)
         });
         own == other
     }
@@ -295,6 +308,14 @@ impl Catalog {
         self.nodes.prefix(b"", Some(node_key(name).as_bytes())).map(|(_, row)| row)
     }
 
+    /// The nodes whose metadata have all these pairs, by name. It visits those that have the first pair.
+    pub fn nodes_with_meta<'a>(&'a self, pairs: &'a [(String, String)]) -> impl Iterator<Item = &'a Arc<NodeRow>> {
+        let all = pairs.is_empty().then(|| self.nodes()).into_iter().flatten();
+        let keys = pairs.first().into_iter().flat_map(|(name, value)| self.by_meta.group(meta_hash(name, value)));
+        let candidates = all.chain(keys.filter_map(|key| self.nodes.get(key.as_bytes())));
+        candidates.filter(|row| pairs.iter().all(|(name, value)| row.node.meta.get(name) == Some(value)))
+    }
+
     pub fn services_on(&self, node: &str) -> impl Iterator<Item = &Arc<ServiceRow>> {
         self.services.under(inner_key(node, "")).map(|(_, row)| row)
     }
@@ -336,12 +357,12 @@ impl Catalog {
 
     /// The nodes with this address.
     pub fn nodes_at(&self, address: IpAddr) -> impl Iterator<Item = &Arc<NodeRow>> {
-        keys_at(&self.nodes_at, address).filter_map(|key| self.nodes.get(key.as_bytes()))
+        self.nodes_at.group(address).filter_map(|key| self.nodes.get(key.as_bytes()))
     }
 
     /// The instances that have this address themselves.
     pub fn services_at(&self, address: IpAddr) -> impl Iterator<Item = &Arc<ServiceRow>> {
-        keys_at(&self.services_at, address).filter_map(|key| self.services.get(key.as_bytes()))
+        self.services_at.group(address).filter_map(|key| self.services.get(key.as_bytes()))
     }
 
     /// All services by name, each with the tags of all its instances. The cost does not depend on the number of
@@ -378,12 +399,29 @@ impl Catalog {
     /// The checks that decide whether an instance works: its own and those of its node.
     pub fn checks_of<'a>(&'a self, node: &'a str, service_id: &'a str) -> impl Iterator<Item = &'a Arc<CheckRow>> {
         let own = Some(service_id).filter(|id| !id.is_empty());
-        [""].into_iter().chain(own).flat_map(move |target| {
-            let target = inner_key(node, target);
-            let from = (target.clone(), Key::from(""));
-            let keys = self.by_target.range(from..).take_while(move |(of, _)| *of == target);
-            keys.filter_map(|(_, key)| self.checks.get(key.as_bytes()))
-        })
+        [""].into_iter().chain(own).flat_map(move |target| self.own_checks(node, target))
+    }
+
+    /// The checks of one instance, or those of the node itself if the id is empty.
+    pub fn own_checks(&self, node: &str, service_id: &str) -> impl Iterator<Item = &Arc<CheckRow>> + use<'_> {
+        self.by_target.group(inner_key(node, service_id)).filter_map(|key| self.checks.get(key.as_bytes()))
+    }
+
+    /// By node and id. Nearly all checks pass, so those have no index.
+    pub fn checks_with_status(&self, status: Status) -> impl Iterator<Item = &Arc<CheckRow>> {
+        let all = (status == Status::Passing).then(|| self.checks()).into_iter().flatten();
+        let failing = self.failing.group(status).filter_map(|key| self.checks.get(key.as_bytes()));
+        all.filter(move |row| row.check.status == status).chain(failing)
+    }
+
+    /// The number of checks that do not pass.
+    pub fn failing_count(&self) -> usize {
+        self.failing.len()
+    }
+
+    /// Whether [`Catalog::services`] has the name and all tags of this instance.
+    fn offers_all_of(&self, service: &Service) -> bool {
+        offers(service).all(|offer| self.offered.contains_key(&offer))
     }
 
     pub fn checks(&self) -> impl Iterator<Item = &Arc<CheckRow>> {
@@ -393,6 +431,7 @@ impl Catalog {
     pub(super) fn load_node(&mut self, key: Key, row: NodeRow) {
         self.forget_node(&key);
         self.nodes_at.extend(at(&row.node.address, &key));
+        self.by_meta.extend(row.node.meta.iter().map(|(name, value)| (meta_hash(name, value), key.clone())));
         if let Some(id) = row.node.id {
             self.by_id.insert(id, key.clone());
         }
@@ -415,6 +454,9 @@ impl Catalog {
     pub(super) fn load_check(&mut self, key: Key, row: CheckRow) {
         self.forget_check(&key);
         self.by_target.insert((inner_key(&row.node_name, &row.check.service_id), key.clone()));
+        if row.check.status != Status::Passing {
+            self.failing.insert((row.check.status, key.clone()));
+        }
         self.checks.insert(key, row);
     }
 
@@ -422,11 +464,17 @@ impl Catalog {
         let Some(old) = self.nodes.remove(key.as_bytes()) else { return };
         old.node.id.and_then(|id| self.by_id.remove(&id));
         at(&old.node.address, key).and_then(|place| self.nodes_at.remove(&place));
+        for (name, value) in &old.node.meta {
+            self.by_meta.remove(&(meta_hash(name, value), key.clone()));
+        }
     }
 
     fn forget_check(&mut self, key: &Key) -> Option<Arc<CheckRow>> {
         let old = self.checks.remove(key.as_bytes())?;
         self.by_target.remove(&(inner_key(&old.node_name, &old.check.service_id), key.clone()));
+        if old.check.status != Status::Passing {
+            self.failing.remove(&(old.check.status, key.clone()));
+        }
         Some(old)
     }
 
@@ -457,8 +505,14 @@ fn at(address: &str, key: &Key) -> Option<(IpAddr, Key)> {
     Some((address.parse().ok()?, key.clone()))
 }
 
-fn keys_at(index: &OrdSet<(IpAddr, Key)>, address: IpAddr) -> impl Iterator<Item = &Key> {
-    index.range((address, Key::from(""))..).take_while(move |(own, _)| *own == address).map(|(_, key)| key)
+fn meta_hash(name: &str, value: &str) -> u64 {
+    XxHash3_128::oneshot(format!("{name}\0{value}").as_bytes()) as u64
+}
+
+/// The number of a node's rows in a table. The cost does not depend on it.
+fn count_on<R: Row>(table: &Table<R>, node: &str) -> usize {
+    let end = node_key(&format!("{node}\x01"));
+    table.count_from(inner_key(node, "").as_bytes()) - table.count_from(end.as_bytes())
 }
 
 /// What an instance adds to `offered`: the name of its service, and for each tag the name, a zero byte and the tag.

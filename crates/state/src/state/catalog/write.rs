@@ -1,9 +1,13 @@
 //! Registering and deregistering. A repeated registration without a change keeps the index and wakes nobody.
 
+use std::sync::Arc;
+
 use uuid::Uuid;
 
 use super::super::{Key, Registration, Reply, State, Step, Subject};
-use super::{Catalog, Check, CheckRow, Node, NodeRow, Service, ServiceRow, Status, inner_key, node_key, watch_key};
+use super::{
+    Catalog, Check, CheckRow, Node, NodeRow, Service, ServiceRow, Status, count_on, inner_key, node_key, watch_key,
+};
 use crate::error::Error;
 use crate::limits::{
     MAX_CHECK_OUTPUT, MAX_MESH, MAX_META_KEY, MAX_META_VALUE, MAX_NAME, MAX_PAIRS, MAX_TAG_BYTES, MAX_TAGS,
@@ -32,7 +36,7 @@ impl State {
     }
 
     /// Refuses a registration that would delay every server: each check copies the tags of its service, and can concern all
-    /// instances and sessions of its node. The log has no budget for that, so ask before it.
+    /// instances of its node. The log has no budget for that, so ask before it.
     ///
     /// # Errors
     /// [`Error::TooLarge`].
@@ -42,12 +46,12 @@ impl State {
             return Ok(());
         }
         let node = &all.node.name;
-        let (instances, sessions) = (self.catalog.services_on(node).count(), self.sessions.on_node(node).count());
+        let instances = count_on(&self.catalog.services, node);
         all.checks.iter().try_fold(0, |work, check| {
             let new = all.service.iter().find(|service| service.id.eq_ignore_ascii_case(&check.service_id));
             let service = new.or_else(|| self.catalog.service(node, &check.service_id).map(|row| &row.service));
             let tags = |service: &Service| service.tags.iter().map(|tag| size_of::<String>() + tag.len()).sum();
-            let work = work + service.map_or(REGISTRATION_VISIT * instances, tags) + REGISTRATION_VISIT * sessions;
+            let work = work + service.map_or(REGISTRATION_VISIT * instances, tags);
             let refusal = || Error::TooLarge("the registration has too many checks: register them in parts".into());
             if work > REGISTRATION_WORK { Err(refusal()) } else { Ok(work) }
         })?;
@@ -114,6 +118,7 @@ impl State {
             self.catalog
                 .load_check(key.clone(), CheckRow { node_name: name.into(), modify_index, ..CheckRow::clone(row) });
             step.touch(Subject::Check, key.clone());
+            touch_status(row.check.status, step);
         }
     }
 
@@ -155,7 +160,12 @@ impl State {
         let (service, modify_index) = (service.clone(), step.revision);
         names.iter().chain(&former).for_each(|name| step.touch(Subject::Service, watch_key(name, &node, &service.id)));
         step.touch(Subject::NodeServices, node_key(&node));
+        let old = old.cloned();
+        let adds_name = !self.catalog.offers_all_of(&service);
         self.catalog.load_service(key, ServiceRow { service, node_name: node, create_index, modify_index });
+        if adds_name || old.is_some_and(|old| !self.catalog.offers_all_of(&old.service)) {
+            step.touch(Subject::ServiceNames, Key::default());
+        }
         Ok(())
     }
 
@@ -184,10 +194,12 @@ impl State {
         if let Some(service_id) = moved {
             self.touch_check(&node, &check.id, &service_id, step);
         }
-        let row = CheckRow { check, node_name: node.clone(), create_index, modify_index: step.revision };
-        self.catalog.load_check(key, row);
+        old.iter().for_each(|old| touch_status(old.check.status, step));
+        touch_status(check.status, step);
+        let row = CheckRow { check, node_name: node, create_index, modify_index: step.revision };
+        self.catalog.load_check(key.clone(), row);
         if critical {
-            self.end_sessions_without_checks(&node, step);
+            self.end_sessions_of_check(key, step);
         }
         Ok(())
     }
@@ -201,35 +213,46 @@ impl State {
         self.touch_node(&key, step);
         let checks: Vec<Key> = self.catalog.checks.under(inner_key(name, "")).map(|(key, _)| key.clone()).collect();
         for check in checks {
-            self.catalog.forget_check(&check);
+            self.delete_check_row(&check, step);
             step.touch(Subject::Check, check);
         }
         let services: Vec<Key> = self.catalog.services.under(inner_key(name, "")).map(|(key, _)| key.clone()).collect();
-        services.iter().for_each(|service| drop(self.catalog.forget_service(service)));
+        services.iter().for_each(|service| drop(self.delete_service_row(service, step)));
         if self.catalog.places.remove(key.as_bytes()).is_some() {
             step.touch(Subject::Place, key.clone());
         }
         self.catalog.forget_node(&key);
-        self.end_sessions_without_checks(name, step);
+        self.end_sessions_of_node(name, step);
     }
 
     /// Deregisters an instance with its checks, if it exists.
     pub(in crate::state) fn remove_service(&mut self, node: &str, id: &str, step: &mut Step<'_>) {
         let key = inner_key(node, id);
-        let Some(old) = self.catalog.forget_service(&key) else { return };
+        let Some(old) = self.delete_service_row(&key, step) else { return };
         touch_instance(&old, step);
         step.touch(Subject::NodeServices, node_key(node));
-        let of_it = |row: &CheckRow| row.check.service_id.eq_ignore_ascii_case(id);
-        let checks: Vec<String> =
-            self.catalog.checks_on(node).filter(|row| of_it(row)).map(|row| row.check.id.clone()).collect();
+        let checks: Vec<String> = self.catalog.own_checks(node, id).map(|row| row.check.id.clone()).collect();
         checks.iter().for_each(|check| self.remove_check(node, check, step));
     }
 
     /// Deregisters a check, if it exists.
     pub(in crate::state) fn remove_check(&mut self, node: &str, id: &str, step: &mut Step<'_>) {
-        let Some(old) = self.catalog.forget_check(&inner_key(node, id)) else { return };
+        let key = inner_key(node, id);
+        let Some(old) = self.delete_check_row(&key, step) else { return };
         self.touch_check(node, id, &old.check.service_id, step);
-        self.end_sessions_without_checks(node, step);
+        self.end_sessions_of_check(key, step);
+    }
+
+    fn delete_service_row(&mut self, key: &Key, step: &mut Step<'_>) -> Option<Arc<ServiceRow>> {
+        let old = self.catalog.forget_service(key)?;
+        if !self.catalog.offers_all_of(&old.service) {
+            step.touch(Subject::ServiceNames, Key::default());
+        }
+        Some(old)
+    }
+
+    fn delete_check_row(&mut self, key: &Key, step: &mut Step<'_>) -> Option<Arc<CheckRow>> {
+        self.catalog.forget_check(key).inspect(|old| touch_status(old.check.status, step))
     }
 
     /// The name of a node as it is registered.
@@ -258,6 +281,12 @@ impl State {
         for row in self.catalog.service(node, service_id).into_iter().chain(all) {
             touch_instance(row, step);
         }
+    }
+}
+
+fn touch_status(status: Status, step: &mut Step<'_>) {
+    if status != Status::Passing {
+        step.touch(Subject::FailingCheck, status.watch_key());
     }
 }
 

@@ -142,6 +142,11 @@ fn views(state: &State) -> BTreeMap<(Subject, Key), Rows> {
     let mut views = BTreeMap::new();
     let checks: Vec<CheckRow> = catalog.checks().map(|row| (**row).clone()).collect();
     views.insert((Subject::Node, "".into()), (catalog.nodes().map(|row| (**row).clone()).collect(), vec![], vec![]));
+    for status in [Status::Warning, Status::Critical] {
+        let failing = Vec::from_iter(checks.iter().filter(|row| row.check.status == status).cloned());
+        assert!(catalog.checks_with_status(status).map(|row| &**row).eq(&failing));
+        views.insert((Subject::FailingCheck, status.watch_key()), (vec![], vec![], failing));
+    }
     views.insert((Subject::Check, "".into()), (vec![], vec![], checks));
     for node in ["a", "b", "ab"] {
         let row = || catalog.node(node).map(|row| (**row).clone()).into_iter().collect();
@@ -200,6 +205,7 @@ proptest! {
         let (mut state, mut model) = (State::default(), Model::default());
         for command in commands {
             let (before, revision) = (views(&state), state.revision());
+            let names = state.catalog().services();
             let mut touched = Vec::new();
             let response = state.apply(1, &entry(command.clone()), &mut touched);
             let expected = model.after(&command);
@@ -218,7 +224,9 @@ proptest! {
                 assert!(touched.iter().any(woken), "{command:?} wakes nobody at {subject:?} {key:?}: {touched:?}");
                 assert_eq!(state.index_of(subject), state.revision());
             }
+            assert!(state.catalog().services() == names || touched.iter().any(|it| it.subject == Subject::ServiceNames));
             let loaded = load(rows(&state)).unwrap();
+            assert_eq!(loaded, state);
             compare(&loaded, &model);
             assert_eq!(loaded.digest(), state.digest());
         }

@@ -288,7 +288,7 @@ impl Runner {
             Reply::Refused(why) => format!("refused ({why})"),
         };
         write!(output, ", revision {}", response.revision)?;
-        for (n, touched) in touched.iter().enumerate() {
+        for (n, touched) in touched.iter().filter(|change| change.subject == change.subject.parent()).enumerate() {
             assert_eq!(touched.revision, response.revision);
             let what = match touched.subject {
                 Subject::Kv => touched.key.to_string(),
