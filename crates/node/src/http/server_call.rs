@@ -68,19 +68,19 @@ impl ServerCall {
         self.store.glance(&self.caller, options, evaluate)
     }
 
-    /// [`ServerCall::answer_subject`] for a read that can be refused.
+    /// [`ServerCall::answer_subject`] for a read that can be refused. All its scopes have one subject.
     pub(super) async fn answer_checked<T: serde::Serialize>(
         &self,
-        scope: Scope,
+        scopes: &[Scope],
         find: impl Fn(&State, &Authorizer) -> Result<Option<T>, Failure> + Sync,
         missing: impl FnOnce() -> Failure,
     ) -> Outcome {
-        let subject = scope.subject();
+        let subject = scopes[0].subject();
         let found = |state: &State, authorizer: &Authorizer| {
             let value = find(state, authorizer)?.map(|value| json::to_vec(&value, self.style()));
             Ok(Found { value, index: state.index_of(subject) })
         };
-        let answer = self.read(&self.query.read_options()?, scope, found).await?;
+        let answer = self.read_any(&self.query.read_options()?, scopes, found).await?;
         let headers = if self.route.declares("cached") { reply::discovered(&answer) } else { reply::indexed(&answer) };
         let Some(body) = answer.value else {
             // A client can wait for it to appear.

@@ -5,10 +5,12 @@
 //!
 //! Start at [`ConfigChange`].
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::catalog::node_key;
 use super::index::{OrdMap, OrdSet};
 use super::refusal::{Refusal, Result, Unmet};
 use super::table::{self, Row, Table};
@@ -111,6 +113,33 @@ pub struct ConfigTable {
     requirements: OrdMap<Key, Vec<Requirement>>,
     /// The destinations that have intentions, after their names in lower case.
     spellings: OrdSet<(String, String)>,
+    /// The keys of the entries, by what they mention.
+    mentions: OrdSet<(Mention, Key)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Mention {
+    IntentionId(Key),
+    /// The source of an intention.
+    Source(Key),
+    /// The service of a requirement.
+    Required(Key),
+}
+
+impl Parsed {
+    fn mentions(&self) -> BTreeSet<Mention> {
+        let mut mentions = BTreeSet::new();
+        for Intention { id, source_name, .. } in
+            self.intentions.iter().filter(|_| self.entry.kind == SERVICE_INTENTIONS)
+        {
+            mentions.insert(Mention::Source(source_name.as_str().into()));
+            mentions.extend((!id.is_empty()).then(|| Mention::IntentionId(id.as_str().into())));
+        }
+        for Requirement::Http { service } | Requirement::Subset { service, .. } in self.entry.requirements() {
+            mentions.insert(Mention::Required(service.as_str().into()));
+        }
+        mentions
+    }
 }
 
 /// The key of an entry. With an empty name it is the prefix of all entries of the kind.
@@ -148,6 +177,35 @@ impl ConfigTable {
         names.flat_map(of).chain(others.filter(|intention| intention.action != ALLOW))
     }
 
+    /// The intentions that apply to connections from a service, by destination.
+    pub fn intentions_from<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a Intention> {
+        let sources = [service, ANY];
+        let candidates = self.intentions_mentioning(&sources.map(|name| Mention::Source(name.into())));
+        candidates.filter(move |intention| sources.contains(&&*intention.source_name))
+    }
+
+    pub fn intention_by_id(&self, id: &str) -> Option<&Intention> {
+        self.intentions_mentioning(&[Mention::IntentionId(id.into())]).find(|intention| intention.id == id)
+    }
+
+    /// All intentions of the entries that have one of these mentions.
+    fn intentions_mentioning(&self, mentions: &[Mention]) -> impl Iterator<Item = &Intention> + use<'_> {
+        let keys = BTreeSet::from_iter(mentions.iter().flat_map(|mention| self.mentions.group(mention.clone())));
+        keys.into_iter().filter_map(|key| self.parsed.get(key)).flat_map(|parsed| &parsed.intentions)
+    }
+
+    /// Replaces or removes the parsed form of an entry, with its mentions.
+    fn set_parsed(&mut self, key: &Key, parsed: Option<Parsed>) {
+        let new = parsed.as_ref().map(Parsed::mentions).unwrap_or_default();
+        let old = match parsed {
+            Some(parsed) => self.parsed.insert(key.clone(), Arc::new(parsed)),
+            None => self.parsed.remove(key),
+        };
+        let old = old.map(|old| old.mentions()).unwrap_or_default();
+        old.difference(&new).for_each(|mention| drop(self.mentions.remove(&(mention.clone(), key.clone()))));
+        self.mentions.extend(new.difference(&old).map(|mention| (mention.clone(), key.clone())));
+    }
+
     pub(super) fn load(&mut self, key: Key, row: ConfigRow) {
         let StoredEntry { kind, name, fields } = row.entry.clone();
         // `put` has checked the text.
@@ -160,7 +218,7 @@ impl ConfigTable {
         };
         self.spellings
             .extend((entry.kind == SERVICE_INTENTIONS).then(|| (entry.name.to_ascii_lowercase(), entry.name.clone())));
-        self.parsed.insert(key.clone(), Arc::new(Parsed { entry, indexes, intentions }));
+        self.set_parsed(&key, Some(Parsed { entry, indexes, intentions }));
         self.rows.insert(key, row);
     }
 
@@ -188,11 +246,10 @@ impl ConfigTable {
     fn check_ids(&self, kind: &str, name: &str) -> Result<()> {
         let own = self.get(kind, name).into_iter().flat_map(|parsed| &parsed.intentions);
         let own = Vec::from_iter(own.map(|intention| &intention.id).filter(|id| !id.is_empty()));
-        let ids = std::collections::BTreeSet::from_iter(&own);
-        match own.is_empty()
-            || (ids.len() == own.len()
-                && self.intentions().filter(|other| ids.contains(&&other.id)).count() == own.len())
-        {
+        let ids = BTreeSet::from_iter(&own);
+        let mentions = Vec::from_iter(own.iter().map(|id| Mention::IntentionId(id.as_str().into())));
+        let with_these_ids = self.intentions_mentioning(&mentions).filter(|other| ids.contains(&&other.id));
+        match ids.len() == own.len() && with_these_ids.count() == own.len() {
             true => Ok(()),
             false => Err(Refusal::IntentionIdTaken),
         }
@@ -210,6 +267,10 @@ impl ConfigTable {
         let old = self.rows.get(key.as_bytes());
         if old.is_none_or(|old| old.entry != *entry) {
             let create_index = old.map_or(step.revision, |old| old.create_index);
+            if entry.kind == SERVICE_INTENTIONS {
+                // The first intentions can change the default of all destinations.
+                step.touch(Subject::Intention, node_key(if self.spellings.is_empty() { ANY } else { &entry.name }));
+            }
             self.load(key.clone(), ConfigRow { entry: entry.clone(), create_index, modify_index: step.revision });
             step.touch(Subject::Config, key);
         }
@@ -219,10 +280,11 @@ impl ConfigTable {
     pub(super) fn remove(&mut self, kind: &str, name: &str, step: &mut Step<'_>) {
         let key = key(kind, name);
         if self.rows.remove(key.as_bytes()).is_some() {
-            self.parsed.remove(&key);
+            self.set_parsed(&key, None);
             self.requirements.remove(&key);
             if kind == SERVICE_INTENTIONS {
                 self.spellings.remove(&(name.to_ascii_lowercase(), name.into()));
+                step.touch(Subject::Intention, node_key(name));
             }
             step.touch(Subject::Config, key);
         }
@@ -261,7 +323,12 @@ impl ConfigTable {
     /// Checks what a change of this entry can have broken.
     fn check_requirements(&self, kind: &str, name: &str) -> Result<()> {
         let changed = key(kind, name);
-        for (own, requirements) in self.requirements.iter() {
+        let dependents: BTreeSet<&Key> = match kind {
+            PROXY_DEFAULTS => self.requirements.keys().collect(),
+            _ => self.mentions.group(Mention::Required(name.into())).chain([&changed]).collect(),
+        };
+        for own in dependents {
+            let Some(requirements) = self.requirements.get(own) else { continue };
             let is_affected = |requirement: &&Requirement| match requirement {
                 _ if *own == changed => true,
                 Requirement::Http { service } => kind == PROXY_DEFAULTS || (kind, name) == (SERVICE_DEFAULTS, service),

@@ -107,7 +107,7 @@ async fn get(call: ServerCall) -> Outcome {
         Ok(state.config().get(&kind, &name).map(|own| own.entry.shown(own.indexes)))
     };
     let missing = || Failure::new(StatusCode::NOT_FOUND, phrase::no_config_entry(&kind, &name));
-    call.answer_checked(Scope::Key(Subject::Config, config::key(&kind, &name)), one, missing).await
+    call.answer_checked(&[Scope::Key(Subject::Config, config::key(&kind, &name))], one, missing).await
 }
 
 /// `PUT /v1/config`

@@ -69,7 +69,7 @@ async fn keys(call: ServerCall) -> Outcome {
         Ok(Some(Keys { revision: space.revision(), compacted: space.compacted(), count: page.count, keys }))
     };
     let scope = Scope::Prefix(Subject::Etcd, query.range.common_prefix().into());
-    call.answer_checked(scope, find, || Failure::internal("a list is never missing")).await
+    call.answer_checked(&[scope], find, || Failure::internal("a list is never missing")).await
 }
 
 fn entry(key: &Key, row: &KeyRow, with_value: bool) -> Entry {

@@ -214,12 +214,18 @@ async fn matching(call: ServerCall) -> Outcome {
         let of = |text: &String| {
             let (name, config) = (service_in(text).map_err(Failure::bad_request)?, state.config());
             authorizer.demand(Resource::Intention, name, Access::Read)?;
-            let from = || sorted(config.intentions().filter(|own| [name, ANY].contains(&&*own.source_name)));
+            let from = || sorted(config.intentions_from(name));
             Ok((text.clone(), if by == "source" { from() } else { sorted(config.intentions_to(name)) }))
         };
         names.iter().map(of).collect::<Result<BTreeMap<_, _>, Failure>>().map(Some)
     };
-    let mut response = call.answer_checked(scope(), found, missing).await?;
+    let of_destination = |name: &str| Scope::Key(Subject::Intention, name.to_ascii_lowercase().as_str().into());
+    let scopes = match &names[..] {
+        // Every proxy waits like this.
+        [name] if by == "destination" => vec![of_destination(service_in(name).unwrap_or(ANY)), of_destination(ANY)],
+        _ => vec![scope()],
+    };
+    let mut response = call.answer_checked(&scopes, found, missing).await?;
     let default = if allows.into_inner() { ALLOW } else { DENY };
     response.headers_mut().insert(DEFAULT_HEADER, HeaderValue::from_static(default));
     Ok(response)
@@ -245,11 +251,14 @@ async fn find(call: &ServerCall, options: &ReadOptions) -> Result<Intention, Fai
     let names = (call.route.path == EXACT).then(|| pair(call)).transpose()?;
     let id = extract::rest(&call.head.uri, "/v1/connect/intentions/")?;
     let find = |state: &State, authorizer: &Authorizer| {
-        let is_named = |own: &&Intention| match &names {
-            Some((source, destination)) => (source, destination) == (&own.source_name, &own.destination_name),
-            None => own.id == id,
+        let config = state.config();
+        let found = match &names {
+            Some((source, destination)) => config
+                .get(SERVICE_INTENTIONS, destination)
+                .and_then(|entry| entry.intentions.iter().find(|own| own.source_name == *source)),
+            None => config.intention_by_id(&id),
         };
-        let found = state.config().intentions().find(is_named).ok_or_else(missing)?;
+        let found = found.ok_or_else(missing)?;
         if !authorizer.intention(found) {
             authorizer.demand(Resource::Intention, &found.destination_name, Access::Read)?;
         }

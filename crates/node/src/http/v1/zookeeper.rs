@@ -73,7 +73,7 @@ async fn nodes(call: ServerCall) -> Outcome {
         let children = names.by_ref().take(limit).collect();
         Ok(Some(Listing { node: Some(shown(&path, node, &acl)), children, has_more: names.next().is_some(), ..empty }))
     };
-    call.answer_checked(Scope::Key(Subject::Znode, "".into()), find, || Failure::internal("a list is never missing"))
+    call.answer_checked(&[Scope::Key(Subject::Znode, "".into())], find, || Failure::internal("a list is never missing"))
         .await
 }
 
