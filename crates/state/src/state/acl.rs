@@ -8,6 +8,7 @@
 
 mod copy;
 mod extension;
+mod links;
 mod login;
 
 use std::collections::BTreeSet;
@@ -19,6 +20,7 @@ use uuid::Uuid;
 
 pub(super) use copy::hashed_secret;
 pub use extension::{Extension, Owner, TemplatedPolicy};
+pub use links::Link;
 pub use login::{AuthMethod, BindingRule, Indexed};
 
 use super::catalog::node_key;
@@ -319,6 +321,7 @@ pub struct Acl {
     by_end: OrdSet<(LogTime, Uuid)>,
     policy_names: OrdMap<Key, Uuid>,
     role_names: OrdMap<Key, Uuid>,
+    links: links::Links,
 }
 
 impl Acl {
@@ -403,6 +406,7 @@ impl Acl {
         if let Some(until) = row.until {
             self.by_end.insert((until, accessor));
         }
+        self.links.add(TokenRow::TABLE, accessor, row.token.grants.links());
         self.tokens.insert(key, row);
     }
 
@@ -417,11 +421,13 @@ impl Acl {
         let id = id_of(&key);
         self.remove_role(id);
         self.role_names.insert(node_key(&row.role.name), id);
+        self.links.add(RoleRow::TABLE, id, row.role.grants.links());
         self.roles.insert(key, row);
     }
 
     fn remove_token(&mut self, accessor: Uuid) -> bool {
         let Some(old) = self.tokens.remove(accessor.as_bytes()) else { return false };
+        self.links.remove(TokenRow::TABLE, accessor, old.token.grants.links());
         self.by_secret.remove(old.token.secret.0.as_bytes());
         if let Some(until) = old.until {
             self.by_end.remove(&(until, accessor));
@@ -446,8 +452,10 @@ impl Acl {
     }
 
     fn remove_role(&mut self, id: Uuid) -> bool {
-        let old = self.roles.remove(id.as_bytes());
-        old.map(|old| self.role_names.remove(&node_key(&old.role.name))).is_some()
+        let Some(old) = self.roles.remove(id.as_bytes()) else { return false };
+        self.links.remove(RoleRow::TABLE, id, old.role.grants.links());
+        self.role_names.remove(&node_key(&old.role.name));
+        true
     }
 
     /// Refuses too many links, and links to missing policies or roles.
@@ -527,9 +535,7 @@ impl State {
             Change::SetBindingRule { id, new, rule } => {
                 self.acl.set_binding_rule((*id, *new), rule, self.max_description(), step)
             }
-            Change::DropBindingRule(id) => {
-                Ok(self.acl.binding_rules.remove(id.as_bytes()).is_some() && touch(*id, step))
-            }
+            Change::DropBindingRule(id) => Ok(self.acl.remove_binding_rule(*id) && touch(*id, step)),
             Change::DropToken(ANONYMOUS) => Err(Refusal::AnonymousTokenDeleted),
             Change::DropPolicy(MANAGEMENT | READ_ONLY) => Err(Refusal::BuiltInPolicyDeleted),
             Change::DropToken(accessor) => Ok(self.acl.drop_token(*accessor) && revoke(*accessor, step)),

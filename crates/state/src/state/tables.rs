@@ -375,7 +375,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         name: "templated policies, and the logins of tokens",
         kind: "ACLExtension",
         of: |state| &state.acl.extensions,
-        load: |state, key, row| drop(state.acl.extensions.insert(key, row)),
+        load: |state, key, row| state.acl.load_extension(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
             restore: Restore::ReplaceUnless(keeps_acl, |row, _| Some(row.clone())),
@@ -407,7 +407,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         name: "binding rules",
         kind: "ACLBindingRule",
         of: |state| &state.acl.binding_rules,
-        load: |state, key, row| drop(state.acl.binding_rules.insert(key, row)),
+        load: |state, key, row| state.acl.load_binding_rule(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
             restore: Restore::ReplaceUnless(keeps_acl, |row, at| {

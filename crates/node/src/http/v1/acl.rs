@@ -31,7 +31,7 @@ use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::acl::{
-    ANONYMOUS, Change, Extension, Grants, NodeIdentity, Owner, Policy, Role, RoleRow, ServiceIdentity, Token, TokenRow,
+    ANONYMOUS, Change, Extension, Grants, Link, NodeIdentity, Owner, Policy, Role, ServiceIdentity, Token, TokenRow,
 };
 use crate::state::refusal::TypedResponse;
 use crate::state::{Acl, Command, GuardedOrigin, Reply, State, Subject};
@@ -267,19 +267,17 @@ pub async fn tokens(call: ServerCall) -> Outcome {
     let (policy, role) = (id("policy"), id("role"));
     let [service, method] =
         ["servicename", "authmethod"].map(|name| call.query.text(name).filter(|name| !name.is_empty()));
+    // The first link is likely to have the fewest tokens.
+    let links = [
+        service.as_deref().map(Link::Service),
+        role.map(Link::Role),
+        policy.map(Link::Policy),
+        method.as_deref().map(Link::AuthMethod),
+    ];
+    let links = Vec::from_iter(links.into_iter().flatten());
     let all = |state: &State, sight: &Authorizer| {
         let (acl, now) = (state.acl(), call.edge.access.time());
-        let wanted = |accessor: Uuid, row: &TokenRow| {
-            let grants = &row.token.grants;
-            policy.is_none_or(|id| grants.policies.contains(&id))
-                && role.is_none_or(|id| grants.roles.contains(&id))
-                && service.as_ref().is_none_or(|name| grants.services.iter().any(|own| own.name == *name))
-                && method
-                    .as_ref()
-                    .is_none_or(|name| acl.auth_method_of(accessor).is_some_and(|own| own.eq_ignore_ascii_case(name)))
-        };
-        let mut rows: Vec<_> =
-            acl.all_tokens().filter(|(id, row)| wanted(*id, row) && !row.has_expired(state, || now)).collect();
+        let mut rows: Vec<_> = acl.tokens_with(&links).filter(|(_, row)| !row.has_expired(state, || now)).collect();
         // By age, with the anonymous token last, as in Consul.
         rows.sort_by_key(|(id, row)| (*id == ANONYMOUS, row.create_index));
         Some(rows.into_iter().map(|(id, row)| token_of(acl, id, row, may_write(sight))).collect::<Vec<_>>())
@@ -494,8 +492,7 @@ pub async fn roles(call: ServerCall) -> Outcome {
         call.query.text("policy").filter(|id| !id.is_empty()).map(|id| Uuid::try_parse(&id).unwrap_or_default());
     let all = |state: &State, _: &Authorizer| {
         let acl = state.acl();
-        let wanted = |row: &RoleRow| policy.is_none_or(|id| row.role.grants.policies.contains(&id));
-        let mut rows: Vec<_> = acl.all_roles().filter(|(_, row)| wanted(row)).collect();
+        let mut rows: Vec<_> = acl.roles_with(policy).collect();
         rows.sort_by(|(_, a), (_, b)| a.role.name.cmp(&b.role.name));
         Some(rows.into_iter().map(|(id, row)| role_of(acl, id, row)).collect::<Vec<_>>())
     };

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Acl, bounded, named};
+use super::{Acl, Link, bounded, named};
 use crate::codec::stored;
 use crate::limits::{MAX_ACL_LINKS, MAX_NAME};
 use crate::state::Key;
@@ -96,10 +96,23 @@ impl Acl {
     }
 
     pub(in crate::state) fn extend(&mut self, owner: Owner, extension: Extension) {
-        let key = owner.key();
-        drop(match extension.is_empty() {
-            true => self.extensions.remove(key.as_bytes()),
-            false => self.extensions.insert(key, extension),
-        });
+        match extension.is_empty() {
+            true => self.remove_extension(&owner.key()),
+            false => self.load_extension(owner.key(), extension),
+        }
+    }
+
+    pub(in crate::state) fn load_extension(&mut self, key: Key, extension: Extension) {
+        self.remove_extension(&key);
+        if let Owner::Token(accessor) = Owner::of(&key) {
+            self.links.add(Extension::TABLE, accessor, extension.auth_method.as_deref().map(Link::AuthMethod));
+        }
+        self.extensions.insert(key, extension);
+    }
+
+    fn remove_extension(&mut self, key: &Key) {
+        if let (Some(old), Owner::Token(accessor)) = (self.extensions.remove(key.as_bytes()), Owner::of(key)) {
+            self.links.remove(Extension::TABLE, accessor, old.auth_method.as_deref().map(Link::AuthMethod));
+        }
     }
 }

@@ -9,13 +9,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Acl, Owner, bounded, fresh_or_there, key_of, named, revoke, rows, touch};
+use super::{Acl, Link, bounded, fresh_or_there, id_of, key_of, named, revoke, touch};
 use crate::codec::stored;
 use crate::limits::{MAX_NAME, MAX_POLICY};
 use crate::state::catalog::node_key;
 use crate::state::refusal::{Entity, Field, Refusal, Result};
 use crate::state::table::{self, Row};
-use crate::state::{State, Step};
+use crate::state::{Key, State, Step};
 
 /// A way to exchange a credential of another system for a token.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -88,10 +88,17 @@ impl Acl {
         self.binding_rules.get(id.as_bytes())
     }
 
-    /// The rules of an auth method, or of all, by id.
-    pub fn binding_rules_of(&self, method: Option<&str>) -> impl Iterator<Item = (Uuid, &Arc<Indexed<BindingRule>>)> {
-        rows(&self.binding_rules)
-            .filter(move |(_, row)| method.is_none_or(|name| row.value.auth_method.eq_ignore_ascii_case(name)))
+    pub(in crate::state) fn load_binding_rule(&mut self, key: Key, row: Indexed<BindingRule>) {
+        let id = id_of(&key);
+        self.remove_binding_rule(id);
+        self.links.add(table::id::BINDING_RULES, id, [Link::AuthMethod(&row.value.auth_method)]);
+        self.binding_rules.insert(key, row);
+    }
+
+    pub(super) fn remove_binding_rule(&mut self, id: Uuid) -> bool {
+        let Some(old) = self.binding_rules.remove(id.as_bytes()) else { return false };
+        self.links.remove(table::id::BINDING_RULES, id, [Link::AuthMethod(&old.value.auth_method)]);
+        true
     }
 
     pub(super) fn set_auth_method(
@@ -129,7 +136,7 @@ impl Acl {
         texts.try_for_each(|text| bounded(Field::BindingRuleText, text, MAX_NAME))?;
         bounded(Field::BindingRuleText, &rule.description, max_description)?;
         bounded(Field::Selector, &rule.selector, MAX_POLICY)?;
-        self.binding_rules.insert(key_of(id), Indexed::after(old, rule, step.revision));
+        self.load_binding_rule(key_of(id), Indexed::after(old, rule, step.revision));
         Ok(touch(id, step))
     }
 
@@ -146,12 +153,9 @@ impl State {
             return false;
         }
         for id in Vec::from_iter(acl.binding_rules_of(Some(name)).map(|(id, _)| id)) {
-            acl.binding_rules.remove(id.as_bytes());
+            acl.remove_binding_rule(id);
         }
-        let logins = acl.all_extensions().filter_map(|(owner, extension)| match (owner, &extension.auth_method) {
-            (Owner::Token(accessor), Some(method)) if method.eq_ignore_ascii_case(name) => Some(accessor),
-            _ => None,
-        });
+        let logins = acl.logins_of(name);
         // A copied token is from a method of the primary datacenter, which may have the same name.
         let own = logins.filter(|accessor| !is_copy || acl.token(*accessor).is_some_and(|row| row.token.local));
         for accessor in Vec::from_iter(own) {

@@ -22,7 +22,7 @@ use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
 use crate::login::binding::{self, Bound};
 use crate::secret::Secret;
-use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, Token};
+use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, Link, Token};
 use crate::state::replica::Dataset;
 use crate::state::{Acl, Command, Reply, State};
 
@@ -257,8 +257,8 @@ fn stranded_tokens(call: &ServerCall, acl: &Acl, name: &str) -> Vec<Uuid> {
         (None, None) => true,
         _ => false,
     };
-    let is_of_method = |id: Uuid| acl.auth_method_of(id).is_some_and(|own| own.eq_ignore_ascii_case(name));
-    let tokens = acl.all_tokens().filter(|(id, row)| is_stranded && !row.token.local && is_of_method(*id));
+    let links = [Link::AuthMethod(name)];
+    let tokens = acl.tokens_with(&links).take_while(|_| is_stranded).filter(|(_, row)| !row.token.local);
     tokens.map(|(id, _)| id).collect()
 }
 
