@@ -57,7 +57,12 @@ pub fn permit_lease(keys: &KeySpace, rights: &Rights, lease: i64, wanted: Access
         return Ok(());
     }
     rights.demand_any(Resource::EtcdKey, wanted)?;
-    keys.keys_of(lease).try_for_each(|key| rights.demand(Resource::EtcdKey, key.as_bytes(), wanted))
+    let mut samples = BTreeSet::from_iter(keys.keys_of(lease).take(2));
+    // All keys between two boundaries of the rules have the same access, so the first one stands for them.
+    if samples.len() > 1 {
+        samples.extend(rights.boundaries(Resource::EtcdKey).filter_map(|from| keys.key_of_from(lease, &from)));
+    }
+    samples.into_iter().try_for_each(|key| rights.demand(Resource::EtcdKey, key.as_bytes(), wanted))
 }
 
 #[cfg(test)]

@@ -71,6 +71,11 @@ impl KeySpace {
         self.attached.range((id, Key::from(""))..).take_while(move |(lease, _)| *lease == id).map(|(_, key)| key)
     }
 
+    /// The first key of a lease from a key on.
+    pub(crate) fn key_of_from(&self, id: i64, from: &[u8]) -> Option<&Key> {
+        self.attached.range((id, Key::from(from))..).next().filter(|(lease, _)| *lease == id).map(|(_, key)| key)
+    }
+
     pub(super) fn grant(&mut self, id: i64, ttl: u64, step: &mut Step<'_>) -> Result<(), Refusal> {
         if self.lease(id).is_some() {
             return Err(Refusal::LeaseExists);
