@@ -2,6 +2,7 @@
 //!
 //! The newest version of a key is its current value, or its deletion.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -116,6 +117,20 @@ impl Versions {
     /// The revisions and keys of all versions in a range of revisions, oldest first.
     pub fn between(&self, from: u64, before: u64) -> impl DoubleEndedIterator<Item = &(u64, Key)> {
         self.by_revision.range((from.min(before), Key::from(""))..(before, Key::from("")))
+    }
+
+    /// The revisions and keys of the versions under a prefix before a revision, newest first.
+    ///
+    /// A busy folder is found among the newest versions of all folders. For a quiet one, it is less work to sort its own.
+    pub fn newest_under(&self, prefix: &[u8], before: u64) -> impl Iterator<Item = (u64, Key)> {
+        let own = count(&self.rows, &escaped(prefix));
+        let recent = self.between(0, before).rev().take(own).filter(move |(_, key)| key.as_bytes().starts_with(prefix));
+        let older = std::iter::once_with(move || {
+            let next = self.between(0, before).nth_back(own);
+            let all = self.under(prefix).map(|(key, version)| (version.revision, key));
+            BTreeSet::from_iter(all.filter(|version| Some(version) <= next)).into_iter().rev()
+        });
+        recent.cloned().chain(older.flatten())
     }
 
     /// Adds a version, and drops those beyond the most that the key keeps.

@@ -274,25 +274,19 @@ pub async fn log(call: ServerCall) -> Outcome {
     let (folder, before) = (prefix.clone(), call.query.index("before")?.unwrap_or(u64::MAX));
     let log = move |state: &State, sight: &Authorizer| {
         let (versions, mut log, mut size) = (state.versions(), Vec::<api::LogEntry>::new(), 0);
-        let is_shown = |key: &[u8]| key.starts_with(folder.as_bytes()) && sight.key(key);
-        for (revision, key) in versions.between(0, before).rev().filter(|(_, key)| is_shown(key.as_bytes())) {
-            if log.last().is_none_or(|last| last.revision != *revision) {
+        for (revision, key) in
+            versions.newest_under(folder.as_bytes(), before).filter(|(_, key)| sight.key(key.as_bytes()))
+        {
+            if log.last().is_none_or(|last| last.revision != revision) {
                 if log.len() == limit || size > limits::MAX_FOLDER_ANSWER {
                     break;
                 }
-                let stamp = versions.stamp(*revision).cloned().unwrap_or_default();
+                let stamp = versions.stamp(revision).cloned().unwrap_or_default();
                 let (accessor, Stamp { time, author, message, .. }) = (accessor(&stamp), stamp);
                 size += author.len() + message.len();
-                log.push(api::LogEntry {
-                    revision: *revision,
-                    time: date(time),
-                    author,
-                    accessor,
-                    message,
-                    keys: Vec::new(),
-                });
+                log.push(api::LogEntry { revision, time: date(time), author, accessor, message, keys: Vec::new() });
             }
-            let is = |content| versions.get(key.as_bytes(), *revision).is_some_and(|it| it.content == content);
+            let is = |content| versions.get(key.as_bytes(), revision).is_some_and(|it| it.content == content);
             let shown =
                 api::LogKey { key: key.to_string(), deleted: is(Content::Deleted), erased: is(Content::Erased) };
             size += shown.key.len() + size_of::<api::LogKey>();
