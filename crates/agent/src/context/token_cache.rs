@@ -3,7 +3,7 @@
 //! One task at a time resolves a token. Requests wait for it only during its first moments, so silent servers do not
 //! delay one request after the other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,12 +28,15 @@ pub(super) struct TokenCache {
     tables: Mutex<Tables>,
 }
 
-/// Both tables are by secret.
+/// Both maps are by secret.
 #[derive(Default)]
 struct Tables {
     /// The last response, with the time of its request. That a token is unknown counts only while no server answers,
     /// because the token can be created at any moment.
     cached: BTreeMap<String, (Instant, Resolution)>,
+    /// The secrets of `cached` in the order of eviction: whether the token is known, and the time. Unknown tokens go first,
+    /// so that wrong secrets cannot push out what an outage needs.
+    eviction: BTreeSet<(bool, Instant, String)>,
     pending: BTreeMap<String, Lookup>,
     /// That of the forwarder, and since when this cache knows it.
     generation: (u64, Instant),
@@ -124,6 +127,7 @@ impl TokenCache {
     pub fn follow(&self, generation: u64) {
         let mut tables = self.tables();
         if generation > tables.generation.0 {
+            tables.eviction.clear();
             (tables.cached, tables.generation) = (BTreeMap::new(), (generation, self.world.clock.now()));
         }
     }
@@ -181,13 +185,14 @@ impl Tables {
     fn finish(&mut self, secret: String, started: Instant, resolved: &Resolved) {
         self.pending.remove(&secret);
         let Some(resolution) = resolved.as_ref().ok().filter(|_| started >= self.generation.1) else { return };
-        self.cached.insert(secret, (started, resolution.clone()));
-        if self.cached.len() > limits::RIGHTS_KEPT {
-            // Unknown tokens go first, so that wrong secrets cannot push out what an outage needs.
-            let evicted = self.cached.iter().min_by_key(|(_, (since, it))| (it.rights.is_some(), *since));
-            if let Some(secret) = evicted.map(|(secret, _)| secret.clone()) {
-                self.cached.remove(&secret);
-            }
+        if let Some((since, old)) = self.cached.insert(secret.clone(), (started, resolution.clone())) {
+            self.eviction.remove(&(old.rights.is_some(), since, secret.clone()));
+        }
+        self.eviction.insert((resolution.rights.is_some(), started, secret));
+        if self.cached.len() > limits::RIGHTS_KEPT
+            && let Some((_, _, secret)) = self.eviction.pop_first()
+        {
+            self.cached.remove(&secret);
         }
     }
 }
@@ -245,7 +250,8 @@ mod tests {
         let mut tables = Tables::default();
         tables.finish("valid".into(), Instant(0), &Ok(Some(reader()).into()));
         (0..=limits::RIGHTS_KEPT).for_each(|number| tables.finish(number.to_string(), Instant(1), &Ok(None.into())));
-        assert_eq!(tables.cached.len(), limits::RIGHTS_KEPT);
         assert!(tables.cached.contains_key("valid"));
+        tables.finish("valid".into(), Instant(2), &Ok(Some(reader()).into()));
+        assert_eq!([tables.cached.len(), tables.eviction.len()], [limits::RIGHTS_KEPT; 2]);
     }
 }
