@@ -52,11 +52,14 @@ impl Judge {
     }
 }
 
-/// Whether an alias of a service, or else of the node, follows this check of that node. The checks of the node count for
-/// its services. Its aliases do not, because two of them would keep each other critical.
+/// Whether an alias of a service, or else of the node, follows this check of that node.
 pub fn is_aliased(check: &Check, service: Option<&str>) -> bool {
-    check.service_id.eq_ignore_ascii_case(service.unwrap_or_default())
-        || (check.service_id.is_empty() && check.kind != "alias")
+    check.service_id.eq_ignore_ascii_case(service.unwrap_or_default()) || counts_for_services(check)
+}
+
+/// The checks of a node count for its services. Its aliases do not, because two of them would keep each other critical.
+pub fn counts_for_services(check: &Check) -> bool {
+    check.service_id.is_empty() && check.kind != "alias"
 }
 
 /// The worst status of several checks. `there` says whether their service or node exists.

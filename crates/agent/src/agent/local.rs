@@ -27,7 +27,9 @@ use crate::api::phrase;
 use crate::config::CheckRules;
 use crate::limits;
 use crate::state::catalog::{Check, Service, Status};
+use crate::state::index::{OrdMap, OrdSet};
 use crate::world::Instant;
+use aliases::Reach;
 pub(super) use tokens::Credential;
 use unsent::Unsent;
 
@@ -138,34 +140,41 @@ pub enum What {
     },
 }
 
-/// The services and checks of this node.
+/// The services and checks of this node. A clone shares them, so a change with several parts can be undone cheaply.
 #[derive(Debug, Clone)]
 pub struct Local {
     /// This node's name.
     node: String,
     rules: CheckRules,
     sidecar_ports: std::ops::RangeInclusive<u16>,
-    services: BTreeMap<String, OwnService>,
-    checks: BTreeMap<String, OwnCheck>,
+    services: OrdMap<String, OwnService>,
+    checks: OrdMap<String, OwnCheck>,
     /// The checks by the time when they are due.
-    schedule: BTreeSet<(Instant, String)>,
+    schedule: OrdSet<(Instant, String)>,
     /// The checks by their service. The checks of the node have an empty text there.
-    of_service: BTreeSet<(String, String)>,
-    /// The alias checks that follow other checks on this node.
-    followers: BTreeSet<String>,
+    of_service: OrdSet<(String, String)>,
+    /// The services by their names in lower case, and by their ports.
+    by_name: OrdSet<(String, String)>,
+    by_port: OrdSet<(u16, String)>,
+    /// The checks that are critical.
+    critical: OrdSet<String>,
+    /// The alias checks that follow other checks on this node, by their target as `of_service` names it.
+    followers: OrdSet<(String, String)>,
+    /// Those whose target has changed since their last update.
+    stale_aliases: BTreeSet<String>,
     /// What to send to the cluster, and when.
     unsent: Unsent,
     /// The credentials of removed items, until the catalog has taken the removal.
-    removed: BTreeMap<Item, Credential>,
+    removed: OrdMap<Item, Credential>,
     /// The checks of each removed service, until the catalog has taken the removal. If the service is registered again
     /// before that, the agent must remove them one by one.
-    orphans: BTreeMap<String, BTreeSet<String>>,
+    orphans: OrdMap<String, BTreeSet<String>>,
     /// The services that wait for the first comparison with the catalog, which may have other tags for them.
     deferred: Vec<String>,
     /// The services whose new tags the catalog has not taken yet. Its old ones must not override them.
-    new_tags: BTreeSet<String>,
+    new_tags: OrdSet<String>,
     /// The changed definitions that are not stored yet, each with the number of its change.
-    unkept: BTreeMap<Item, u64>,
+    unkept: OrdMap<Item, u64>,
     /// The number of changes to store so far.
     writes: u64,
     /// The number of changes so far.
@@ -179,17 +188,21 @@ impl Local {
             node,
             rules,
             sidecar_ports: limits::SIDECAR_PORTS,
-            services: BTreeMap::new(),
-            checks: BTreeMap::new(),
-            schedule: BTreeSet::new(),
-            of_service: BTreeSet::new(),
-            followers: BTreeSet::new(),
+            services: OrdMap::default(),
+            checks: OrdMap::default(),
+            schedule: OrdSet::default(),
+            of_service: OrdSet::default(),
+            by_name: OrdSet::default(),
+            by_port: OrdSet::default(),
+            critical: OrdSet::default(),
+            followers: OrdSet::default(),
+            stale_aliases: BTreeSet::new(),
             unsent: Unsent::default(),
-            removed: BTreeMap::new(),
-            orphans: BTreeMap::new(),
+            removed: OrdMap::default(),
+            orphans: OrdMap::default(),
             deferred: Vec::new(),
-            new_tags: BTreeSet::new(),
-            unkept: BTreeMap::new(),
+            new_tags: OrdSet::default(),
+            unkept: OrdMap::default(),
             writes: 0,
             changes: 0,
         }
@@ -207,6 +220,11 @@ impl Local {
 
     pub fn service(&self, id: &str) -> Option<&OwnService> {
         self.services.get(&id.to_ascii_lowercase())
+    }
+
+    /// The instances of a service, by id.
+    pub fn services_named(&self, name: &str) -> impl Iterator<Item = &OwnService> {
+        self.by_name.group(name.to_ascii_lowercase()).filter_map(|id| self.services.get(id))
     }
 
     /// All checks, by id.
@@ -231,7 +249,7 @@ impl Local {
     /// Removes a service with its checks and its sidecar.
     pub fn deregister(&mut self, id: &str, now: Instant) -> Result<()> {
         let key = id.to_ascii_lowercase();
-        let own = self.services.remove(&key).ok_or_else(|| unknown("service", id))?;
+        let own = self.unlist_service(&key).ok_or_else(|| unknown("service", id))?;
         self.removed.insert(Item::Service(key.clone()), Credential::new(&own.definition.token, own.source));
         self.keep(Item::Service(key.clone()));
         // The cluster removes the checks together with their service.
@@ -324,6 +342,7 @@ impl Local {
     ) -> Result<()> {
         // All changes or none: a mistake in one definition must not leave half of the others.
         let mut new = Local { rules, ..self.clone() };
+        new.invalidate_aliases(Reach::All);
         let defined = load::distinct("service", services.iter().map(|service| service.own_id().to_ascii_lowercase()));
         let gone =
             new.services.iter().filter(|(id, own)| own.source == Source::Configuration && !defined.contains(*id));
@@ -351,14 +370,14 @@ impl Local {
 
     /// When the next check is due.
     pub fn next_due(&self) -> Option<Instant> {
-        self.schedule.first().map(|(at, _)| *at)
+        self.schedule.get_min().map(|(at, _)| *at)
     }
 
     /// Returns the checks that are due, but not more than `most`. A check whose TTL has expired becomes critical.
     pub fn due(&mut self, now: Instant, most: usize) -> Vec<Due> {
         let mut due = Vec::new();
         while due.len() < most
-            && let Some((at, id)) = self.schedule.first().cloned()
+            && let Some((at, id)) = self.schedule.get_min().cloned()
             && at <= now
         {
             let own = &self.checks[&id];
@@ -439,7 +458,7 @@ impl Local {
                 && self.permit(&own.work, own.source).is_ok()
                 && own.critical.is_some_and(|since| now.since(since) >= after)
         };
-        let over = self.checks.values().filter(over).map(|own| own.check.service_id.clone());
+        let over = self.critical.iter().map(|id| &self.checks[id]).filter(over).map(|own| own.check.service_id.clone());
         let over: BTreeSet<String> = over.filter(|id| !id.is_empty()).collect();
         over.into_iter().filter(|id| self.deregister(id, now).is_ok()).collect()
     }
@@ -482,7 +501,10 @@ impl Local {
                 self.stand(&id, status, output, now);
             }
         }
-        self.checks.values_mut().for_each(|own| own.turns.clear());
+        for id in self.checks.clone().keys() {
+            self.checks[id].turns.clear();
+        }
+        self.invalidate_aliases(Reach::All);
         self.plan_forbidden(now);
     }
 
@@ -528,7 +550,8 @@ impl Local {
     /// Removes a check here and from the catalog.
     fn drop_check(&mut self, id: &str, now: Instant) {
         let item = Item::Check(id.into());
-        self.removed.insert(item.clone(), self.credential(&item));
+        let credential = self.credential(&item);
+        self.removed.insert(item.clone(), credential);
         self.forget_check(id);
         self.tell(item, now);
     }
@@ -540,38 +563,62 @@ impl Local {
         }
     }
 
+    /// Adds or replaces a service, also in the indexes.
+    fn list_service(&mut self, id: &str, own: OwnService) {
+        self.unlist_service(id);
+        self.by_name.insert((own.service.name.to_ascii_lowercase(), id.into()));
+        self.by_port.insert((own.service.port, id.into()));
+        self.services.insert(id.into(), own);
+        // What its own aliases may quote depends on its name.
+        self.stale_aliases.extend(self.ids_under(id));
+        self.invalidate_aliases(Reach::Target(id.into()));
+    }
+
+    fn unlist_service(&mut self, id: &str) -> Option<OwnService> {
+        let own = self.services.remove(id)?;
+        self.by_name.remove(&(own.service.name.to_ascii_lowercase(), id.to_owned()));
+        self.by_port.remove(&(own.service.port, id.to_owned()));
+        self.invalidate_aliases(Reach::Target(id.into()));
+        Some(own)
+    }
+
     /// Adds a check, also to the lists in which it belongs.
     fn list(&mut self, id: String, mut own: OwnCheck) {
         own.last_change = self.changes;
         self.of_service.insert((own.check.service_id.to_ascii_lowercase(), id.clone()));
         self.schedule.extend(own.next.map(|next| (next, id.clone())));
-        if own.work.follows_on(&self.node) {
-            self.followers.insert(id.clone());
+        self.critical.extend(own.critical.map(|_| id.clone()));
+        if let Some(target) = self.alias_target(&own) {
+            self.followers.insert((target, id.clone()));
+            self.stale_aliases.insert(id.clone());
         }
+        self.invalidate_aliases(aliases::reach(&own.check, own.check.status != Status::Passing));
         self.checks.insert(id, own);
     }
 
     /// Removes a check from the lists.
     fn unlist(&mut self, id: &str, own: &OwnCheck) {
-        self.of_service.remove(&(own.check.service_id.to_ascii_lowercase(), id.into()));
+        self.of_service.remove(&(own.check.service_id.to_ascii_lowercase(), id.to_owned()));
         if let Some(next) = own.next {
-            self.schedule.remove(&(next, id.into()));
+            self.schedule.remove(&(next, id.to_owned()));
         }
-        self.followers.remove(id);
+        self.critical.remove(id);
+        if let Some(target) = self.alias_target(own) {
+            self.followers.remove(&(target, id.to_owned()));
+        }
+        self.invalidate_aliases(aliases::reach(&own.check, own.check.status != Status::Passing));
     }
 
     /// The ids of a service's checks in lower case. An empty text means the checks of the node.
     fn ids_under(&self, service: &str) -> Vec<String> {
-        let service = service.to_ascii_lowercase();
-        let from = (service.clone(), String::new());
-        self.of_service.range(from..).take_while(|(of, _)| *of == service).map(|(_, id)| id.clone()).collect()
+        self.of_service.group(service.to_ascii_lowercase()).cloned().collect()
     }
 
     /// Sets when a check is due next.
     fn plan(&mut self, id: &str, next: Option<Instant>) {
         let Some(own) = self.checks.get_mut(id) else { return };
         if let Some(old) = std::mem::replace(&mut own.next, next) {
-            self.schedule.remove(&(old, id.into()));
+            self.schedule.remove(&(old, id.to_owned()));
         }
         if let Some(next) = next {
             self.schedule.insert((next, id.into()));
@@ -589,8 +636,11 @@ impl Local {
         }
         let (turned, is_first) = (check.status != status, check.output.is_empty() && own.turns.is_empty());
         (check.status, check.output) = (status, output);
+        let reach = aliases::reach(check, turned);
         if turned {
             own.critical = (status == Status::Critical).then_some(now);
+            self.critical.remove(id);
+            self.critical.extend(own.critical.map(|_| id.to_owned()));
             own.turns.push_back(now);
             if own.turns.len() > limits::STATUS_CHANGES {
                 own.turns.pop_front();
@@ -600,6 +650,7 @@ impl Local {
                 self.keep(Item::Check(id.into()));
             }
         }
+        self.invalidate_aliases(reach);
         // The output of a check changes often, and does not matter to clients who look for a service. But the
         // first one says why a new service is down.
         let when = if turned || is_first { now } else { now + self.rules.output_interval };

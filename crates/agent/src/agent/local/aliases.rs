@@ -1,27 +1,54 @@
 //! Alias checks that follow other checks of this node.
 
-use super::Local;
+use super::{Local, OwnCheck};
 use crate::agent::judge;
 use crate::agent::work::Work;
 use crate::limits;
-use crate::state::catalog::Status;
+use crate::state::catalog::{Check, Status};
 use crate::world::Instant;
 
+/// The aliases that a change of a check concerns.
+pub(super) enum Reach {
+    All,
+    /// Those of the service with this id in lower case, or of the node if it is empty.
+    Target(String),
+}
+
+/// The aliases of services take the status of the node's checks, but not their output.
+pub(super) fn reach(check: &Check, changes_status: bool) -> Reach {
+    match changes_status && judge::counts_for_services(check) {
+        true => Reach::All,
+        false => Reach::Target(check.service_id.to_ascii_lowercase()),
+    }
+}
+
 impl Local {
-    /// Updates all local aliases. An alias can follow another one, so this repeats until no status changes.
-    pub(super) fn follow(&mut self, now: Instant) {
-        for _ in 0..limits::ALIAS_DEPTH {
-            let changed = self.followers.clone().into_iter().filter(|id| self.update_alias(id, now)).count();
-            if changed == 0 {
-                return;
-            }
+    /// What a check follows on this node: see [`Reach::Target`].
+    pub(super) fn alias_target(&self, own: &OwnCheck) -> Option<String> {
+        let Work::Follow { service, .. } = &own.work else { return None };
+        own.work.follows_on(&self.node).then(|| service.as_deref().unwrap_or_default().to_ascii_lowercase())
+    }
+
+    pub(super) fn invalidate_aliases(&mut self, reach: Reach) {
+        match reach {
+            Reach::All => self.stale_aliases.extend(self.followers.iter().map(|(_, id)| id.clone())),
+            Reach::Target(target) => self.stale_aliases.extend(self.followers.group(target).cloned()),
         }
     }
 
-    /// Returns whether its status has changed.
-    fn update_alias(&mut self, id: &str, now: Instant) -> bool {
-        let alias = &self.checks[id];
-        let Work::Follow { service, .. } = &alias.work else { return false };
+    /// Updates the aliases whose target has changed. An alias can follow another one, so this repeats.
+    pub(super) fn follow(&mut self, now: Instant) {
+        for _ in 0..limits::ALIAS_DEPTH {
+            if self.stale_aliases.is_empty() {
+                return;
+            }
+            std::mem::take(&mut self.stale_aliases).iter().for_each(|id| self.update_alias(id, now));
+        }
+    }
+
+    fn update_alias(&mut self, id: &str, now: Instant) {
+        let Some(alias) = self.checks.get(id).filter(|own| own.work.follows_on(&self.node)) else { return };
+        let Work::Follow { service, .. } = &alias.work else { return };
         let there = service.as_ref().is_none_or(|service| self.service(service).is_some());
         let others = self.checks_of(service.as_deref().unwrap_or_default()).filter(|other| other.id != alias.check.id);
         let others = others.filter(|other| judge::is_aliased(other, service.as_deref()));
@@ -37,8 +64,6 @@ impl Local {
         }
         // Two checks can quote each other.
         found.output.truncate(found.output.floor_char_boundary(self.rules.output));
-        let has_changed = found.status != alias.check.status;
         self.stand(id, found.status, found.output, now);
-        has_changed
     }
 }

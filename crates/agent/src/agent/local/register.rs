@@ -94,11 +94,12 @@ impl Local {
         if self.services.get(&id).is_none_or(|old| (&old.definition, old.source) != (&own.definition, source)) {
             self.keep(Item::Service(id.clone()));
         }
-        self.services.insert(id.clone(), own);
+        self.list_service(&id, own);
         checks.into_iter().for_each(|(id, own)| self.put_check(id, own, now));
         for check in self.orphans.remove(&id).into_iter().flatten() {
             if !self.checks.contains_key(&check) {
-                self.removed.insert(Item::Check(check.clone()), self.credential(&Item::Service(id.clone())));
+                let credential = self.credential(&Item::Service(id.clone()));
+                self.removed.insert(Item::Check(check.clone()), credential);
                 self.tell(Item::Check(check), now);
             }
         }

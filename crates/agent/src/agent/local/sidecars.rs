@@ -1,6 +1,5 @@
 //! Sidecars: proxies that are registered with their service, get a port from the agent, and end with the service.
 
-use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use super::{Local, Refused, Result, Source};
@@ -30,9 +29,8 @@ impl Local {
             return Ok(());
         }
         let own = self.service(definition.own_id()).map(|own| own.service.port);
-        let taken = BTreeSet::from_iter(self.services().map(|own| own.service.port));
         let port = own.filter(|port| self.sidecar_ports.contains(port));
-        let port = port.or_else(|| self.sidecar_ports.clone().find(|port| !taken.contains(port)));
+        let port = port.or_else(|| self.sidecar_ports.clone().find(|port| self.by_port.group(*port).next().is_none()));
         let cure = "give it a Port, or widen ports.sidecar_min_port and ports.sidecar_max_port";
         definition.port = port.ok_or_else(|| Refused::Invalid(format!("no port is free for the sidecar: {cure}")))?;
         Ok(())

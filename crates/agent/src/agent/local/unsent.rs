@@ -1,17 +1,16 @@
 //! Keeps track of what must be sent to the cluster, and when.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use super::{Item, Local};
 use crate::state::catalog::Status;
+use crate::state::index::{OrdMap, OrdSet};
 use crate::world::Instant;
 
 /// The services and checks to send, each once, with the time. The output of thousands of checks can wait here for
 /// minutes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Unsent {
-    times: BTreeMap<Item, Instant>,
-    order: BTreeSet<(Instant, Item)>,
+    times: OrdMap<Item, Instant>,
+    order: OrdSet<(Instant, Item)>,
 }
 
 impl Unsent {
@@ -26,7 +25,7 @@ impl Unsent {
     /// Removes an item, and says whether it was there.
     pub(super) fn remove(&mut self, item: &Item) -> bool {
         let when = self.times.remove(item);
-        when.is_some_and(|when| self.order.remove(&(when, item.clone())))
+        when.is_some_and(|when| self.order.remove(&(when, item.clone())).is_some())
     }
 }
 
@@ -85,7 +84,7 @@ impl Local {
 
     /// When the next item must be sent.
     pub fn next_unsent(&self) -> Option<Instant> {
-        self.unsent.order.first().map(|(when, _)| *when)
+        self.unsent.order.get_min().map(|(when, _)| *when)
     }
 
     /// Takes the items that are due, about `most` of them. A service comes with its checks, so that nobody sees it
@@ -93,7 +92,7 @@ impl Local {
     pub fn unsent(&mut self, now: Instant, most: usize) -> Vec<Item> {
         let mut taken = Vec::new();
         while taken.len() < most && self.next_unsent().is_some_and(|when| when <= now) {
-            let Some((_, item)) = self.unsent.order.pop_first() else { break };
+            let Some((_, item)) = self.unsent.order.remove_min() else { break };
             self.unsent.times.remove(&item);
             let service = if let Item::Service(id) = &item { Some(id.clone()) } else { None };
             taken.push(item);

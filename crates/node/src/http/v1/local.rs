@@ -363,7 +363,7 @@ pub async fn health_by_name(call: Call) -> Outcome {
     let name = named_or(&call, "/v1/agent/health/service/name/", || Failure::internal("Missing service name"))?;
     let sight = call.demand(&|sight| sight.demand(Resource::Service, &name, Access::Read)).await?;
     let all: Vec<ServiceHealth> = call.edge.node.agent.look(|local| {
-        let of_it = local.services().filter(|own| own.service.name.eq_ignore_ascii_case(&name));
+        let of_it = local.services_named(&name);
         of_it.filter(|own| sight.service(&own.service.name)).map(|own| health(&call, local, own)).collect()
     });
     match all.iter().map(|health| health.aggregated_status).max_by_key(|status| rank(status)) {
