@@ -135,6 +135,8 @@ pub const OUTPUT_INTERVAL: Duration = Duration::from_secs(5 * 60);
 pub const FIRST_PROBE: Duration = Duration::from_millis(500);
 /// Aliases of aliases on one node that follow a change at once. Further ones follow with the next change.
 pub(crate) const ALIAS_DEPTH: usize = 16;
+/// Rows of other nodes that an agent caches for its alias checks.
+pub(crate) const ALIASED_ROWS: usize = 20_000;
 /// How often an alias check reads the checks of another node.
 pub const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 /// If an agent is later than this, it did not run for a while. Then programs could not report to it either.

@@ -148,6 +148,8 @@ pub(crate) const MAX_DRAFTS: usize = 10_000;
 pub(crate) const DRAFTS_PER_CLIENT: usize = 1_000;
 /// At the quota, a draft that only deletes is stored while all drafts have fewer bytes. A folder with review needs one.
 pub(crate) const DRAFTS_BEYOND_QUOTA: u64 = 8 * MIB as u64;
+/// Removed instances and checks that a server remembers. An agent that has missed an earlier one reads its whole node.
+pub(crate) const CATALOG_REMOVALS: usize = 4096;
 /// The bytes that the checks of one registration may copy and visit.
 pub(crate) const REGISTRATION_WORK: usize = 256 * MIB;
 /// What an instance of the node counts for each of them.

@@ -9,7 +9,7 @@ use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::rpc::{Call, CallKind};
 use crate::secret::Secret;
-use crate::state::catalog::{CheckRow, NodeRow, ServiceRow};
+use crate::state::catalog::{CheckRow, NodeDelta, NodeRow, ServiceRow};
 use crate::state::{Catalog, Command, GROWN, RequestId};
 
 macro_rules! calls {
@@ -27,6 +27,7 @@ macro_rules! calls {
 calls! {
     SyncCatalog: SyncRequest => Response<()>;
     ReadNode: ReadNodeRequest => Response<NodePage>;
+    ReadNodeDelta: ReadNodeDeltaRequest => Response<ReadNodeDeltaResponse>;
     UpdateCoordinate: UpdateCoordinateRequest => Response<()>;
 }
 
@@ -45,6 +46,8 @@ stored! {
     SyncRequest: "request to sync the catalog";
     ReadNodeRequest: "request to read a node";
     UpdateCoordinateRequest: "request to update a coordinate";
+    ReadNodeDeltaRequest: "request for the changes of a node";
+    Response<ReadNodeDeltaResponse>: "changes of a node";
     Response<()>: "response to a sync";
     Response<NodePage>: "page of a node";
 }
@@ -85,6 +88,37 @@ pub(super) struct ReadNodeRequest {
     pub after: Option<Cursor>,
 }
 
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct ReadNodeDeltaRequest {
+    pub sender: Sender,
+    pub node: String,
+    /// A stale read is answered at once. Any other first waits for a change.
+    pub stale: bool,
+    /// The index and the epoch of the agent's copy.
+    pub since: u64,
+    pub epoch: u64,
+}
+
+impl ReadNodeDeltaRequest {
+    pub fn new(sender: Sender, node: &str, copy: &Seen, stale: bool) -> Self {
+        ReadNodeDeltaRequest { sender, node: node.into(), stale, since: copy.index, epoch: copy.epoch }
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct ReadNodeDeltaResponse {
+    pub index: u64,
+    pub delta: Option<NodeDelta>,
+}
+
+impl ReadNodeDeltaResponse {
+    /// `None` if the agent must read the whole node.
+    pub fn apply(self, node: &str, copy: &Seen) -> Option<NodeView> {
+        let catalog = copy.catalog.clone().with_node_delta(node, self.delta?)?;
+        Some(NodeView { seen: Seen { index: self.index, epoch: copy.epoch, catalog }, filtered: false })
+    }
+}
+
 /// The position of a row on its node: the services come first, and then the checks, each by its id in lower case.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Cursor {
@@ -109,11 +143,16 @@ pub(super) struct NodePage {
 }
 
 impl NodePage {
-    /// Adds the next page. The index stays that of the first one, so the next wait notices what changed between them.
+    /// Adds the next page. The lowest index counts, so the next wait notices what changed between them.
     pub fn followed_by(mut self, page: NodePage) -> NodePage {
         self.services.extend(page.services);
         self.checks.extend(page.checks);
-        NodePage { filtered: self.filtered || page.filtered, next: page.next, ..self }
+        NodePage {
+            index: self.index.min(page.index),
+            filtered: self.filtered || page.filtered,
+            next: page.next,
+            ..self
+        }
     }
 
     pub fn into_view(self) -> NodeView {

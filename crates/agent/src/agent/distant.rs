@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 
-use super::calls::{NodePage, ReadNode, ReadNodeRequest, Response, Sender};
+use super::calls::{NodePage, ReadNode, ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeRequest, Response, Sender};
 use super::calls::{SyncCatalog, SyncRequest, UpdateCoordinate, UpdateCoordinateRequest};
 use super::cluster::{Cluster, Seen};
 use super::http_fallback::HttpFallback;
@@ -83,6 +83,20 @@ impl Servers for Distant {
 
     async fn read_node(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError> {
         self.read(node, None, token).await
+    }
+
+    async fn refresh_node(&self, node: &str, copy: &Seen, stale: bool, token: &Secret) -> Result<NodeView, SyncError> {
+        let request = ReadNodeDeltaRequest::new(self.sender(token), node, copy, stale);
+        let timeout = if stale { limits::SYNC_TIMEOUT } else { limits::LOOK_INTERVAL + limits::SYNC_TIMEOUT };
+        let response = self.forwarder.request::<ReadNodeDelta>(&request, timeout, Retry::UntilLeaderWait).await;
+        let index = if is_unknown::<ReadNodeDelta>(&response) {
+            copy.index
+        } else if let Some(view) = Response::result(response)?.apply(node, copy) {
+            return Ok(view);
+        } else {
+            0
+        };
+        self.read(node, (!stale).then_some(index), token).await
     }
 
     async fn update_coordinate(&self, node: &str, at: Coordinate, token: &Secret) -> Result<(), SyncError> {

@@ -164,6 +164,8 @@ pub struct Local {
     stale_aliases: BTreeSet<String>,
     /// What to send to the cluster, and when.
     unsent: Unsent,
+    /// The services and checks that were sent or retagged since the last comparison with the catalog.
+    unverified: OrdSet<Item>,
     /// The credentials of removed items, until the catalog has taken the removal.
     removed: OrdMap<Item, Credential>,
     /// The checks of each removed service, until the catalog has taken the removal. If the service is registered again
@@ -198,6 +200,7 @@ impl Local {
             followers: OrdSet::default(),
             stale_aliases: BTreeSet::new(),
             unsent: Unsent::default(),
+            unverified: OrdSet::default(),
             removed: OrdMap::default(),
             orphans: OrdMap::default(),
             deferred: Vec::new(),
@@ -252,6 +255,7 @@ impl Local {
         let own = self.unlist_service(&key).ok_or_else(|| unknown("service", id))?;
         self.removed.insert(Item::Service(key.clone()), Credential::new(&own.definition.token, own.source));
         self.keep(Item::Service(key.clone()));
+        self.unverified.remove(&Item::Service(key.clone()));
         // The cluster removes the checks together with their service.
         for check in self.ids_under(&key) {
             self.forget_check(&check);
@@ -559,6 +563,7 @@ impl Local {
     fn forget_check(&mut self, id: &str) {
         if let Some(own) = self.checks.remove(id) {
             self.unlist(id, &own);
+            self.unverified.remove(&Item::Check(id.into()));
             self.keep(Item::Check(id.into()));
         }
     }
@@ -668,6 +673,7 @@ impl Local {
             for check in self.ids_under(id) {
                 if let Some(own) = self.checks.get_mut(&check) {
                     own.check.service_tags = tags.to_vec();
+                    self.unverified.insert(Item::Check(check));
                 }
             }
         }

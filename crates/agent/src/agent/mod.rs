@@ -6,6 +6,7 @@
 //! [`local`] holds the services and checks, and decides what to do next. `tell.rs` updates the catalog, `run.rs` runs
 //! the checks, `files.rs` stores the registrations. Start with [`Agent`].
 
+mod aliased_nodes;
 mod calls;
 mod cluster;
 mod distant;
@@ -136,6 +137,7 @@ struct Inner {
     node: Node,
     server: bool,
     local: Mutex<Local>,
+    aliased_nodes: aliased_nodes::AliasedNodes,
     /// See [`Defined::certificates`].
     certificates: ArcSwap<Certificates>,
     /// `None` if the agent stores nothing. The lock allows one writer at a time.
@@ -196,6 +198,7 @@ impl Agent {
             node,
             server,
             local: Mutex::new(local),
+            aliased_nodes: Default::default(),
             certificates: ArcSwap::from_pointee(certificates),
             files,
             planned: Notify::new(),

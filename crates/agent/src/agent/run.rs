@@ -6,7 +6,7 @@ use quorate_base::seats::affordable;
 use tokio::sync::Semaphore;
 
 use super::local::{Due, Item, Local, What};
-use super::{Inner, judge, probe};
+use super::{Inner, aliased_nodes, judge, probe};
 use crate::budget::Memory;
 use crate::limits;
 use crate::opaque::Opaque;
@@ -59,19 +59,20 @@ pub(super) async fn run(agent: Opaque<Inner>) {
 /// The status of the checks on another node, as far as the token of the alias check `id` may read them.
 async fn follow(agent: &Inner, id: &str, node: &str, service: Option<&str>) -> probe::Found {
     let token = agent.local().credential(&Item::Check(id.into())).resolve(&agent.tokens);
-    let (catalog, filtered) = match agent.servers.read_node(node, &token).await {
-        Ok(view) => (view.seen.catalog, view.filtered),
+    let view = match aliased_nodes::read(agent, node, &token).await {
+        Ok(view) => view,
         Err(error) => return probe::Found { status: Status::Critical, output: error.to_string() },
     };
+    let catalog = &view.seen.catalog;
     let there = match service {
         None => catalog.node(node).is_some(),
         Some(service) => catalog.service(node, service).is_some(),
     };
-    if filtered && !there {
+    if view.filtered && !there {
         let output = "What this check follows is not registered, or its token lacks node:read or service:read for it.";
         return probe::Found { status: Status::Critical, output: output.into() };
     }
-    let checks = catalog.checks_on(node).map(|row| &row.check);
+    let checks = catalog.checks_of(node, service.unwrap_or_default()).map(|row| &row.check);
     judge::together(there, checks.filter(|check| judge::is_aliased(check, service)))
 }
 

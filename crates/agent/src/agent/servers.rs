@@ -41,6 +41,12 @@ pub trait Servers: Send + Sync + 'static {
     /// See [`Cluster::known`](super::Cluster::known).
     async fn read_node(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError>;
 
+    /// [`Servers::read_node`] if `stale`, or else [`Servers::watch_node`], for a caller that has an unfiltered copy of the
+    /// node. Only the changes need to be transferred.
+    async fn refresh_node(&self, node: &str, copy: &Seen, stale: bool, token: &Secret) -> Result<NodeView, SyncError> {
+        if stale { self.read_node(node, token).await } else { self.watch_node(node, copy.index, token).await }
+    }
+
     /// See [`Cluster::place`](super::Cluster::place).
     async fn update_coordinate(&self, node: &str, at: Coordinate, token: &Secret) -> Result<(), SyncError>;
 }

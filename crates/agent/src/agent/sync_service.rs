@@ -17,11 +17,12 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::calls::{Cursor, NodePage, ReadNode, ReadNodeRequest, Response, Sender};
+use super::calls::{ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeDeltaResponse};
 use super::calls::{SyncCatalog, SyncRequest, UpdateCoordinate, UpdateCoordinateRequest};
-use super::cluster::node_scopes;
+use super::cluster::{Seen, node_scopes};
 use super::distant::Distant;
 use super::servers::{NodeView, Servers, SyncError};
-use crate::acl::Authorizer;
+use crate::acl::{Access, Authorizer, Resource};
 use crate::codec::{self, Stored};
 use crate::config::Config;
 use crate::context::Context;
@@ -32,6 +33,7 @@ use crate::limits;
 use crate::raft::Lag;
 use crate::rpc::Call;
 use crate::secret::Secret;
+use crate::state::catalog::NodeDelta;
 use crate::state::{Catalog, Command, Reply, State};
 use crate::store::{AccessError, AuthorizedStore, Caller, Confirm, Consistency, Found, ReadOptions, WriteError};
 
@@ -108,8 +110,17 @@ impl SyncService {
     /// Answers [`ReadNode`].
     pub async fn answer_read(&self, body: &[u8]) -> Result<Bytes> {
         let page = self.read(self.decode::<ReadNode>(body)?, Some(limits::NODE_PAGE)).await;
-        let body = ReadNode::encode_response(&Response::new(page)?)?;
-        // A request is small, so a peer that never reads could have thousands of pages made.
+        self.charged(ReadNode::encode_response(&Response::new(page)?)?)
+    }
+
+    /// Answers [`ReadNodeDelta`].
+    pub async fn answer_delta(&self, body: &[u8]) -> Result<Bytes> {
+        let response = self.read_delta(self.decode::<ReadNodeDelta>(body)?).await;
+        self.charged(ReadNodeDelta::encode_response(&Response::new(response)?)?)
+    }
+
+    /// A request is small, so a peer that never reads could have thousands of pages made.
+    fn charged(&self, body: Bytes) -> Result<Bytes> {
         let permit = self.unsent.clone().try_acquire_many_owned(body.len() as u32);
         let _permit = permit.map_err(|_| Error::Retry("this server is sending too many nodes; ask again".into()))?;
         Ok(Bytes::from_owner(Unsent { body, _permit }))
@@ -179,6 +190,27 @@ impl SyncService {
     /// Reads a page of about this many bytes, or the whole node.
     async fn read(&self, request: ReadNodeRequest, size: Option<usize>) -> Result<NodePage, SyncError> {
         let ReadNodeRequest { sender, node, stale, index, after } = request;
+        let (seen, authorizer, caller) = self.read_catalog(sender, &node, stale, index).await?;
+        let rows = page(&seen.catalog, &authorizer, &node, after.as_ref(), size);
+        Ok(NodePage { index: seen.index, epoch: seen.epoch, filtered: caller.filtered().get(), ..rows })
+    }
+
+    async fn read_delta(&self, request: ReadNodeDeltaRequest) -> Result<ReadNodeDeltaResponse, SyncError> {
+        let ReadNodeDeltaRequest { sender, node, stale, since, epoch } = request;
+        let (seen, authorizer, _) = self.read_catalog(sender, &node, stale, if stale { 0 } else { since }).await?;
+        let continues = seen.epoch == epoch && since <= seen.index;
+        let delta = continues.then(|| delta(&seen.catalog, &authorizer, &node, since)).flatten();
+        Ok(ReadNodeDeltaResponse { index: seen.index, delta })
+    }
+
+    /// The catalog and what the sender may read of it, once the node has changed after `index`.
+    async fn read_catalog(
+        &self,
+        sender: Sender,
+        node: &str,
+        stale: bool,
+        index: u64,
+    ) -> Result<(Seen, Authorizer, Caller), SyncError> {
         if node.len() > limits::MAX_NAME {
             return Err(SyncError::Refused(format!("the name of a node has at most {} bytes", limits::MAX_NAME)));
         }
@@ -189,21 +221,21 @@ impl SyncService {
         let caller = self.caller(sender)?.confirming(confirm);
         let reading = async {
             self.store.wait_for_token(&caller).await?;
-            self.store.warn_if_read_is_exempt(&caller, &node);
+            self.store.warn_if_read_is_exempt(&caller, node);
             let options = ReadOptions { consistency, index, wait: Some(limits::LOOK_INTERVAL), max_stale: None };
             let found = |state: &State, authorizer: &Authorizer| {
                 let value = Some((state.catalog().clone(), authorizer.clone()));
                 Ok::<_, AccessError>(Found { value, index: state.revision() })
             };
             let [services, checks] =
-                node_scopes(&node).map(|scope| Box::pin(self.store.read(&caller, &options, scope, found)));
+                node_scopes(node).map(|scope| Box::pin(self.store.read(&caller, &options, scope, found)));
             let answer = if index == 0 { services.await? } else { select(services, checks).await.factor_first().0? };
-            let rows = |(catalog, authorizer)| page(&catalog, &authorizer, &node, after.as_ref(), size);
-            let rows = answer.value.map(rows).unwrap_or_default();
-            Ok(NodePage { index: answer.index, epoch: answer.epoch, filtered: caller.filtered().get(), ..rows })
+            let (catalog, authorizer) = answer.value.ok_or_else(|| Error::Bug("a catalog is always there".into()))?;
+            Ok((Seen { index: answer.index, epoch: answer.epoch, catalog }, authorizer))
         };
-        let path = format!("/v1/catalog/node-services/{}{query}", utf8_percent_encode(&node, NON_ALPHANUMERIC));
-        self.audited(&caller, "GET", &path, pin!(reading)).await
+        let path = format!("/v1/catalog/node-services/{}{query}", utf8_percent_encode(node, NON_ALPHANUMERIC));
+        let (seen, authorizer) = self.audited(&caller, "GET", &path, pin!(reading)).await?;
+        Ok((seen, authorizer, caller))
     }
 
     /// The name gets into logs, so it must be one that a header could carry.
@@ -242,6 +274,29 @@ impl SyncService {
         let request = ReadNodeRequest { sender: self.own(token), node: node.into(), stale, index, after: None };
         Ok(self.read(request, None).await?.into_view())
     }
+
+    /// Runs a blocking read here. While this server lags, the other servers answer it.
+    async fn here_or_remote<T, H: Future<Output = T>, R: Future<Output = T>>(
+        &self,
+        here: impl Fn() -> H,
+        remote: impl Fn(Distant) -> R,
+    ) -> T {
+        let raft = self.store.unchecked().raft();
+        loop {
+            match self.remote() {
+                Some(servers) => tokio::select! {
+                    biased;
+                    view = remote(servers) => return view,
+                    () = raft.wait_for_lag(|lag| !lag.is_some_and(Lag::is_stale)) => {}
+                },
+                None => tokio::select! {
+                    biased;
+                    view = here() => return view,
+                    () = self.context.diverted() => {}
+                },
+            }
+        }
+    }
 }
 
 /// The agent of this server. While the server lags, it syncs as a client agent of the others (R9).
@@ -257,21 +312,20 @@ impl Servers for SyncService {
     }
 
     async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
-        let raft = self.store.unchecked().raft();
-        loop {
-            match self.remote() {
-                Some(remote) => tokio::select! {
-                    biased;
-                    view = remote.watch_node(node, index, token) => return view,
-                    () = raft.wait_for_lag(|lag| !lag.is_some_and(Lag::is_stale)) => {}
-                },
-                None => tokio::select! {
-                    biased;
-                    view = self.read_whole(node, false, index, token) => return view,
-                    () = self.context.diverted() => {}
-                },
+        let remote = |servers: Distant| async move { servers.watch_node(node, index, token).await };
+        self.here_or_remote(|| self.read_whole(node, false, index, token), remote).await
+    }
+
+    async fn refresh_node(&self, node: &str, copy: &Seen, stale: bool, token: &Secret) -> Result<NodeView, SyncError> {
+        let here = || async move {
+            let response = self.read_delta(ReadNodeDeltaRequest::new(self.own(token), node, copy, stale)).await?;
+            match response.apply(node, copy) {
+                Some(view) => Ok(view),
+                None => self.read_whole(node, stale, 0, token).await,
             }
-        }
+        };
+        let remote = |servers: Distant| async move { servers.refresh_node(node, copy, stale, token).await };
+        self.here_or_remote(here, remote).await
     }
 
     async fn read_node(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError> {
@@ -313,6 +367,13 @@ fn encoded_size(value: &impl Stored) -> usize {
         Err(codec::CodecError::TooLarge(_, size)) => size,
         Err(_) => usize::MAX,
     }
+}
+
+/// A delta counts all rows of the node and names the removed ones, so it needs the right to read every service.
+fn delta(catalog: &Catalog, sees: &Authorizer, node: &str, since: u64) -> Option<NodeDelta> {
+    let reads_all =
+        sees.node(&catalog.node(node)?.node.name) && sees.rights().allows_all(Resource::Service, "", Access::Read);
+    reads_all.then(|| catalog.node_delta(node, since, limits::NODE_PAGE))?
 }
 
 /// The rows of a node after a cursor. With a size, the page ends with the row that fills it.

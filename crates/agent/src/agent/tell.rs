@@ -79,16 +79,47 @@ pub(super) fn commands(local: &Local, node: &Node, items: Vec<Item>) -> Vec<(Vec
     registered.chain(gone).collect()
 }
 
-/// Finds differences between the catalog and the agent, and marks them to be sent. With `foreign`, what others have
-/// registered on this node is removed too.
-fn compare(local: &mut Local, node: &Node, server: bool, catalog: &Catalog, foreign: bool, now: Instant) {
+/// What a comparison with the catalog covers.
+#[derive(Clone, Copy)]
+enum Extent<'a> {
+    /// The rows that differ from those of the last comparison, and what the agent has sent since.
+    ChangedSince(&'a Catalog),
+    /// All services and checks of the agent.
+    Own,
+    /// Also what others have registered on this node, which is removed.
+    OwnAndForeign,
+}
+
+impl Extent<'_> {
+    /// The ids of the services and of the checks to compare.
+    fn ids(self, local: &mut Local, catalog: &Catalog, node: &str) -> [BTreeSet<String>; 2] {
+        let unverified = local.take_unverified();
+        let Extent::ChangedSince(older) = self else {
+            let services = local.services().map(|own| own.service.id.clone()).collect();
+            return [services, local.checks().map(|own| own.check.id.clone()).collect()];
+        };
+        let [mut services, mut checks] = catalog.changed_ids(older, node);
+        for item in unverified {
+            match item {
+                Item::Node => {}
+                Item::Service(id) => services.push(id),
+                Item::Check(id) => checks.push(id),
+            }
+        }
+        [services, checks].map(BTreeSet::from_iter)
+    }
+}
+
+/// Finds differences between the catalog and the agent, and marks them to be sent.
+fn compare(local: &mut Local, node: &Node, server: bool, catalog: &Catalog, extent: Extent<'_>, now: Instant) {
+    let [services, checks] = extent.ids(local, catalog, &node.name);
     let mut differ = Vec::new();
     if catalog.node(&node.name).is_none_or(|row| row.node != *node) {
         differ.push((Item::Node, now));
     }
     let node = node.name.as_str();
     let mut retagged = Vec::new();
-    for own in local.services() {
+    for own in services.iter().filter_map(|id| local.service(id)) {
         let id = own.service.id.to_ascii_lowercase();
         let Some(row) = catalog.service(node, &id) else {
             differ.push((Item::Service(id), now));
@@ -105,7 +136,7 @@ fn compare(local: &mut Local, node: &Node, server: bool, catalog: &Catalog, fore
             differ.push((Item::Service(id), now));
         }
     }
-    for own in local.checks() {
+    for own in checks.iter().filter_map(|id| local.check(id)) {
         let id = own.check.id.to_ascii_lowercase();
         let row = catalog.check(node, &id).map(|row| &row.check);
         if row == Some(&own.check) {
@@ -115,7 +146,7 @@ fn compare(local: &mut Local, node: &Node, server: bool, catalog: &Catalog, fore
             row.is_some_and(|row| Check { output: own.check.output.clone(), ..row.clone() } == own.check);
         differ.push((Item::Check(id), if output_alone { now + local.rules().output_interval } else { now }));
     }
-    if foreign {
+    if matches!(extent, Extent::OwnAndForeign) {
         // The leader registers these. It is the first to know whether a node is alive, and which nodes are servers.
         let services = catalog.services_on(node).map(|row| &row.service.id).filter(|id| !server || *id != CONSUL);
         let services =
@@ -200,6 +231,7 @@ pub(super) async fn tell(agent: Opaque<Inner>) {
             let most = agent.world.entropy.portion(limits::TOLD_AT_ONCE);
             let failures = local.unsent_failures(now, most);
             let items = if failures.is_empty() { local.unsent(now, most) } else { failures.clone() };
+            items.iter().for_each(|item| local.verify_later(item));
             // All changes up to now are being sent, unless some have to wait for the next round.
             let upto = local.next_unsent().is_none_or(|next| next > now).then(|| local.changes());
             let batches = commands(&local, &agent.node, items).into_iter().map(|batch| Batch::new(&local, batch));
@@ -324,27 +356,37 @@ async fn next_restore(agent: &Inner, token: &Secret, mut index: u64, epoch: u64)
     }
 }
 
-/// Compares the catalog with the agent after each change of this node there, and once a minute.
+/// Keeps a copy of this node's rows in the catalog. Compares each change of them with the agent, and all once a minute.
 pub(super) async fn look(agent: Opaque<Inner>) {
-    let mut index = 0;
+    let mut copy: Option<Seen> = None;
     let mut cleaning = Cleaning::default();
     let mut backoff = Backoff::new(limits::LOOK_PAUSE, limits::LOOK_INTERVAL);
     let mut tokens = agent.tokens.subscribe();
     loop {
         let token = Credential::AGENT.resolve(&agent.tokens);
         let round = async {
-            let view = agent.servers.watch_node(&agent.node.name, index, &token).await;
+            let view = match &copy {
+                Some(copy) => agent.servers.refresh_node(&agent.node.name, copy, false, &token).await,
+                None => agent.servers.watch_node(&agent.node.name, 0, &token).await,
+            };
             let view = agent.world.fault_point(FaultPoint::SyncComparison).await.map_err(SyncError::from).and(view);
             if matches!(view, Err(SyncError::Denied(_) | SyncError::Refused(_) | SyncError::Failed(Error::Bug(_)))) {
                 agent.change(Local::send_deferred);
             }
             let pause = match view {
-                Ok(NodeView { seen: Seen { index: newest, epoch, catalog }, filtered }) => {
+                Ok(NodeView { seen, filtered }) => {
                     backoff.reset();
-                    let foreign = cleaning.is_due(&agent.node, &catalog, epoch, agent.world.clock.now());
-                    agent.change(|local, now| compare(local, &agent.node, agent.server, &catalog, foreign, now));
+                    let Seen { index: newest, epoch, ref catalog } = seen;
+                    let extent = match &copy {
+                        _ if cleaning.is_due(&agent.node, catalog, epoch, agent.world.clock.now()) => {
+                            Extent::OwnAndForeign
+                        }
+                        Some(older) if older.epoch == epoch => Extent::ChangedSince(&older.catalog),
+                        _ => Extent::Own,
+                    };
+                    agent.change(|local, now| compare(local, &agent.node, agent.server, catalog, extent, now));
                     // What the token may not read seems to be missing, and is synced again after each comparison.
-                    index = if filtered { 0 } else { newest };
+                    copy = (!filtered).then_some(seen);
                     if filtered {
                         let restore = next_restore(&agent, &token, newest, epoch);
                         let _ = agent.world.timeout(limits::LOOK_INTERVAL, restore).await;
@@ -354,7 +396,7 @@ pub(super) async fn look(agent: Opaque<Inner>) {
                 Err(SyncError::Denied(_)) => {
                     // The sync of the node has the same token, and logs the refusal.
                     agent.change(|local, now| local.tell(Item::Node, now));
-                    index = 0;
+                    copy = None;
                     limits::REFUSED_AGAIN
                 }
                 Err(SyncError::Failed(Error::Bug(bug))) => {
@@ -376,7 +418,7 @@ pub(super) async fn look(agent: Opaque<Inner>) {
             async { while tokens.changed().await.is_ok() && Credential::AGENT.resolve(&agent.tokens) == token {} };
         tokio::select! {
             biased;
-            () = replaced => index = 0,
+            () = replaced => copy = None,
             () = round => {}
         }
     }
@@ -420,10 +462,23 @@ mod tests {
         }
         let sent = define(&mut local, "new");
         for wanted in ["new", "old"] {
-            compare(&mut local, &node, false, state.catalog(), false, now);
+            compare(&mut local, &node, false, state.catalog(), Extent::Own, now);
             assert_eq!(local.service("db").unwrap().service.tags, [wanted]);
             sent.iter().for_each(|item| local.synced(item));
         }
+    }
+
+    #[test]
+    fn a_service_that_is_removed_before_the_agent_has_seen_its_row_is_sent_again() {
+        let node = Node { name: "n".into(), ..Node::default() };
+        let now = Instant(0);
+        let mut local = Local::new("n".into(), Default::default());
+        let service = serde_json::from_value(serde_json::json!({"Name": "db"})).unwrap();
+        local.register(service, crate::agent::local::Source::Program, true, now).unwrap();
+        local.unsent(now, 9).iter().for_each(|item| local.synced(item));
+        let empty = Catalog::default();
+        compare(&mut local, &node, false, &empty, Extent::ChangedSince(&empty), now);
+        assert_eq!(local.unsent(now, 9), [Item::Node, Item::Service("db".into())]);
     }
 
     /// Found by a recording: an agent removed the check that says whether its node is alive, and so ended its sessions.
@@ -438,7 +493,7 @@ mod tests {
         state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
         for server in [true, false] {
             let mut local = Local::new("n".into(), Default::default());
-            compare(&mut local, &node, server, state.catalog(), true, Instant(0));
+            compare(&mut local, &node, server, state.catalog(), Extent::OwnAndForeign, Instant(0));
             assert_eq!(local.unsent(Instant(0), 9), [Item::Check("foreign".into())]);
         }
     }

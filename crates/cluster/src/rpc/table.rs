@@ -110,6 +110,8 @@ table! {
         /// A page of a node's rows, after a wait if the agent asks for one.
         72 ReadNode          All      Always  8;
         73 UpdateCoordinate  All      Never   8;
+        /// The rows of a node that have changed after an index.
+        79 ReadNodeDelta     All      Always  10;
         /// The port for gossip answers it too, so it has gossip's encoding.
         96 Locate            All      Always  8;
         /// The same for the WAN pool. A server opens its port for it if it has not yet.

@@ -136,6 +136,7 @@ impl rpc::Service for Service {
             CallKind::ResolveToken => remote_rights::resolve_here(self.edges()?.context.serving_store()?, &body).await,
             CallKind::SyncCatalog => self.edges()?.sync.answer_sync(&body).await,
             CallKind::ReadNode => self.edges()?.sync.answer_read(&body).await,
+            CallKind::ReadNodeDelta => self.edges()?.sync.answer_delta(&body).await,
             CallKind::UpdateCoordinate => self.edges()?.sync.answer_coordinate(&body).await,
             CallKind::Locate => gossip::locate_response(self.gossip_port.get().copied()),
             CallKind::LocateWan => {

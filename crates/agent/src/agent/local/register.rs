@@ -163,12 +163,16 @@ impl Local {
         ))
     }
 
+    pub(super) fn has(&self, item: &Item) -> bool {
+        match item {
+            Item::Node => true,
+            Item::Service(id) => self.services.contains_key(id),
+            Item::Check(id) => self.checks.contains_key(id),
+        }
+    }
+
     fn make_room(&self, new: impl IntoIterator<Item = Item>) -> Result<()> {
-        let fresh = new.into_iter().filter(|item| match item {
-            Item::Node => false,
-            Item::Service(id) => !self.services.contains_key(id),
-            Item::Check(id) => !self.checks.contains_key(id),
-        });
+        let fresh = new.into_iter().filter(|item| !self.has(item));
         if self.services.len() + self.checks.len() + fresh.count() > limits::AGENT_ITEMS {
             let text = format!("an agent has at most {} services and checks", limits::AGENT_ITEMS);
             return Err(Refused::Denied(text));

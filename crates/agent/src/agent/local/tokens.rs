@@ -61,6 +61,7 @@ impl Local {
 
     /// Notes that the catalog has taken an item.
     pub(in crate::agent) fn synced(&mut self, item: &Item) {
+        self.verify_later(item);
         if !self.is_unsent(item) {
             self.removed.remove(item);
             if let Item::Service(id) = item {

@@ -77,6 +77,18 @@ impl Local {
         taken
     }
 
+    /// Includes an item in the next comparison. If somebody removes it from the catalog before that, the agent never sees
+    /// its row change.
+    pub(in crate::agent) fn verify_later(&mut self, item: &Item) {
+        if self.has(item) {
+            self.unverified.insert(item.clone());
+        }
+    }
+
+    pub(in crate::agent) fn take_unverified(&mut self) -> Vec<Item> {
+        std::mem::take(&mut self.unverified).iter().cloned().collect()
+    }
+
     /// Whether an item still has to be sent to the cluster.
     pub fn is_unsent(&self, item: &Item) -> bool {
         self.unsent.times.contains_key(item)

@@ -97,9 +97,11 @@ fn pages_have_each_row_that_the_token_may_read_once() {
     ] {
         let (rights, filtered) =
             (Rights::new(Bearer::Anonymous, Rules::parse(rules).unwrap(), Access::Deny), Filtered::default());
-        let (read, pages) = read_pages(&catalog, &Authorizer::new(rights, filtered.clone()), 1);
+        let authorizer = Authorizer::new(rights, filtered.clone());
+        let (read, pages) = read_pages(&catalog, &authorizer, 1);
         let counts = read.counts();
         assert_eq!(((counts.nodes, counts.instances, counts.checks), filtered.get()), (rows, hidden), "{rules}");
         assert_eq!(pages, (rows.1 + rows.2).max(1));
+        assert_eq!(delta(&catalog, &authorizer, "N", 1).is_none(), hidden, "a delta is never filtered");
     }
 }

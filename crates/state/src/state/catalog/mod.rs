@@ -7,6 +7,7 @@
 //! A read that waits for a service waits for the service's name in lower case and a zero byte. It also wakes up when a
 //! check or a node of an instance changes.
 
+mod node_delta;
 mod places;
 mod write;
 
@@ -25,7 +26,9 @@ use crate::api::catalog::Mesh;
 use crate::api::sidecar::PROXY;
 use crate::codec::{Grown, Stored};
 use crate::coordinate::Coordinate;
+
 use crate::state::index::{OrdMap, OrdSet};
+pub use node_delta::NodeDelta;
 
 /// The status of a check. The best is the smallest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
@@ -202,6 +205,10 @@ macro_rules! row {
             fn overhead(&self) -> u64 {
                 self.$field.overhead()
             }
+
+            fn changed(&self) -> u64 {
+                self.modify_index
+            }
         }
     };
 }
@@ -220,6 +227,7 @@ pub struct Catalog {
     pub(super) checks: Table<CheckRow>,
     /// The coordinates of nodes, by their names in lower case.
     pub(super) places: Table<Coordinate>,
+    removals: node_delta::Removals,
     /// Derived from the rows, like all fields below. They are not stored.
     by_id: OrdMap<Uuid, Key>,
     /// The instances of each service, by its name in lower case and their keys. Each has its number in `numbered`.
@@ -239,7 +247,7 @@ pub struct Catalog {
     by_meta: OrdSet<(u64, Key)>,
 }
 
-/// The numbers of the instances do not count, only the rows that they lead to.
+/// The removals do not count. Nor do the numbers of the instances, only the rows that they lead to.
 impl PartialEq for Catalog {
     fn eq(&self, other: &Self) -> bool {
         let [own, other] = [self, other].map(|catalog| {
@@ -511,8 +519,7 @@ fn meta_hash(name: &str, value: &str) -> u64 {
 
 /// The number of a node's rows in a table. The cost does not depend on it.
 fn count_on<R: Row>(table: &Table<R>, node: &str) -> usize {
-    let end = node_key(&format!("{node}\x01"));
-    table.count_from(inner_key(node, "").as_bytes()) - table.count_from(end.as_bytes())
+    table.count(inner_key(node, "").as_bytes())
 }
 
 /// What an instance adds to `offered`: the name of its service, and for each tag the name, a zero byte and the tag.

@@ -231,6 +231,7 @@ impl State {
         let Some(old) = self.delete_service_row(&key, step) else { return };
         touch_instance(&old, step);
         step.touch(Subject::NodeServices, node_key(node));
+        self.catalog.removals.record(node, id, step.revision);
         let checks: Vec<String> = self.catalog.own_checks(node, id).map(|row| row.check.id.clone()).collect();
         checks.iter().for_each(|check| self.remove_check(node, check, step));
     }
@@ -239,6 +240,7 @@ impl State {
     pub(in crate::state) fn remove_check(&mut self, node: &str, id: &str, step: &mut Step<'_>) {
         let key = inner_key(node, id);
         let Some(old) = self.delete_check_row(&key, step) else { return };
+        self.catalog.removals.record(node, id, step.revision);
         self.touch_check(node, id, &old.check.service_id, step);
         self.end_sessions_of_check(key, step);
     }

@@ -200,6 +200,29 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    fn a_delta_makes_a_copy_of_a_node_current_or_is_refused(
+        earlier in proptest::collection::vec(command(), 1..12),
+        later in proptest::collection::vec(command(), 0..8),
+    ) {
+        let mut state = State::default();
+        earlier.into_iter().for_each(|command| drop(state.apply(1, &entry(command), &mut Vec::new())));
+        let copy = state.clone();
+        later.into_iter().for_each(|command| drop(state.apply(1, &entry(command), &mut Vec::new())));
+        let node = |catalog: &Catalog| {
+            let services = Vec::from_iter(catalog.services_on("a").cloned());
+            (catalog.node("a").cloned(), services, Vec::from_iter(catalog.checks_on("a").cloned()))
+        };
+        let updated_by = |server: &State| {
+            let delta = server.catalog().node_delta("A", copy.revision(), usize::MAX)?;
+            copy.catalog().clone().with_node_delta("A", delta).map(|updated| node(&updated))
+        };
+        let has_stayed = state.catalog().node("a").is_some_and(|row| row.create_index <= copy.revision());
+        assert_eq!(updated_by(&state), has_stayed.then(|| node(state.catalog())));
+        let restarted = load(rows(&state)).unwrap();
+        assert!(updated_by(&restarted).is_none_or(|updated| updated == node(state.catalog())));
+    }
+
+    #[test]
     #[ignore = "slow: .ci/run runs it"]
     fn the_catalog_does_what_the_model_does_and_wakes_who_waits(commands in proptest::collection::vec(command(), 1..40)) {
         let (mut state, mut model) = (State::default(), Model::default());
