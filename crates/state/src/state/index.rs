@@ -66,6 +66,16 @@ impl<K: Ord, V> OrdMap<K, V> {
     }
 }
 
+impl<K: Ord + Clone> OrdMap<K, usize> {
+    /// Lowers a count, and removes it at zero.
+    pub fn decrement(&mut self, key: &K) {
+        match self.get_mut(key) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => _ = self.remove(key),
+        }
+    }
+}
+
 impl<T: Ord> OrdSet<T> {
     pub fn iter(&self) -> Counted<ordset::Iter<'_, T, DefaultSharedPtr>> {
         Counted(self.0.iter())

@@ -498,12 +498,7 @@ impl Catalog {
             }
         }
         at(&old.service.address, key).and_then(|place| self.services_at.remove(&place));
-        for offer in offers(&old.service) {
-            match self.offered.get_mut(&offer) {
-                Some(count) if *count > 1 => *count -= 1,
-                _ => drop(self.offered.remove(&offer)),
-            }
-        }
+        offers(&old.service).for_each(|offer| self.offered.decrement(&offer));
         Some(old)
     }
 }

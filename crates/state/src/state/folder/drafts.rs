@@ -13,6 +13,7 @@ use super::{Outcome, Stamp, Value, check_name, count, escaped, row, row_key};
 use crate::limits::{
     DRAFTS_PER_CLIENT, FILTER_TEXT, MAX_DRAFTS, MAX_UPLOADS, MAX_VALUE_CEILING, UPLOAD_TIMEOUT, UPLOADS_PER_CLIENT,
 };
+use crate::state::index::OrdMap;
 use crate::state::kv::{check_key, check_length};
 use crate::state::lifecycle::Restoring;
 use crate::state::refusal::{Entity, Refusal, Result};
@@ -89,6 +90,20 @@ pub(super) struct Drafts {
     pub heads: Table<Draft>,
     /// By the id of the draft and the key.
     pub edits: Table<Edit>,
+    /// The number of drafts by their last author. Derived from the rows, not stored.
+    counts: OrdMap<Option<String>, usize>,
+}
+
+impl Drafts {
+    pub fn load(&mut self, key: Key, draft: Draft) {
+        self.remove_head(&key);
+        *self.counts.entry(draft.authors.first().cloned()).or_default() += 1;
+        self.heads.insert(key, draft);
+    }
+
+    fn remove_head(&mut self, key: &Key) -> Option<Arc<Draft>> {
+        self.heads.remove(key.as_bytes()).inspect(|draft| self.counts.decrement(&draft.authors.first().cloned()))
+    }
 }
 
 fn edit_key(draft: u64, key: &Key) -> Key {
@@ -181,7 +196,7 @@ impl State {
         for (position, (key, draft)) in (0..).zip(heads.prefix(b"", None)) {
             let rebased = Draft { base: revision, ..Draft::clone(draft) };
             if !is_outdated(position) && self.is_base_of(&rebased) {
-                self.folders_mut().drafts.heads.insert(key.clone(), rebased);
+                self.folders_mut().drafts.load(key.clone(), rebased);
             }
         }
     }
@@ -266,8 +281,8 @@ impl State {
         authors.insert(0, stamp.client());
         authors.truncate(DRAFTS_PER_CLIENT);
         self.discard(prefix, &new.name, step);
-        let heads = &self.folders.drafts.heads;
-        let own = heads.prefix(b"", None).filter(|(_, other)| other.authors.first() == authors.first()).count();
+        let Drafts { heads, counts, .. } = &self.folders.drafts;
+        let own = counts.get(&authors.first().cloned()).copied().unwrap_or(0);
         if heads.len() >= MAX_DRAFTS || own >= DRAFTS_PER_CLIENT {
             return Err(Refusal::TooManyDrafts);
         }
@@ -276,7 +291,7 @@ impl State {
         let NewDraft { name, canary, .. } = new.clone();
         let draft = Draft { prefix: prefix.clone(), name, id, revision: id, base, base_keys, canary, stamp, authors };
         let drafts = &mut self.folders_mut().drafts;
-        drafts.heads.insert(row_key(prefix.as_bytes(), new.name.as_bytes()), draft);
+        drafts.load(row_key(prefix.as_bytes(), new.name.as_bytes()), draft);
         for edit in edits {
             drafts.edits.insert(edit_key(id, &edit.key), Edit::clone(edit));
         }
@@ -311,7 +326,7 @@ impl State {
 
     pub(super) fn discard(&mut self, prefix: &Key, name: &str, step: &mut Step<'_>) {
         let drafts = &mut self.folders_mut().drafts;
-        let Some(draft) = drafts.heads.remove(row_key(prefix.as_bytes(), name.as_bytes()).as_bytes()) else { return };
+        let Some(draft) = drafts.remove_head(&row_key(prefix.as_bytes(), name.as_bytes())) else { return };
         for key in Vec::from_iter(drafts.edits.prefix(&draft.id.to_be_bytes(), None).map(|(key, _)| key.clone())) {
             drafts.edits.remove(key.as_bytes());
         }
@@ -320,7 +335,7 @@ impl State {
 
     /// Discards the drafts that have these keys. The rest of a draft would be a change that nobody has written.
     pub(super) fn erase_drafts(&mut self, keys: &[(Key, u64)], step: &mut Step<'_>) {
-        let Drafts { heads, edits } = self.folders.drafts.clone();
+        let Drafts { heads, edits, .. } = self.folders.drafts.clone();
         let found = keys.iter().filter(|(key, id)| edits.get(edit_key(*id, key).as_bytes()).is_some());
         let ids = BTreeSet::from_iter(found.map(|(_, id)| *id));
         for (_, draft) in heads.prefix(b"", None).filter(|(_, draft)| ids.contains(&draft.id)) {

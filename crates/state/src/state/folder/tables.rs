@@ -79,7 +79,7 @@ pub(in crate::state) static DRAFTS: Rows<Draft> = Rows {
     name: "drafts",
     kind: "Draft",
     of: |state| &state.folders.drafts.heads,
-    load: |state, key, row| drop(state.folders_mut().drafts.heads.insert(key, row)),
+    load: |state, key, row| state.folders_mut().drafts.load(key, row),
     lifecycle: Lifecycle {
         backup: Backup::Saved,
         restore: Restore::Replace(Draft::restored),
