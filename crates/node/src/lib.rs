@@ -30,7 +30,7 @@ use quorate_state::{convert, prepared_query};
 pub use {
     quorate_agent::config,
     quorate_api::{api, filter, hcl},
-    quorate_base::{codec, error, identity},
+    quorate_base::{codec, error, identity, visits},
     quorate_client as client,
     quorate_cluster::{gossip, raft, rpc, storage, store},
     quorate_state::{acl, archive, import, state},

@@ -146,7 +146,7 @@ impl<R> History<R> {
         // Most readers are only a few changes behind, and each step of a search goes through the whole tree.
         let behind = self.changes.iter().rev().take(16).position(|change| change.revision <= revision);
         let start = behind.map_or_else(search, |behind| self.changes.len() - behind);
-        self.changes.focus().narrow(start..).into_iter()
+        self.changes.focus().narrow(start..).into_iter().inspect(|_| quorate_base::visits::record())
     }
 }
 

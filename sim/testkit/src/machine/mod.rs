@@ -29,6 +29,7 @@ pub struct Site {
     now: AtomicU64,
     entropy: Arc<SeededEntropy>,
     timers_created: AtomicU64,
+    wakes: AtomicU64,
     timers: Mutex<BTreeMap<Instant, Vec<oneshot::Sender<()>>>>,
     pub network: Switch,
 }
@@ -52,6 +53,7 @@ impl Site {
             now: AtomicU64::new(0),
             entropy: Arc::new(SeededEntropy::new(rng)),
             timers_created: AtomicU64::new(0),
+            wakes: AtomicU64::new(0),
             timers: Mutex::default(),
             network: Switch::default(),
         });
@@ -68,6 +70,11 @@ impl Site {
         let own = Arc::new(Machine { site: self.clone(), ip, clock_offset, resumes, tasks });
         let (clock, net, entropy, spawn) = (own.clone(), own.clone(), self.entropy.clone(), own.clone());
         (own, World { clock, net, disk: Arc::new(MemoryDisk::default()), entropy, spawn })
+    }
+
+    /// How often the tasks of all machines have run.
+    pub fn wakes(&self) -> u64 {
+        self.wakes.load(Relaxed)
     }
 
     fn advance(&self) {
@@ -147,7 +154,10 @@ impl Spawn for Machine {
         let (site, resumes, mut pause) = (self.site.clone(), self.resumes.clone(), None);
         let task = poll_fn(move |cx| match Instant(resumes.load(Relaxed)) {
             end if end > site.now() => pause.insert(site.sleep_until(end)).as_mut().poll(cx),
-            _ => task.as_mut().poll(cx),
+            _ => {
+                site.wakes.fetch_add(1, Relaxed);
+                task.as_mut().poll(cx)
+            }
         });
         let (task, mut tasks) = (spawn(task), hold(&self.tasks));
         if tasks.len() == tasks.capacity() {

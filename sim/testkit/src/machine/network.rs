@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -40,6 +41,14 @@ pub struct Switch {
     pub links: Mutex<BTreeMap<(IpAddr, IpAddr), Link>>,
     listeners: Ports<BoxStream>,
     sockets: Ports<Vec<u8>>,
+    bytes: AtomicU64,
+}
+
+impl Switch {
+    /// What all connections between machines have sent.
+    pub fn bytes(&self) -> u64 {
+        self.bytes.load(Relaxed)
+    }
 }
 
 impl Site {
@@ -69,6 +78,7 @@ impl Site {
             let (mut buffer, mut len) = (vec![0; BUFFER], 1);
             while len > 0 && !sender.is_closed() {
                 len = source.read(&mut buffer).await.unwrap_or(0);
+                self.network.bytes.fetch_add(len as u64, Relaxed);
                 let _ = sender.send((self.now() + self.delay(from, to), buffer[..len].to_vec())).await;
             }
         };

@@ -54,7 +54,8 @@ impl Events {
     pub fn after(&self, zxid: u64) -> Option<impl Iterator<Item = &Event>> {
         // A reader pays for these events anyway, and is usually only a few behind.
         let newer = self.events.iter().rev().map(|(event, ..)| event).take_while(move |event| event.zxid > zxid);
-        (zxid >= self.floor).then(|| Vec::from_iter(newer).into_iter().rev())
+        (zxid >= self.floor)
+            .then(|| Vec::from_iter(newer.inspect(|_| quorate_base::visits::record())).into_iter().rev())
     }
 
     /// Counts a new access list, which events can keep in memory. It counts once, however many events share it.
