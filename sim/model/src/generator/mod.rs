@@ -116,7 +116,7 @@ impl Generator {
         draw.request
     }
 
-    pub(crate) fn learn(&self, request: &Request, answer: &Answer, bytes: Bytes) {
+    pub fn learn(&self, request: &Request, answer: &Answer, bytes: Bytes) {
         hold(&self.memory).learn(request, answer, bytes);
     }
 }

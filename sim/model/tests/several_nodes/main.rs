@@ -13,6 +13,8 @@ mod client;
 mod contender;
 mod diversion;
 mod forward;
+#[cfg(test)]
+mod growth;
 mod health;
 mod heavy;
 mod lag;

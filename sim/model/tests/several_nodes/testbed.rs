@@ -45,7 +45,7 @@ const EVERY_NODE: &str = r#"
     raft_logstore { wal { segment_size_mb = 8 } }"#;
 
 pub struct Testbed {
-    site: Arc<Site>,
+    pub site: Arc<Site>,
     /// That of the clients. Its links have no faults.
     pub world: World,
     hosts: RefCell<BTreeMap<&'static str, Rc<Host>>>,

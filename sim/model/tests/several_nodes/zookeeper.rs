@@ -28,7 +28,7 @@ pub struct Session<'a> {
     testbed: &'a Testbed,
     pub client: Client,
     pub hello: Hello,
-    events: usize,
+    pub events: usize,
 }
 
 impl<'a> Session<'a> {

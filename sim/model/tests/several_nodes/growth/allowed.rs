@@ -1,0 +1,64 @@
+//! The operations that may cost more in a larger cluster.
+
+/// Each reason with its patterns. The test fails for a pattern whose operations do not grow.
+pub const MAY_GROW: &[(&str, &[&str])] = &[
+    (
+        "it returns all rows of a kind, or tests each with a filter",
+        &[
+            "GET /v1/acl/auth-methods",
+            "GET /v1/acl/binding-rules unless authmethod=",
+            "GET /v1/acl/policies",
+            "GET /v1/acl/roles unless policy=",
+            "GET /v1/acl/tokens unless policy= role= servicename= authmethod=",
+            "GET /v1/agent/checks",
+            "GET /v1/agent/services",
+            "GET /v1/catalog/nodes unless node-meta=",
+            "GET /v1/catalog/services unless node-meta=",
+            "GET /v1/config/service-defaults",
+            "GET /v1/config/service-router",
+            "GET /v1/connect/intentions",
+            "GET /v1/coordinate/nodes",
+            "GET /v1/etcd/keys",
+            "GET /v1/folder/rules",
+            "GET /v1/health/state/any unless node-meta=",
+            "GET /v1/health/state/passing unless node-meta=",
+            "GET /v1/query",
+            "GET /v1/session/list",
+            "GET /v1/zookeeper/nodes",
+        ],
+    ),
+    (
+        "it counts the rows that its token may read",
+        &[
+            "GET /v1/summary",
+            "GET /v1/summary/keys",
+            "GET /v1/summary/locks",
+            "GET /v1/summary/nodes",
+            "GET /v1/summary/services",
+            "GET /v1/summary/sessions",
+        ],
+    ),
+    ("a backup has all rows", &["GET /v1/snapshot", "PUT /v1/snapshot"]),
+    (
+        "the agent replaces the file with the status of all its checks, at most once a second",
+        &["the second after a check's change"],
+    ),
+    (
+        "the agent looks for foreign rows on its node, and its aliases read their nodes anew",
+        &["an idle minute of an agent"],
+    ),
+];
+
+/// The blocking queries for one name that also wake for other names, each with the reason. The test fails for one that
+/// does not.
+pub const WIDE_WAITS: &[(&str, &str)] = &[
+    ("/v1/acl/", "a response has the names of the rows that it links to, so it waits for all of access control"),
+    ("/v1/versions/", "any rule can change which versions are kept"),
+];
+
+/// A pattern is an operation without its parameters. After `unless` come the parameters with which it must not grow.
+pub fn matches(pattern: &str, operation: &str) -> bool {
+    let (name, excluded) = pattern.split_once(" unless ").unwrap_or((pattern, ""));
+    let parameters = operation.strip_prefix(name).filter(|rest| rest.is_empty() || rest.starts_with(['?', ' ']));
+    parameters.is_some_and(|parameters| !excluded.split_whitespace().any(|one| parameters.contains(one)))
+}
