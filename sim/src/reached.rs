@@ -48,6 +48,7 @@ situations! {
     LongOutage "an outage outlasts tombstones, request ids and caches";
     Bystander "a node keeps its session while another one fails";
     OldCachedAnswer "a cache answers without a server";
+    Delta "a client agent applies a delta to its view", "receives the deltas of watched lists";
     WaitOverSnapshot "a blocking query spans a snapshot";
     WaitOverRestore "a blocking query spans a restore";
     ExpiredToken "a token expires";

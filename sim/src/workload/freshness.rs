@@ -56,6 +56,7 @@ pub struct Freshness {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mode {
+    Consistent,
     Stale,
     MaxStale(Duration),
     /// With this `Cache-Control`.
@@ -151,13 +152,14 @@ impl Mode {
     fn draw(rng: &mut Rng) -> Mode {
         let most = Duration::from_millis(rng.between(1, 2_000));
         let control = *rng.pick(&["", "", "max-age=2", "no-cache", "max-age=1, stale-if-error=60"]);
-        *rng.pick(&[Mode::Stale, Mode::MaxStale(most), Mode::Cached(control)])
+        *rng.pick(&[Mode::Consistent, Mode::Stale, Mode::MaxStale(most), Mode::Cached(control)])
     }
 
     /// How old an answer with this `X-Consul-LastContact` and this `Age` of a cache may be.
     fn age(self, setup: &Setup, contact: Duration, cached: Option<Duration>) -> Duration {
         let default = setup.max_stale.unwrap_or_default();
         let age = match self {
+            Mode::Consistent => Duration::ZERO,
             Mode::Stale | Mode::MaxStale(_) => contact,
             Mode::Cached("no-cache") => default,
             Mode::Cached(_) => default + cached.map_or(Duration::ZERO, |age| age + NOTICE),
@@ -179,7 +181,7 @@ impl Freshness {
 
     /// Asks once, and then waits for some changes.
     async fn follow(&self, client: &mut Client) {
-        // All waiters draw the same for a while, so that client agents get equal queries, which they share.
+        // All waiters draw the same for a while, so that client agents get equal queries, which share a view.
         let mut rng = Rng::named(self.seed, &format!("{NAME}/{}", trace::now().as_secs() / 3));
         let (node, mode) = (*rng.pick(&client.nodes), Mode::draw(&mut rng));
         let wait = Duration::from_millis(*rng.pick(&[700, 3_000, 120_000]));
@@ -188,6 +190,10 @@ impl Freshness {
         let reads = async {
             let mut index = self.read(client, mode, None).await?;
             while client.rng.chance(800) && client.goes_on() {
+                // The next query of a slow watcher can arrive while a delta for the other one is on its way.
+                if client.player.nth > WAITERS {
+                    client.pause(0, 200).await;
+                }
                 let rare = [Situation::Snapshot, Situation::Restore].map(reached::count);
                 index = self.read(client, mode, Some((index, wait))).await?;
                 if reached::count(Situation::Snapshot) > rare[0] {
@@ -215,6 +221,7 @@ impl Freshness {
     async fn read(&self, client: &mut Client, mode: Mode, blocks: Option<(u64, Duration)>) -> Option<u64> {
         let (shared, node, sent) = (client.shared.clone(), client.http.server(), trace::now());
         let (mut path, control) = match mode {
+            Mode::Consistent => (format!("{PATH}?consistent"), ""),
             Mode::Stale => (format!("{PATH}?stale"), ""),
             Mode::MaxStale(most) => (format!("{PATH}?max_stale={}ms", most.as_millis()), ""),
             Mode::Cached(control) => {
@@ -234,7 +241,7 @@ impl Freshness {
         let is_too_old = match mode {
             Mode::MaxStale(most) => contact > most,
             Mode::Cached("max-age=2") => blocks.is_none() && age.is_some_and(|age| age.as_secs() > 2),
-            Mode::Stale | Mode::Cached(_) => false,
+            Mode::Consistent | Mode::Stale | Mode::Cached(_) => false,
         };
         if is_too_old {
             shared.contradict("R7", format!("an answer is older than its request allows: {by}"));

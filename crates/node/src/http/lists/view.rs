@@ -324,7 +324,9 @@ impl Poller {
             let mut rows = old.remove(class).filter(|_| !update.is_snapshot).unwrap_or_default();
             let deltas = std::mem::take(&mut update.deltas);
             let count = if update.is_snapshot { &self.views.snapshots } else { &self.views.deltas };
-            count.fetch_add(deltas.len() as u64, Relaxed);
+            if !deltas.is_empty() && count.fetch_add(deltas.len() as u64, Relaxed) == 0 && !update.is_snapshot {
+                tracing::info!("this agent receives the deltas of watched lists");
+            }
             let bytes = deltas.iter().map(Delta::size).sum::<usize>() * limits::LIST_COMPRESSION;
             let apply = move || deltas.iter().try_for_each(|delta| rows.apply(delta.decode()?)).map(|()| rows);
             let rows = self.offload.run_if(bytes > limits::INLINE_LIST_BYTES, apply).await;
