@@ -43,7 +43,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use crate::agent::Agent;
 use crate::api::json::Style;
-use crate::budget::{Account, Permit, Resource};
+use crate::budget::{Account, Client, Host, Permit, Resource};
 use crate::context::Context;
 use crate::error::Error;
 use crate::forward::{AnswerCache, SharedQueries};
@@ -197,7 +197,10 @@ impl Call {
     fn new(edge: Opaque<Edge>, incoming: Incoming, caller: Caller) -> Self {
         let Incoming { route, head, query, source: Source { peer, connection, is_charged } } = incoming;
         let waits = may_wait(&head.uri);
-        let (head, account) = (if waits { on_its_own(head) } else { head }, connection.account(edge.client(&caller)));
+        // A poll has no token of its own, and must not compete with the anonymous clients.
+        let is_poll = peer.is_none() && lists::is_poll(&head.headers);
+        let client = if is_poll { Client::Host(Host::new(None, caller.agent())) } else { edge.client(&caller) };
+        let (head, account) = (if waits { on_its_own(head) } else { head }, connection.account(client));
         Call {
             edge,
             route,

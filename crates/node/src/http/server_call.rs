@@ -158,7 +158,7 @@ impl ServerCall {
             encode: Box::new(move |state, authorizer, part| json::to_vec(&find(state, authorizer, part), style)),
         });
         let is_rearranged = lists::REARRANGING.iter().any(|name| self.query.has(name));
-        if self.head.headers.contains_key(lists::POLL) && !is_rearranged {
+        if lists::is_poll(&self.head.headers) && !is_rearranged {
             return lists::poll(self, list).boxed().left_future();
         }
         let by_rows = (!is_rearranged).then(|| list.clone());

@@ -103,8 +103,9 @@ impl CallerGroup {
         let now = LazyCell::new(|| self.store.access().time());
         outdated.extend(self.expiring.iter().filter(|(_, row)| row.has_expired(state, || *now)).map(|(it, _)| *it));
         // `acl.down_policy` begins to apply without a change of the state.
-        if self.store.access().is_secondary() {
-            outdated.extend(self.select(|member| self.store.access().needs_primary(state, member.caller.token())));
+        let access = self.store.access();
+        if access.followed(state).map_or_else(|| access.is_secondary(), |primary| primary.is_down()) {
+            outdated.extend(self.select(|member| access.needs_primary(state, member.caller.token())));
         }
         outdated
     }

@@ -9,15 +9,21 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use http::{HeaderName, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::rows::Delta;
+use crate::forward::CLIENT;
 use crate::secret::Secret;
 
 /// Carries a [`PollRequest`]. In a response it is empty, and says that the body is a [`PollResponse`].
 pub const POLL: HeaderName = HeaderName::from_static("x-quorate-poll");
+
+/// Whether a view has sent a request. An agent of an earlier release passes the header on from its client.
+pub fn is_poll(headers: &HeaderMap) -> bool {
+    headers.contains_key(POLL) && !headers.contains_key(CLIENT)
+}
 
 /// Identifies the tokens that see the same rows: a hash of their visibility.
 pub type Class = u64;

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use http::Uri;
 
 pub(super) use self::cache::ListCache;
-pub(super) use self::messages::POLL;
+pub(super) use self::messages::{POLL, is_poll};
 pub(super) use self::subscription::{Subscriptions, poll};
 pub(super) use self::view::{ViewRequest, Views};
 use crate::acl::{Authorizer, Rights, Visibility};

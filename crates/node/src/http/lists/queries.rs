@@ -181,7 +181,8 @@ impl Queries {
         answered
     }
 
-    /// Ends all queries after a poll has failed. Those that it covers get the error, if no server could serve it.
+    /// Forwards all queries after a poll has failed. If no server could serve it, those that it covers get the `error`
+    /// instead, and the others stay if they wait for a change.
     pub fn fail(&mut self, poll: &Poll, error: Option<&Error>, now: Instant) {
         self.leaves.extend(poll.request.joins.keys().take(limits::VIEW_MEMBERS.saturating_sub(self.leaves.len())));
         for (id, query) in std::mem::take(&mut self.queries) {
@@ -189,6 +190,7 @@ impl Queries {
             let wait = if has_changed { Duration::ZERO } else { self.remaining_wait(&query, now) };
             match error {
                 Some(error) if id <= poll.covers => query.send(Reply::Failed(error.clone())),
+                Some(_) if self.confirmation_time(&query).is_none() => _ = self.queries.insert(id, query),
                 _ if query.permissions.is_some() => query.send(Reply::Forward(wait)),
                 _ => {}
             }

@@ -245,7 +245,7 @@ impl Poller {
             };
             match applied.await {
                 Ok((headers, response)) => self.answer(poll, &headers, &response).await,
-                Err(error @ (PollError::Unavailable(_) | PollError::Interrupted)) => self.fail(&poll, &error),
+                Err(error @ PollError::Unavailable(_)) => self.fail(&poll, &error),
                 Err(error) => return self.suspend(&poll, &error).await,
             }
         }
@@ -375,7 +375,7 @@ impl Poller {
         self.view.queries.locked().fail(poll, error, self.world.clock.now());
     }
 
-    /// Ends the view after a failure that the next poll would meet too, and lets no other one begin for a while.
+    /// Ends the view after a failure that the next poll may meet too, and lets no other one begin for a while.
     async fn suspend(&mut self, poll: &Poll, error: &PollError) {
         self.views.views.locked().insert(self.target.clone(), None);
         if matches!(error, PollError::Unsupported) {
