@@ -1,6 +1,7 @@
 //! Rights that end while they are used (A1, A2). The model judges every single answer by the rights of its moment. This
 //! workload has what it does not see or seldom meets: event streams, the time until a refusal, and races.
 
+mod grant;
 mod races;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,6 +16,7 @@ use quorate::client::stream::{Event, WatchOptions};
 use quorate::error::Error;
 use serde_json::{Value, json};
 
+use self::grant::Grant;
 use super::http::Reply;
 use super::{About, Calm, Client, Workload};
 use crate::node::Setup;
@@ -27,7 +29,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const SOON: Duration = Duration::from_secs(2);
 /// How long a stream may be silent before its reader ends it.
 const SILENCE: Duration = Duration::from_secs(1);
-/// How often in calm a token is deleted while it is used.
+/// How often in calm a permission ends while it is used.
 const RACES: usize = 12;
 /// All keys begin with it.
 const ROOT: &str = "rights/";
@@ -90,47 +92,6 @@ impl Workload for Rights {
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
         vec![("revoked event streams", self.streams.load(Ordering::Relaxed))]
-    }
-}
-
-/// A token that may write under a prefix of its own, which has the key `first`.
-struct Grant {
-    name: String,
-    prefix: String,
-    /// The paths of its policy and its token.
-    policy: String,
-    token: String,
-    secret: String,
-}
-
-impl Grant {
-    async fn create(keeper: &mut Client) -> Result<Grant, String> {
-        let name = format!("rights-{:x}", keeper.rng.u64());
-        let prefix = format!("{ROOT}{name}/");
-        keeper.put(&format!("/v1/kv/{prefix}first"), Value::Null).await?;
-        let rules = format!(r#"key_prefix "{prefix}" {{ policy = "write" }}"#);
-        let policy = keeper.put("/v1/acl/policy", json!({"Name": name, "Rules": rules})).await?;
-        let token = keeper.put("/v1/acl/token", json!({"Policies": [{"Name": name}]})).await?;
-        let [id, accessor, secret] =
-            [&policy["ID"], &token["AccessorID"], &token["SecretID"]].map(|field| field.as_str().unwrap_or_default());
-        let (policy, token) = (format!("/v1/acl/policy/{id}"), format!("/v1/acl/token/{accessor}"));
-        Ok(Grant { name, prefix, policy, token, secret: secret.into() })
-    }
-
-    /// Takes the right away, in one of three ways.
-    async fn revoke(&self, keeper: &mut Client) -> Result<Value, String> {
-        match keeper.rng.below(3) {
-            0 => keeper.call(Method::DELETE, &self.token, Value::Null).await,
-            1 => keeper.put(&self.token, json!({"Policies": []})).await,
-            _ => keeper.put(&self.policy, json!({"Name": self.name, "Rules": ""})).await,
-        }
-    }
-
-    /// Keeps the state small. What a fault leaves behind does no harm.
-    async fn remove(&self, keeper: &mut Client) {
-        for path in [&self.token, &self.policy, &format!("/v1/kv/{}?recurse", self.prefix)] {
-            let _ = keeper.call(Method::DELETE, path, Value::Null).await;
-        }
     }
 }
 

@@ -16,8 +16,8 @@ use crate::workload::{Calm, Client, Switch};
 /// So many clients log in, each at most so often.
 const LOGINS: (usize, usize) = (4, 8);
 
-/// A token is deleted while clients use it for transactions at this node. The node may apply a transaction and the
-/// deletion in one step. It must not refuse a transaction that it has applied.
+/// A permission ends while clients use it for transactions at this node. The node may apply a transaction and the
+/// revocation in one step. It must not refuse a transaction that it has applied.
 pub(super) async fn transactions(calm: &Calm, keeper: &mut Client, node: SocketAddr) -> Result<(), String> {
     let grant = &Grant::create(keeper).await?;
     let writes = (0..3).map(|writer| async move {
@@ -30,8 +30,8 @@ pub(super) async fn transactions(calm: &Calm, keeper: &mut Client, node: SocketA
         }
         refused
     });
-    let (refused, deleted) = join(join_all(writes), keeper.call(Method::DELETE, &grant.token, Value::Null)).await;
-    deleted?;
+    let (refused, revoked) = join(join_all(writes), grant.revoke(keeper)).await;
+    revoked?;
     let keys: Vec<String> = keeper.get(&format!("/v1/kv/{}?keys", grant.prefix)).await?;
     match refused.iter().flatten().find(|key| keys.contains(key)) {
         Some(key) => Err(format!("A1: {node} has refused the write of {key}, and it was done")),
