@@ -299,7 +299,9 @@ impl Bug {
         let must = |key: &str| head(key).ok_or_else(|| io::Error::other(format!("{name}.patch has no line {key:?}")));
         let tested = head("Test:").is_some();
         let arguments = head(if tested { "Test:" } else { "Arguments:" }).unwrap_or_default();
-        let arguments = arguments.split_whitespace().map(str::to_owned).collect();
+        // Without a scenario, the hunt for one bug needs all clients. The model's are among them.
+        let all_clients = if tested || arguments.contains("--scenario") { "" } else { "--disable model-first" };
+        let arguments = arguments.split_whitespace().chain(all_clients.split_whitespace()).map(str::to_owned).collect();
         Ok(Bug { what: must("What:")?, after: must("After:")?, arguments, tested, name, patch })
     }
 

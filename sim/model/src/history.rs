@@ -132,6 +132,12 @@ impl History {
         }
     }
 
+    /// The clients give up all requests that are under way.
+    pub fn abandon_requests(&self) {
+        let Some(mut record) = self.open() else { return };
+        record.exchanges.iter_mut().for_each(|exchange| exchange.ended = exchange.ended.or(Some(self.now())));
+    }
+
     /// Records nothing from now on.
     pub fn close(&self) {
         if let Some(mut record) = self.open() {

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::{Options, Scene, fault_points, lasting};
+use super::{Options, Scene, fault_points, lasting, model};
 use crate::nemesis::{Fault, Host, Kind, Planned};
 use crate::node::{Autopilot, Timeouts};
 use crate::rng::Rng;
@@ -59,6 +59,7 @@ pub const FEATURES: &[Feature] = &[
     row(lasting::IDLE, 12, "with lasting-faults, most clients stay away", |scene, _| {
         scene.the::<Majority>().set_idle()
     }),
+    row(model::FEATURE, 75, "the scenario is model or model-under-faults, without scripted clients", model::enable),
 ];
 
 impl Feature {

@@ -6,6 +6,7 @@
 mod fault_points;
 pub mod features;
 pub mod lasting;
+mod model;
 mod patterns;
 pub mod scenario;
 mod shapes;
@@ -81,6 +82,12 @@ impl Options {
             pause: None,
             sabotage: None,
         }
+    }
+
+    /// The seeds as they are if they do not belong to the model.
+    #[cfg(test)]
+    fn of_scripts() -> Self {
+        Options { features: [(model::FEATURE, false)].into(), ..Options::of_everything() }
     }
 
     /// The command that runs this on an engine.
@@ -175,9 +182,14 @@ impl Scene {
         let mut rng = Rng::named(seed, "scene");
         let (drawn_nodes, drawn_span) = (*rng.pick(DRAWN_NODES), rng.between(15, 35));
         let mut swarm = Rng::named(seed, "scenarios");
+        let of_model = options.scenario.is_none().then(|| model::draw(seed, options)).flatten();
         // Lasting faults take the place of a scenario, and need servers that a majority can do without.
-        let lasts = FEATURES.iter().any(|feature| feature.name == lasting::FEATURE && feature.draw(seed, options).0);
-        let scenario = options.scenario.or((swarm.chance(WITH_SCENARIO) && !lasts).then(|| Scenario::draw(&mut swarm)));
+        let lasts = of_model.is_none()
+            && FEATURES.iter().any(|feature| feature.name == lasting::FEATURE && feature.draw(seed, options).0);
+        let scenario = options
+            .scenario
+            .or(of_model)
+            .or((swarm.chance(WITH_SCENARIO) && !lasts).then(|| Scenario::draw(&mut swarm)));
         let drawn_nodes = if lasts { drawn_nodes.max(3) } else { drawn_nodes };
         let founders = options.nodes.or(scenario.and_then(|scenario| scenario.nodes)).unwrap_or(drawn_nodes);
         let span = if lasts { lasting::STORM } else { Duration::from_secs(drawn_span) };
@@ -238,7 +250,8 @@ impl Scene {
     }
 
     fn enable_features(&mut self, options: &Options) {
-        for feature in FEATURES {
+        let scenario = self.scenario.map_or("", |scenario| scenario.name);
+        for feature in FEATURES.iter().filter(|it| options.scenario.is_some() || model::admits(scenario, it.name)) {
             if let (true, mut rng) = feature.draw(self.seed, options) {
                 (feature.enable)(self, &mut rng);
                 self.features.push(feature.name);
@@ -267,11 +280,12 @@ impl Scene {
     fn choose_workloads(&mut self, options: &Options) {
         let only = self.scenario.map_or(&[][..], |scenario| scenario.only);
         let is_idle = self.features.contains(&lasting::IDLE);
+        let has_others = options.scenario.is_none() && !self.features.contains(&model::FEATURE);
         self.setup.servers = self.servers();
         self.workloads.retain(|workload| {
             let name = workload.about().name;
             let drawn = Rng::named(self.seed, &format!("beside/{name}")).chance(BESIDE_SCENARIO);
-            let beside = options.scenario.is_none() && (drawn || ALWAYS.contains(&name));
+            let beside = has_others && (drawn || ALWAYS.contains(&name));
             let is_chosen = !is_idle && (only.is_empty() || only.contains(&name) || beside);
             (is_chosen || OF_FEATURES.contains(&name)) && workload.fits(&self.setup) && workload.clients() > 0
         });
@@ -382,7 +396,7 @@ mod tests {
 
     #[test]
     fn every_workload_plays_with_and_without_every_feature_that_it_can_do_without() {
-        let scenes: Vec<Scene> = (1..=2_000).map(|seed| Scene::draw(seed, &Options::of_everything())).collect();
+        let scenes: Vec<Scene> = (1..=2_000).map(|seed| Scene::draw(seed, &Options::of_scripts())).collect();
         let has = |scene: &Scene, feature: &str| scene.features.contains(&feature);
         for feature in ["agents", "gossip", "acl"] {
             assert!(scenes[..500].iter().filter(|scene| has(scene, feature)).count() >= 250, "{feature}");
@@ -390,7 +404,7 @@ mod tests {
         for workload in WORKLOADS.iter().map(|draw| draw(1)) {
             let name = workload.about().name;
             let plays = || scenes.iter().filter(|scene| scene.workloads.iter().any(|one| one.about().name == name));
-            for feature in FEATURES.iter().map(|feature| feature.name) {
+            for feature in FEATURES.iter().map(|feature| feature.name).filter(|name| *name != model::FEATURE) {
                 let off = Options { features: [(feature, false)].into(), ..Options::of_everything() };
                 // This feature brings its own clients.
                 let own = (name, feature) == (majority::NAME, lasting::FEATURE);

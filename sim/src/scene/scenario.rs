@@ -1,14 +1,14 @@
 //! Scenarios: few kinds of faults, often or in a pattern, and the clients that they matter most for.
 //!
-//! A third of all seeds draw one, and draw their features and further clients as all seeds do. A scenario that is asked for by
-//! its name has only its own features and clients.
+//! Most seeds draw one of the model's (`model.rs`). A third of the others draw one by its weight, and draw their features and
+//! further clients as all seeds do. A scenario that is asked for by its name has only its own features and clients.
 
 use std::time::Duration;
 
 use quorate::limits;
 
-use super::shapes::{crowd, generated_alone, real_processes};
-use super::{Scene, lasting, patterns};
+use super::shapes::{crowd, real_processes};
+use super::{Scene, lasting, model, patterns};
 use crate::nemesis::Kind;
 use crate::rng::Rng;
 use crate::workload::counters::Counters;
@@ -45,7 +45,7 @@ pub struct Scenario {
     pub shape: fn(&mut Scene),
     /// Which of the faults that were drawn happen, and how exactly.
     pub aim: fn(&mut Scene),
-    /// How often seeds draw it, compared with the others.
+    /// How often seeds draw it, compared with the others. The model's two have a feature instead.
     pub weight: usize,
 }
 
@@ -499,14 +499,47 @@ pub const SCENARIOS: &[Scenario] = &[
         weight: 4,
     },
     Scenario {
-        name: "model",
+        name: model::ALONE,
         about: "only generated requests, on one server without faults: the model must explain every failure, too",
         nodes: Some(1),
         features: &["acl"],
         faults: &[],
         only: &["generated"],
-        shape: generated_alone,
+        shape: model::alone,
         aim: AS_DRAWN,
+        weight: 0,
+    },
+    Scenario {
+        name: model::UNDER_FAULTS,
+        about: "only generated requests, from many clients in a cluster with a few kinds of faults",
+        nodes: None,
+        features: &["agents", "acl"],
+        faults: &[
+            Kind::Power,
+            Kind::Brownout,
+            Kind::Kill,
+            Kind::Restart,
+            Kind::Pause,
+            Kind::Slow,
+            Kind::Late,
+            Kind::Call,
+            Kind::Partition,
+            Kind::Latency,
+            Kind::Reset,
+            Kind::Hold,
+            Kind::Sync,
+            Kind::Stuck,
+            Kind::Full,
+            Kind::Clock,
+            Kind::Transfer,
+            Kind::Replace,
+            Kind::Grow,
+            Kind::Restore,
+            Kind::Installing,
+        ],
+        only: &["generated"],
+        shape: model::under_faults,
+        aim: model::few_faults,
         weight: 0,
     },
     Scenario {
@@ -721,7 +754,7 @@ impl Scenario {
 
     /// Whether its faults come more often than in a run without a name.
     pub fn is_focused(&self) -> bool {
-        ![SPEED, JEPSEN, REPAIRS, UPGRADES, TWO_DATACENTERS, HEALTHY_MAJORITY].contains(&self.name)
+        ![SPEED, JEPSEN, REPAIRS, UPGRADES, TWO_DATACENTERS, HEALTHY_MAJORITY, model::UNDER_FAULTS].contains(&self.name)
     }
 
     /// The one of this name.

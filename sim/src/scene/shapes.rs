@@ -5,7 +5,6 @@ use std::time::Duration;
 use super::Scene;
 use crate::workload::counters::Counters;
 use crate::workload::crowd::Crowd;
-use crate::workload::generated::Generated;
 use crate::workload::members::Members;
 use crate::workload::readers::Readers;
 use crate::workload::registers::Registers;
@@ -33,12 +32,4 @@ pub fn real_processes(scene: &mut Scene) {
     // fjall needs more time for a checkpoint than the simulated store.
     scene.setup.checkpoint_every = scene.setup.checkpoint_every.max(Duration::from_secs(1));
     (scene.spare, scene.jitter, scene.latency) = (0, 0, Duration::from_millis(5));
-}
-
-/// Nothing can excuse a failed request.
-pub fn generated_alone(scene: &mut Scene) {
-    let generated = scene.the::<Generated>();
-    (generated.alone, generated.pause) = (true, 20);
-    (scene.spare, scene.sites, scene.latency) = (0, 1, Duration::from_millis(2));
-    (scene.span, scene.tick) = (Duration::from_secs(30), Duration::from_millis(5));
 }

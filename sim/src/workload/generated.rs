@@ -2,18 +2,22 @@
 //!
 //! The crate `quorate-model` has the generator, the model and the checker. Here they meet the run.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::ops::Range;
+use std::pin::pin;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select};
 use hyper::Method;
 use quorate_model::{Generator, History, Serial};
 use serde_json::{Value, json};
+use tokio::sync::Notify;
 
-use super::{About, Calm, Client, Shared, Workload};
+use super::{About, Calm, Client, Shared, Workload, zookeeper};
 use crate::check::{Report, Verdict, Violation};
 use crate::node::{ETCD, MANAGEMENT, Setup, ZOOKEEPER};
 use crate::reached;
@@ -21,32 +25,58 @@ use crate::record::evidence::Evidence;
 use crate::rng::Rng;
 use crate::trace;
 
-/// The first clients only read, and wait for changes.
-const WATCHERS: u32 = 2;
 /// How long a fault, or the start of the cluster, can still delay answers.
-const AFTERMATH: Duration = Duration::from_secs(10);
+pub const AFTERMATH: Duration = Duration::from_secs(10);
 /// How long the clients go on in the calm phase.
 const CALM: Duration = Duration::from_secs(5);
-/// Longer than any of their requests takes.
+/// How long the requests of the storm have in the calm phase. The engines resend no lost segment, so some never end.
+const GRACE: Duration = Duration::from_secs(10);
+/// The longest life of a generated session.
+const LEASE: Duration = Duration::from_secs(10);
+/// Longer than any of their requests takes without a fault.
 const SOON: Duration = Duration::from_secs(30);
 
+/// What else happens in the run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Mode {
+    /// Faults, and the clients of other workloads.
+    #[default]
+    BesideScripts,
+    /// Only faults.
+    UnderFaults,
+    /// Nothing, so no request may fail.
+    Alone,
+}
+
 /// What the seed drew, and what came of it.
+#[derive(Default)]
 pub struct Generated {
     /// The longest pause of a client, in milliseconds.
     pub pause: u64,
-    /// Whether there are no faults and no other clients.
-    pub alone: bool,
+    /// What else happens.
+    pub mode: Mode,
+    /// The clients that use HTTP. Every third one only reads, and waits for changes.
+    pub senders: u32,
+    /// When they only wait.
+    pub idle: Range<Duration>,
+    /// Whether the run ends with all serial models.
+    pub runs_serial_models: bool,
     seed: u64,
-    /// How many clients are at work.
+    /// How many senders are at work.
     playing: AtomicU32,
+    /// Notified when the senders of the storm must give up, and when the history ends.
+    abandoned: Notify,
+    closed: Notify,
     run: OnceLock<(quorate_model::Setup, Arc<Generator>, Arc<History>)>,
+    unaffected_until: OnceLock<BTreeMap<String, Duration>>,
+    situations: OnceLock<BTreeMap<String, u64>>,
 }
 
 #[async_trait]
 impl Workload for Generated {
     fn draw(seed: u64) -> Self {
         let pause = *Rng::named(seed, "generated").pick(&[20, 60, 150]);
-        Generated { pause, alone: false, seed, playing: AtomicU32::new(0), run: OnceLock::new() }
+        Generated { pause, senders: 5, seed, ..Generated::default() }
     }
 
     fn about(&self) -> About {
@@ -59,8 +89,9 @@ impl Workload for Generated {
         }
     }
 
+    /// One more leases ZooKeeper's sessions. Without the workload `zookeeper`, another one uses znodes under faults.
     fn clients(&self) -> u32 {
-        WATCHERS + 3
+        self.senders + 1 + u32::from(self.mode == Mode::UnderFaults)
     }
 
     fn drawn(&self) -> String {
@@ -68,68 +99,135 @@ impl Workload for Generated {
     }
 
     fn configure(&self, setup: &mut Setup) {
-        setup.etcd |= self.alone;
-        setup.zookeeper |= self.alone;
+        let has_all_protocols = self.mode != Mode::BesideScripts && setup.old_servers == 0;
+        setup.etcd |= has_all_protocols;
+        setup.zookeeper |= has_all_protocols;
     }
 
     async fn play(&self, client: Client) {
-        if self.alone {
+        if self.mode == Mode::Alone {
             client.world.sleep(AFTERMATH).await;
         }
-        self.playing.fetch_add(1, Ordering::Relaxed);
-        let watches = client.player.nth <= WATCHERS;
-        self.send(client, watches, Client::goes_on).await;
-        self.playing.fetch_sub(1, Ordering::Relaxed);
+        match client.player.nth {
+            nth if nth <= self.senders => {
+                self.playing.fetch_add(1, Ordering::Relaxed);
+                let sending = self.send(client, nth, &self.idle, Client::goes_on);
+                select(pin!(self.abandoned.notified()), Box::pin(sending)).await;
+                self.playing.fetch_sub(1, Ordering::Relaxed);
+            }
+            _ if !client.shared.setup.zookeeper => {}
+            nth if nth == self.senders + 1 => {
+                select(pin!(self.closed.notified()), Box::pin(self.lease_sessions(client))).await;
+            }
+            _ => zookeeper::follow_model(client).await,
+        }
     }
 
     /// The model ends here, before other audits rebuild the cluster.
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
+        let Shared { hosts, machines, .. } = &*calm.shared;
         let has_ended = || self.playing.load(Ordering::Relaxed) == 0;
-        calm.until(SOON, || has_ended().then_some(()).ok_or("a generated request does not end".into())).await?;
-        let end = trace::now() + CALM;
-        join_all((0..4).map(|nth| self.send(calm.client(), nth < WATCHERS, move |_| trace::now() < end))).await;
-        calm.shared.hosts[0].history.close();
+        if calm.until(GRACE, || has_ended().then_some(()).ok_or_else(String::new)).await.is_err() {
+            self.abandoned.notify_waiters();
+            hosts[0].history.abandon_requests();
+        }
+        self.send_in_calm(calm).await?;
+        hosts[0].history.close();
+        self.closed.notify_waiters();
+        let unaffected = hosts.iter().map(|node| (node.machine.name.clone(), machines.unaffected_until(node.ip)));
+        self.unaffected_until.get_or_init(|| unaffected.collect());
+
         let retry = calm.retry(SOON);
         while retry.again(end_sessions(calm.client()).await).await? {}
-        if self.alone {
-            let wrong = serial(&calm.client(), true).run(SocketAddr::new(calm.nodes[0].ip(), ZOOKEEPER)).await;
-            wrong.iter().for_each(|text| contradict(&calm.shared, text));
+        if self.mode == Mode::Alone {
+            self.run_serial_models(calm).await.iter().for_each(|text| contradict(&calm.shared, text));
         }
         Ok(())
     }
 
     fn check(&self, _: &Evidence, report: &mut Report) {
         let Some((setup, _, history)) = self.run.get() else { return };
+        let unaffected_until = self.unaffected_until.get().cloned().unwrap_or_default();
+        let verdict = history.verdict(&quorate_model::Setup { unaffected_until, ..setup.clone() });
         let wrong = |first: &quorate_model::Violation| {
-            let (invariant, text) = guarantee(&first.text);
-            let sentence = format!("at {:?}, {text}", first.at);
-            Verdict::Violation(Violation { invariant, sentence, proof: Vec::new(), context: Vec::new() })
+            let sentence = format!("at {:.3?}, {}", first.at, first.text);
+            Verdict::Violation(Violation {
+                invariant: first.guarantee,
+                sentence,
+                proof: Vec::new(),
+                context: Vec::new(),
+            })
         };
-        report.add("model", None, history.check(setup).first().map_or(Verdict::Ok, wrong));
+        report.add("model", None, verdict.violations.first().map_or(Verdict::Ok, wrong));
+        self.situations.get_or_init(|| verdict.situations);
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        vec![("answers judged by the model", self.run.get().map_or(0, |(.., history)| history.answers().1 as u64))]
+        let judged = |kind: &str| -> u64 {
+            let all = self.situations.get().into_iter().flatten();
+            all.filter(|(name, _)| name.starts_with(kind)).map(|(_, count)| count).sum()
+        };
+        vec![
+            ("answers judged by the model", self.run.get().map_or(0, |(.., history)| history.answers().1 as u64)),
+            ("expiries judged by the model", judged("expiry")),
+            ("races with a change of permissions", judged("race")),
+        ]
     }
 }
 
 impl Generated {
+    /// Where no other audit waits, the clients are first idle until all timers of the storm must have run out.
+    async fn send_in_calm(&self, calm: &Calm) -> Result<(), String> {
+        let quiet = if self.mode == Mode::UnderFaults { AFTERMATH + LEASE } else { Duration::ZERO };
+        let idle = trace::now()..trace::now() + quiet;
+        let end = idle.end + CALM;
+        let senders = (1..=4).map(|nth| self.send(calm.client(), nth, &idle, move |_| trace::now() < end));
+        let ended = calm.world.timeout(quiet + CALM + SOON, join_all(senders)).await;
+        ended.map(drop).ok_or_else(|| format!("after {SOON:?} a generated request has no response"))
+    }
+
+    async fn run_serial_models(&self, calm: &Calm) -> Vec<String> {
+        let mut models = serial(&calm.client(), true);
+        let server = SocketAddr::new(calm.nodes[0].ip(), ZOOKEEPER);
+        if self.runs_serial_models {
+            return models.run(server).await;
+        }
+        // A restore delays new sessions.
+        calm.world.sleep(LEASE).await;
+        Vec::from_iter(models.use_znodes(&[server]).await.err())
+    }
+
+    async fn lease_sessions(&self, mut client: Client) {
+        let models = serial(&client, false);
+        while client.goes_on() {
+            if !self.idle.contains(&trace::now()) {
+                models.lease_zookeeper_session(&zookeeper::servers(&client), &client.shared.hosts[0].history).await;
+            }
+            client.pause(100, 1_000).await;
+        }
+    }
+
     fn start(&self, Shared { setup, hosts, .. }: &Shared) -> (quorate_model::Setup, Arc<Generator>, Arc<History>) {
-        let setup = known(setup, self.alone);
+        let setup = known(setup, self.mode == Mode::Alone);
         let mut rng = Rng::named(self.seed, "generated/operations");
         let generator = Generator::new(&setup, || rng.u64());
         (setup, generator.into(), hosts[0].history.clone())
     }
 
-    async fn send(&self, mut client: Client, watches: bool, goes_on: impl Fn(&mut Client) -> bool) {
+    async fn send(&self, mut client: Client, nth: u32, idle: &Range<Duration>, goes_on: impl Fn(&mut Client) -> bool) {
         let shared = client.shared.clone();
         let (_, generator, history) = self.run.get_or_init(|| self.start(&shared));
-        let mut own = quorate_model::Client::new(client.world.clone(), generator.clone(), history.clone(), watches);
+        let mut own =
+            quorate_model::Client::new(client.world.clone(), generator.clone(), history.clone(), nth % 3 == 1);
         let undisturbed_since = |moment: Duration| shared.is_undisturbed_since(moment.saturating_sub(AFTERMATH));
         while goes_on(&mut client) {
             let node = client.http.server();
             let server = if shared.is_agent(node) { shared.nodes[0] } else { node };
-            let answered = own.step([node, SocketAddr::new(server.ip(), ETCD)], &undisturbed_since).await;
+            let addresses = [node, SocketAddr::new(server.ip(), ETCD)];
+            if idle.contains(&trace::now()) {
+                own.idle_until(idle.end, addresses, &undisturbed_since).await;
+            }
+            let answered = own.step(addresses, &undisturbed_since).await;
             if let Some(request) = &answered {
                 let target = request.target();
                 reached::answered(&request.method.parse::<Method>().expect("it was sent"), &target);
@@ -155,6 +253,8 @@ fn known(setup: &Setup, alone: bool) -> quorate_model::Setup {
         history: setup.history,
         alone,
         misconfigured: setup.misconfigured.is_some(),
+        max_query_time: setup.timeouts.map(|timeouts| timeouts.max_query_time),
+        unaffected_until: BTreeMap::new(),
     }
 }
 
@@ -164,10 +264,10 @@ pub fn serial(client: &Client, alone: bool) -> Serial {
     Serial::new(client.world.clone(), known(&client.shared.setup, alone), [server, SocketAddr::new(server.ip(), ETCD)])
 }
 
-/// Splits a finding of a model into the guarantee that it breaks, and the rest.
+/// Splits a finding of a serial model into the guarantee that it breaks, and the rest.
 fn guarantee(finding: &str) -> (&'static str, &str) {
-    let all = ["A1", "C5", "E1", "E5", "L5", "M3", "R1", "R2", "R3", "R4", "R6", "R7", "R8", "R10", "Z1", "Z2", "Z3"];
-    let named = all.into_iter().find_map(|own| Some((own, finding.strip_prefix(own)?.strip_prefix(": ")?)));
+    let mut all = "A1 A2 C1 C2 E1 E2 E4 E5 G1 G2 G5 G6 M1 M3 R1 R3 R4 Z1 Z2 Z3 quota".split(' ');
+    let named = all.find_map(|own| Some((own, finding.strip_prefix(own)?.strip_prefix(": ")?)));
     named.unwrap_or(("R1", finding))
 }
 

@@ -88,6 +88,12 @@ impl Machines {
         !hold(&self.affected).contains_key(&machine) && !self.lost_since(machine, Duration::ZERO)
     }
 
+    /// Until when no fault has affected this node. The name of a lost machine has stood for several nodes.
+    pub fn unaffected_until(&self, machine: IpAddr) -> Duration {
+        let first = hold(&self.affected).get(&machine).map_or(Duration::MAX, |(first, _)| *first);
+        if self.lost_since(machine, Duration::ZERO) { Duration::ZERO } else { first }
+    }
+
     /// When this node first had a cause to seem dead to all others.
     pub fn unreachable_since(&self, machine: IpAddr) -> Option<Duration> {
         hold(&self.affected).get(&machine)?.1

@@ -92,7 +92,7 @@ impl Workload for ZooKeeper {
 }
 
 /// Random requests for a tree of its own. A restore can undo them.
-async fn follow_model(mut client: Client) {
+pub(super) async fn follow_model(mut client: Client) {
     let mut model = generated::serial(&client, false);
     while client.goes_on() {
         let began = trace::now();
@@ -105,7 +105,7 @@ async fn follow_model(mut client: Client) {
     }
 }
 
-fn servers(client: &Client) -> Vec<SocketAddr> {
+pub(super) fn servers(client: &Client) -> Vec<SocketAddr> {
     let servers = client.nodes.iter().filter(|node| !client.shared.is_agent(**node));
     servers.map(|server| SocketAddr::new(server.ip(), ZOOKEEPER)).collect()
 }

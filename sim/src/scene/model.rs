@@ -1,0 +1,124 @@
+//! The seeds in which only the model's clients play. They judge the most responses in a CPU second, so they are the majority.
+
+use std::time::Duration;
+
+use quorate_model::LONG_IDLE;
+
+use super::features::{FEATURES, SLOW_FOLLOWER};
+use super::scenario::Scenario;
+use super::{Options, Scene, lasting};
+use crate::nemesis::{Kind, Planned};
+use crate::rng::Rng;
+use crate::workload::datacenters;
+use crate::workload::generated::{AFTERMATH, Generated, Mode};
+
+/// The feature that draws one of the two scenarios.
+pub const FEATURE: &str = "model-first";
+/// The scenario with one server and no faults.
+pub const ALONE: &str = "model";
+/// The scenario with a cluster and faults.
+pub const UNDER_FAULTS: &str = "model-under-faults";
+
+/// Longer than a server tries to commit or to forward a request.
+const STALL: Duration = Duration::from_secs(22);
+
+/// The scenario of a seed with [`FEATURE`]. `None` if the options ask for something that neither scenario has.
+pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Scenario> {
+    FEATURES.iter().find(|feature| feature.name == FEATURE && feature.draw(seed, options).0)?;
+    let fits = |name: &&str| options.features.iter().all(|(feature, is_on)| !is_on || admits(name, feature));
+    let wants_faults = !options.faults.is_empty() && options.faults != Options::of_everything().faults;
+    let is_alone = Rng::named(seed, ALONE).chance(500) && options.nodes.is_none() && !wants_faults;
+    Scenario::find(is_alone.then_some(ALONE).into_iter().chain([UNDER_FAULTS]).find(fits)?).ok()
+}
+
+/// Whether a seed that has drawn a scenario can have a feature.
+pub(super) fn admits(scenario: &str, feature: &str) -> bool {
+    match scenario {
+        // The others can fail a request, or need more nodes.
+        ALONE => [FEATURE, "acl", "lease-reads", "max-stale", "short-timeouts"].contains(&feature),
+        // These bring clients of their own, which take more time than the model.
+        UNDER_FAULTS => ![datacenters::NAME, SLOW_FOLLOWER, lasting::FEATURE, lasting::IDLE].contains(&feature),
+        _ => feature != FEATURE,
+    }
+}
+
+/// The tables of the serial models are the same in each run, so few seeds of a sweep try them.
+pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
+    scene.audits_isolation = false;
+    scene.the::<Generated>().runs_serial_models &= rng.chance(200);
+}
+
+/// Nothing can excuse a failed request. In the middle of the run the clients are idle, sometimes for a quarter of an hour.
+pub(super) fn alone(scene: &mut Scene) {
+    let mut rng = Rng::named(scene.seed, "model/shape");
+    let half = Duration::from_secs(10);
+    let idle = if rng.chance(100) { LONG_IDLE } else { Duration::from_secs(12) };
+    let generated = scene.the::<Generated>();
+    generated.mode = Mode::Alone;
+    generated.runs_serial_models = true;
+    generated.senders = *rng.pick(&[6, 9, 12]);
+    generated.pause = 20;
+    generated.idle = AFTERMATH + half..AFTERMATH + half + idle;
+    scene.span = AFTERMATH + 2 * half + idle;
+    scene.spare = 0;
+    scene.sites = 1;
+    scene.latency = Duration::from_millis(2);
+    scene.tick = Duration::from_millis(5);
+}
+
+/// A cluster costs time at each step, so many clients share it, on a fast network.
+pub(super) fn under_faults(scene: &mut Scene) {
+    let mut rng = Rng::named(scene.seed, "model/shape");
+    let generated = scene.the::<Generated>();
+    generated.mode = Mode::UnderFaults;
+    generated.senders = *rng.pick(&[12, 18, 24]);
+    generated.pause = 20;
+    scene.span = Duration::from_secs(35);
+    scene.sites = scene.sites.min(2);
+    scene.latency = Duration::from_millis(rng.between(2, 8));
+    scene.tick = scene.tick.max(Duration::from_millis(5));
+}
+
+/// Keeps few kinds of faults, so that most requests succeed. In a third of the runs, one fault outlasts the timeouts.
+pub(super) fn few_faults(scene: &mut Scene) {
+    let plan = &mut scene.draw.plan;
+    plan.retain(|planned| Rng::named(scene.seed, &format!("model/{}", planned.fault.kind)).chance(400));
+    let stalls = [Kind::Pause, Kind::Hold, Kind::Stuck, Kind::Partition];
+    if Rng::named(scene.seed, "model/stall").chance(333)
+        && let Some(first) = plan.iter().find(|planned| stalls.contains(&planned.fault.kind)).cloned()
+    {
+        plan.retain(|planned| planned.fault.kind != first.fault.kind);
+        plan.push(Planned { until: first.at + STALL, ..first });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn most_seeds_belong_to_the_model_and_have_all_protocols() {
+        let scenes = Vec::from_iter((1..=400).map(|seed| Scene::draw(seed, &Options::of_everything())));
+        for name in [ALONE, UNDER_FAULTS] {
+            let drawn = scenes.iter().filter(|scene| scene.scenario.is_some_and(|own| own.name == name));
+            assert!(drawn.clone().count() > 100, "{name}");
+            assert_eq!(drawn.clone().all(|scene| scene.draw.plan.is_empty()), name == ALONE);
+        }
+        assert!(scenes.iter().filter(|scene| scene.setup.etcd && scene.setup.zookeeper).count() > 250);
+    }
+
+    #[test]
+    fn the_seed_of_the_readme_has_locks_in_a_cluster_under_faults() {
+        let scene = Scene::draw(7, &Options::of_everything());
+        assert!(scene.founders >= 3 && !scene.draw.plan.is_empty());
+        assert!(scene.workloads.iter().any(|workload| workload.about().name == "locks"));
+    }
+
+    #[test]
+    fn no_scenario_of_the_model_takes_away_a_feature_that_was_asked_for() {
+        for (seed, feature) in (1..=30).flat_map(|seed| [(seed, "agents"), (seed, lasting::FEATURE)]) {
+            let options = Options { features: [(feature, true)].into(), ..Options::of_everything() };
+            assert!(Scene::draw(seed, &options).features.contains(&feature), "seed {seed}: {feature}");
+        }
+    }
+}
