@@ -526,6 +526,8 @@ pub(crate) const ETCD_LONG_READS: usize = 2;
 /// Changes that a watch looks at in one turn, and the bytes that it takes. It always finishes a revision.
 pub(crate) const ETCD_WATCH_SCAN: usize = 1_000;
 pub(crate) const ETCD_WATCH_BYTES: usize = MIB;
+/// Events of one revision for one watch, unless `etcd.history_bytes` bounds them. Each watch builds them all at once.
+pub(crate) const ETCD_WATCH_EVENTS: usize = 500_000;
 /// How soon a call that waits for a lock or observes an election notices a lost right.
 pub(crate) const ETCD_RIGHTS_CHECK: Duration = Duration::from_secs(5);
 /// The shortest TTL of a lease, in seconds: an election must fit into it. etcd's number.

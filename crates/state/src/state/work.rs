@@ -16,7 +16,7 @@ const UNBOUNDED: usize = usize::MAX;
 impl State {
     /// About how many rows the entry changes or visits, up to `most`. The estimate takes far less time than that.
     pub fn work(&self, entry: &Entry, most: usize) -> usize {
-        if self.staging.until().is_some_and(|until| until <= entry.time) {
+        if self.staging.until().is_some_and(|until| until <= entry.time) || self.may_evict_many_etcd_changes() {
             return most;
         }
         Estimate { state: self, most }.command(&entry.command.without_annotation()).max(1).min(most)

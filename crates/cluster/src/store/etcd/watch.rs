@@ -106,6 +106,11 @@ impl Watch {
                 self.wait.wake();
                 return Batch::Events { events, is_complete: false };
             }
+            if events.len() > limits::ETCD_WATCH_EVENTS
+                && keys.history().bounds().bytes == KeySpace::HISTORY_WITHIN_QUOTA
+            {
+                return Batch::Compacted(event.revision + 1);
+            }
             self.position = event.revision;
             if self.range.contains(event.key.as_bytes()) {
                 bytes += [&event.before, &event.after].into_iter().flatten().map(|row| row.value.len()).sum::<usize>();

@@ -4,7 +4,9 @@
 //! loses its oldest revisions, and refuses no write because of them.
 
 use super::KeySpace;
-use crate::limits::{DEFAULT_QUOTA, ETCD_HISTORY_RESERVE, ETCD_HISTORY_RESERVE_DIVISOR, EVICTED_ETCD_CHANGES};
+use crate::limits::{
+    DEFAULT_QUOTA, ETCD_HISTORY_RESERVE, ETCD_HISTORY_RESERVE_DIVISOR, EVICTED_ETCD_CHANGES, MAX_ENTRY,
+};
 use crate::state::{ISOLATION_VERSION, State};
 
 impl KeySpace {
@@ -16,20 +18,33 @@ impl KeySpace {
 impl State {
     /// Drops the oldest revisions that have no space. It follows every command, because all data share the quota.
     pub(in crate::state) fn bound_etcd_history(&mut self) {
-        let history = &self.etcd.history;
-        if history.bytes() <= *ETCD_HISTORY_RESERVE.start()
-            || history.bounds().bytes != KeySpace::HISTORY_WITHIN_QUOTA
-            || self.cluster_version() < ISOLATION_VERSION
-        {
-            return;
-        }
-        let quota = self.storage_quota().unwrap_or(DEFAULT_QUOTA);
-        let reserve =
-            (quota / ETCD_HISTORY_RESERVE_DIVISOR).clamp(*ETCD_HISTORY_RESERVE.start(), *ETCD_HISTORY_RESERVE.end());
-        let capacity = quota.saturating_sub(self.stored_bytes()).max(reserve);
-        if history.bytes() > capacity {
+        if let Some(capacity) = self.etcd_history_capacity().filter(|capacity| self.etcd.history.bytes() > *capacity) {
             self.etcd.history.shrink_towards(capacity, EVICTED_ETCD_CHANGES);
             self.etcd.set_head(self.etcd.head());
         }
+    }
+
+    /// Whether that may take long after the next command, however small it is.
+    pub(in crate::state) fn may_evict_many_etcd_changes(&self) -> bool {
+        let history = &self.etcd.history;
+        self.etcd_history_capacity().is_some_and(|capacity| match capacity.checked_sub(history.bytes()) {
+            Some(free) => free < MAX_ENTRY as u64 && history.may_drop_large_revision(u64::MAX),
+            None => true,
+        })
+    }
+
+    /// `None` if the history has a fixed size, or fits any quota.
+    fn etcd_history_capacity(&self) -> Option<u64> {
+        let history = &self.etcd.history;
+        let (least, most) = ETCD_HISTORY_RESERVE.into_inner();
+        if history.bytes() <= least
+            || history.bounds().bytes != KeySpace::HISTORY_WITHIN_QUOTA
+            || self.cluster_version() < ISOLATION_VERSION
+        {
+            return None;
+        }
+        let quota = self.storage_quota().unwrap_or(DEFAULT_QUOTA);
+        let reserve = (quota / ETCD_HISTORY_RESERVE_DIVISOR).clamp(least, most);
+        Some(quota.saturating_sub(self.stored_bytes()).max(reserve))
     }
 }
