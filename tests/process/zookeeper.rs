@@ -152,6 +152,25 @@ fn the_largest_request_passes_the_smallest_log_and_a_backup() {
 }
 
 #[test]
+fn a_streamed_list_of_children_is_one_exact_frame() {
+    let server = Server::start(&[]);
+    let mut session = server.open();
+    let acl = Acl::from(vec![Grant::everybody(31)]);
+    session.create("/p", &acl, 0).unwrap();
+    let names = Vec::from_iter((0..2_100).map(|number| format!("{number:040}")));
+    for batch in names.chunks(300) {
+        for name in batch {
+            session.send(opcode::CREATE, |out| out.bytes(format!("/p/{name}")).bytes("").acl(&acl).int(0));
+        }
+        assert!(batch.iter().all(|_| session.reply().is_ok()));
+    }
+    let list = Writer::default().texts(&names).0.clone();
+    let [plain, with_stat, stat] = [opcode::GET_CHILDREN, opcode::GET_CHILDREN_WITH_STAT, opcode::EXISTS]
+        .map(|opcode| session.call(opcode, |out| out.bytes("/p").flag(false)).unwrap());
+    assert!(plain == list && with_stat == [list, stat].concat());
+}
+
+#[test]
 fn pipelined_creates_succeed_however_much_their_access_lists_grow() {
     const CREATES: usize = 100;
     let server = Server::start(&[]);

@@ -347,9 +347,9 @@ pub(crate) const ZOOKEEPER_REQUEST_COPIES: usize = 12;
 /// The writes of a connection that share an entry. A larger one has its own.
 pub(crate) const ZOOKEEPER_BATCH: usize = 1_000;
 pub(crate) const ZOOKEEPER_BATCH_BYTES: usize = MIB;
-/// Largest reply: four million children, or a multiRead of 128 full nodes.
+/// Largest reply that is built whole: a multiRead of 128 full nodes.
 pub(crate) const ZOOKEEPER_REPLY: usize = 128 * MIB;
-/// A reply with more children is encoded on another thread.
+/// A reply with more children is measured on another thread. It is streamed, unless it answers a multiRead.
 pub(crate) const ZOOKEEPER_LONG_LIST: usize = 2_000;
 /// The identities of a connection, and the bytes of a user with a password. Each entry carries the identities.
 pub(crate) const ZOOKEEPER_IDENTITIES: usize = 16;

@@ -17,10 +17,11 @@ use super::Call;
 use super::kv::{key_size, listed, value_size};
 use super::messages::{DeleteRangeResponse, KeyValue, RangeResponse, ResponseOp, TxnResponse};
 use super::status::Status;
-use super::transport::{Answer, Format, Message, TOO_LONG, yield_now};
+use super::transport::{Answer, Format, Message, TOO_LONG};
 use crate::budget::{Permit, Resource};
 use crate::limits;
 use crate::serve::body::with_permit;
+use crate::serve::yield_now;
 use crate::state::etcd::Scan;
 
 /// The number and the name of a field, as in `messages.rs`.

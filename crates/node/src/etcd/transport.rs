@@ -4,8 +4,6 @@
 //! message, and wraps those of a stream in `{"result": …}`.
 
 use std::convert::Infallible;
-use std::future::poll_fn;
-use std::task::Poll;
 
 use axum::body::Body;
 use bytes::{BufMut, Bytes};
@@ -232,17 +230,4 @@ fn trailers(status: Option<&Status>) -> HeaderMap {
     let message = HeaderValue::try_from(utf8_percent_encode(message, ESCAPED).to_string());
     trailers.extend(message.ok().map(|message| (GRPC_MESSAGE, message)));
     trailers
-}
-
-/// Lets other tasks run, while a call goes through a long history or a long list.
-pub(super) async fn yield_now() {
-    let mut has_yielded = false;
-    poll_fn(|cx| {
-        if std::mem::replace(&mut has_yielded, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    })
-    .await;
 }

@@ -21,10 +21,11 @@ use super::messages::{self, KeyValue, WatchCreateRequest, WatchRequest, WatchRes
 use super::metrics::OpenWatch;
 use super::requests::Requests;
 use super::status::{self, Code, Status};
-use super::transport::{Format, yield_now};
+use super::transport::Format;
 use super::{Call, Service};
 use crate::budget::{Permit, Resource};
 use crate::limits;
+use crate::serve::yield_now;
 use crate::state::State;
 use crate::state::etcd::{Event, KeyRange};
 use crate::store::AccessError;

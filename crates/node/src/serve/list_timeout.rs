@@ -43,9 +43,9 @@ pub(crate) fn bounded<T: Send + 'static>(
     })
 }
 
-fn too_slow() -> Error {
+pub(crate) fn too_slow() -> Error {
     let seconds = limits::LIST_TIMEOUT.as_secs();
-    Error::Request(format!("the client has not read its list within {seconds} s: read it in pages, with a limit"))
+    Error::Request(format!("the client has not read its list within {seconds} s: read it faster, or in parts"))
 }
 
 #[cfg(test)]

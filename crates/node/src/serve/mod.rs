@@ -21,7 +21,9 @@ mod request_line;
 #[cfg(test)]
 pub(crate) mod testing;
 
+use std::future::poll_fn;
 use std::net::SocketAddr;
+use std::task::Poll;
 
 use async_trait::async_trait;
 
@@ -53,3 +55,16 @@ pub(crate) trait Protocol: Send + Sync {
 
 /// Applies a configuration that has been checked.
 pub(crate) type Reload<'a> = Box<dyn FnOnce() -> Result<()> + Send + 'a>;
+
+/// Lets other tasks run, while a call goes through a long history or a long list.
+pub(crate) async fn yield_now() {
+    let mut has_yielded = false;
+    poll_fn(|cx| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}

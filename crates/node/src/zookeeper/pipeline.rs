@@ -24,10 +24,10 @@ use crate::context::Audited;
 use crate::error::Error;
 use crate::limits;
 use crate::secret::Secret;
-use crate::serve::ImplicitToken;
-use crate::state::zookeeper::{self, Code, Identity, Op};
+use crate::serve::{ImplicitToken, list_timeout, yield_now};
+use crate::state::zookeeper::{self, Children, Code, Identity, Op, Stat};
 use crate::store::Caller;
-use crate::store::zookeeper::{Lease, Read, Session};
+use crate::store::zookeeper::{Found, Lease, Read, Session};
 use crate::world::{BoxStream, Instant, World};
 
 /// With this user, the password of a digest is also a token.
@@ -368,6 +368,13 @@ impl<'a> Pipeline<'a> {
         self.promise(zxid).await?;
         let status = results.iter().try_for_each(|result| result.as_ref().map(drop).map_err(|code| *code));
         let (service, is_long) = (self.service, replies::rows(&results) > limits::ZOOKEEPER_LONG_LIST);
+        if let [Ok(Found::Children(children, stat))] = &results[..]
+            && is_long
+            && to.opcode != opcode::MULTI_READ
+        {
+            let sending = service.world.timeout(limits::LIST_TIMEOUT, self.send_children(&to, zxid, children, stat));
+            return Box::pin(sending).await.ok_or_else(list_timeout::too_slow)?;
+        }
         let size;
         (size, results) = service.compute(is_long, move || (replies::size(&results), results)).await?;
         let Some(size) = size else { return Ok(self.reply(&to, Err(Code::Marshalling))) };
@@ -379,6 +386,30 @@ impl<'a> Pipeline<'a> {
         };
         self.output.frames = service.compute(is_long, encode).await?;
         Ok(status)
+    }
+
+    /// Sends a long list from its view as the client reads it, so it needs no more than the buffer of the connection.
+    async fn send_children(
+        &mut self,
+        to: &ReplyTo,
+        zxid: u64,
+        children: &Children,
+        stat: &Stat,
+    ) -> Result<Result<(), Code>, Closed> {
+        let measured = children.clone();
+        let size = self.service.compute(true, move || replies::names_size(&measured)).await?;
+        let Some([head, tail]) = to.around_names(zxid, stat, size) else {
+            return Ok(self.reply(to, Err(Code::Marshalling)));
+        };
+        self.output.frames.0.extend(head.0);
+        for (name, _) in children.after("") {
+            if self.output.frames.bytes(name).0.len() >= limits::ZOOKEEPER_WRITE {
+                self.output.flush().await?;
+                yield_now().await;
+            }
+        }
+        self.output.frames.0.extend(tail.0);
+        Ok(Ok(()))
     }
 
     /// Adds an identity. Any password is accepted, but no unknown token.

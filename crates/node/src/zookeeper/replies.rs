@@ -3,7 +3,9 @@
 use super::wire::opcode::*;
 use super::wire::{EVENT, Writer};
 use crate::limits;
-use crate::state::zookeeper::{Applied, Code, Credentials, Event, Failure, Identity, Op, Request, Written};
+use crate::state::zookeeper::{
+    Applied, Children, Code, Credentials, Event, Failure, Identity, Op, Request, Stat, Written,
+};
 use crate::store::zookeeper::Found;
 
 /// The state of a client that gets an event.
@@ -71,6 +73,18 @@ impl ReplyTo {
         }
     }
 
+    /// What precedes and what follows the names in a list of children. `None` if no frame is long enough.
+    pub fn around_names(&self, zxid: u64, stat: &Stat, names_size: usize) -> Option<[Writer; 2]> {
+        let [mut head, mut tail] = [Writer::default(), Writer::default()];
+        self.with(&mut head, zxid, |out| out.count(stat.children as usize));
+        if self.opcode != GET_CHILDREN {
+            tail.stat(stat);
+        }
+        let length = i32::try_from(head.0.len() - 4 + names_size + tail.0.len()).ok()?;
+        head.0[..4].copy_from_slice(&length.to_be_bytes());
+        Some([head, tail])
+    }
+
     pub fn identities(&self, out: &mut Writer, zxid: u64, Credentials { address, identities, .. }: &Credentials) {
         self.with(out, zxid, |out| {
             out.count(address.iter().count() + identities.len());
@@ -100,7 +114,7 @@ pub(super) fn rows(results: &[Result<Found, Code>]) -> usize {
 pub(super) fn size(results: &[Result<Found, Code>]) -> Option<usize> {
     let size = |result: &Result<Found, Code>| match result {
         Ok(Found::Data(node)) => node.data_length(),
-        Ok(Found::Children(children, _)) => children.after("").map(|(name, _)| 4 + name.len()).sum(),
+        Ok(Found::Children(children, _)) => names_size(children),
         Ok(Found::Acl(acl, _)) => acl.bytes(),
         Ok(Found::Paths(paths)) => paths.iter().map(|path| 4 + path.len()).sum(),
         Ok(Found::Stat(_) | Found::Count(_)) | Err(_) => 0,
@@ -108,6 +122,10 @@ pub(super) fn size(results: &[Result<Found, Code>]) -> Option<usize> {
     let add =
         |sum: usize, result| Some(sum + RESULT_BYTES + size(result)).filter(|sum| *sum <= limits::ZOOKEEPER_REPLY);
     results.iter().try_fold(RESULT_BYTES, add)
+}
+
+pub(super) fn names_size(children: &Children) -> usize {
+    children.after("").map(|(name, _)| 4 + name.len()).sum()
 }
 
 /// At least the size of the reply to a write.
