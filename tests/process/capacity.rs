@@ -58,3 +58,11 @@ fn a_release_cannot_store_a_large_value_above_the_quota() {
     assert_eq!(lock("release", "small", 100).trim(), "true");
     assert_eq!(lock("release", "large", 10_000).trim(), "true", "it adds nothing");
 }
+
+#[test]
+fn the_quota_and_the_budgets_follow_the_memory() {
+    let agent = Agent::start(&["-dev", r#"-hcl=limits { memory = "3GiB" }"#]);
+    wait_until("the quota", || agent.get("/v1/operator/cluster").json()["QuotaBytes"] == 1 << 30);
+    let metrics = agent.get("/v1/agent/metrics?format=prometheus").text();
+    assert!(metrics.contains("quorate_budget_capacity{resource=\"waits\"} 75000"), "{metrics}");
+}

@@ -204,3 +204,23 @@ pub async fn delays_after_a_recovery(t: &Testbed) -> Checked {
     client.expect(&format!("PUT /v1/lock/a?session={third}&wait=15s"), Value::Null, status(200)).await?;
     list_holders(&[&third], true).await.map(drop)
 }
+
+/// The default quota follows the smallest server, also after a restore and while that server is down.
+pub async fn memory_of_the_smallest_server(t: &Testbed) -> Checked {
+    t.found(&THREE, &[r#"limits { memory = "12GiB" }"#]).await?;
+    let [leader, follower, _] = t.roles().await?;
+    let client = t.at(leader);
+    let has_quota = async |gib: u64| {
+        t.sleep(10.0).await;
+        client.shows("/v1/operator/cluster", json!({"QuotaBytes": gib << 30})).await.map(drop)
+    };
+    has_quota(4).await?;
+    let backup = client.backup().await?;
+    t.join(follower, &[r#"limits { memory = "3GiB" }"#]).await?;
+    has_quota(1).await?;
+    t.kill(follower).await;
+    client.restore(&backup).await?;
+    has_quota(1).await?;
+    t.join(follower, &[r#"limits { memory = "9GiB" }"#]).await?;
+    has_quota(3).await
+}
