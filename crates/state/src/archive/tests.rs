@@ -376,7 +376,7 @@ fn a_backup_can_announce_more_than_8_gib() {
     let file = gz.finish().unwrap();
     for (memory, expected) in [(16 << 30, "it ends early"), (8 << 30, "limits.memory")] {
         let error = decode(&file, MIB, Purpose::Restore(Capacity::with_memory(&state, Some(memory)))).unwrap_err();
-        assert!(error.text().contains(expected), "{error}");
+        assert!(error.to_string().contains(expected), "{error}");
     }
 }
 

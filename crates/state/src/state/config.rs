@@ -11,6 +11,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::node_key;
+use super::footprint::Collections;
 use super::index::{OrdMap, OrdSet};
 use super::refusal::{Refusal, Result, Unmet};
 use super::table::{self, Row, Table};
@@ -49,6 +50,10 @@ stored!(ConfigRow, "config entry", version 1);
 
 impl Row for ConfigRow {
     const TABLE: u8 = table::id::CONFIG_ENTRIES;
+
+    fn overhead(&self) -> u64 {
+        self.entry.overhead()
+    }
 }
 
 /// Add new changes at the end. The reply is `false` if `cas` does not hold, or if the intention with the id is gone.

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use super::acl::Grants;
 use super::catalog::{Check, Node, Service};
 use super::cluster::FOOTPRINT_VERSION;
+use super::config::StoredEntry;
 use super::declared::Declared;
 use super::table::id;
 use super::tables::TABLES;
@@ -26,6 +27,8 @@ pub(super) const fn row_overhead(table: u8) -> u64 {
 
 /// A text in a list.
 const TEXT: u64 = 32;
+/// An entry in an index.
+const LINK: u64 = 96;
 /// A B-tree allocates whole nodes, and each split leaves two that are half full.
 const MAP_NODE: u64 = 640;
 const MAP_NODE_PAIRS: u64 = 11;
@@ -50,7 +53,7 @@ pub(super) trait Collections {
 
 impl Collections for Node {
     fn overhead(&self) -> u64 {
-        map(&self.tagged_addresses) + map(&self.meta)
+        map(&self.tagged_addresses) + map(&self.meta) + self.meta.len() as u64 * LINK
     }
 }
 
@@ -68,14 +71,28 @@ impl Collections for Check {
 
 impl Collections for Session {
     fn overhead(&self) -> u64 {
-        texts(&self.node_checks) + texts(&self.service_checks)
+        (self.node_checks.len() + self.service_checks.len()) as u64 * (TEXT + LINK)
     }
 }
 
 impl Collections for Grants {
     fn overhead(&self) -> u64 {
         let datacenters: u64 = self.services.iter().map(|service| texts(&service.datacenters)).sum();
-        datacenters + (self.services.len() + self.nodes.len()) as u64 * 2 * TEXT
+        let links = (self.policies.len() + self.roles.len()) as u64 * LINK;
+        links + datacenters + (self.services.len() + self.nodes.len()) as u64 * 2 * TEXT
+    }
+}
+
+/// The table also has the parsed JSON, and the intentions in it.
+impl Collections for StoredEntry {
+    fn overhead(&self) -> u64 {
+        let weight = |byte| match byte {
+            b'{' => 800,
+            b'[' => 300,
+            b',' => 150,
+            _ => 2,
+        };
+        self.fields.bytes().map(weight).sum()
     }
 }
 

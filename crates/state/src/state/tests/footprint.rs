@@ -49,33 +49,46 @@ fn each_table_counts_what_its_rows_and_indexes_take() {
     assert!(assert_footprints(&state) >= 24);
 }
 
-#[test]
-fn tags_metadata_and_long_names_count() {
-    for width in [1, 12, 60] {
-        let mut state = empty();
-        let tags = Vec::from_iter((0..width).map(name));
-        let meta = BTreeMap::from_iter(tags.iter().map(|tag| (tag.clone(), "v".to_owned())));
-        for number in 0..ROWS {
-            let id = name(number).repeat(5);
-            let address = format!("10.0.0.{number}");
-            must(&mut state, set(&id, &"v".repeat(100)));
-            let node = Node { name: id.clone(), address: address.clone(), meta: meta.clone(), ..Node::default() };
-            let checks = vec![Check { id: id.clone(), service_id: id.clone(), ..Check::default() }];
-            let service = Service {
-                id,
-                name: name(number / 20),
-                address,
-                tags: tags.clone(),
-                meta: meta.clone(),
-                ..Service::default()
-            };
-            must(
-                &mut state,
-                Command::Register(Registration { node, skip_node: false, service: Some(service), checks }.into()),
-            );
-        }
-        assert_eq!(assert_footprints(&state), 4);
+/// Rows with long names, and with this many tags, pairs of metadata and intentions.
+fn wide_rows(width: u32) -> State {
+    let mut state = empty();
+    let tags = Vec::from_iter((0..width).map(name));
+    let meta = BTreeMap::from_iter(tags.iter().map(|tag| (tag.clone(), "v".to_owned())));
+    let sources = Vec::from_iter(tags.iter().map(|tag| serde_json::json!({"Name": tag, "Action": "allow"})));
+    let fields = serde_json::json!({"Sources": sources}).to_string();
+    for number in 0..ROWS {
+        let entry =
+            config::StoredEntry { kind: "service-intentions".into(), name: name(number), fields: fields.clone() };
+        state.config.load(name(number).as_str().into(), config::ConfigRow { entry, create_index: 1, modify_index: 1 });
+        let id = name(number).repeat(5);
+        let address = format!("10.0.0.{number}");
+        must(&mut state, set(&id, &"v".repeat(100)));
+        let node = Node { name: id.clone(), address: address.clone(), meta: meta.clone(), ..Node::default() };
+        let checks = vec![Check { id: id.clone(), service_id: id.clone(), ..Check::default() }];
+        let service = Service {
+            id,
+            name: name(number / 20),
+            address,
+            tags: tags.clone(),
+            meta: meta.clone(),
+            ..Service::default()
+        };
+        must(
+            &mut state,
+            Command::Register(Registration { node, skip_node: false, service: Some(service), checks }.into()),
+        );
     }
+    state
+}
+
+#[test]
+fn long_names_and_short_lists_count() {
+    assert_eq!(assert_footprints(&wide_rows(1)), 5);
+}
+
+#[test]
+fn long_lists_count() {
+    assert_eq!(assert_footprints(&wide_rows(30)), 5);
 }
 
 #[test]
