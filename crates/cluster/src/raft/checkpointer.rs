@@ -172,6 +172,8 @@ pub(super) async fn run(server: Raft, due: Checkpoints) {
     let super::Inner { world, raft, wal, links, .. } = &*server.inner;
     let bounds = links.retention.limits;
     let mut asked = world.clock.now();
+    let mut epoch = server.view().state.epoch();
+    let mut restored_by = None;
     let mut trimmer = Trimmer::new(&server, due.trailing);
     loop {
         world.sleep(limits::CHECKPOINT_POLL).await;
@@ -182,7 +184,12 @@ pub(super) async fn run(server: Raft, due: Checkpoints) {
         };
         let large = wal.index_keeping(bounds.checkpoint) > snapshot.map(|log_id| log_id.index);
         let old = world.clock.now().since(asked) >= due.interval;
-        if applied > snapshot && (large || old) {
+        // The content from before a restore stays in memory until the next checkpoint.
+        if server.view().state.epoch() != epoch {
+            epoch = server.view().state.epoch();
+            restored_by = server.view().applied;
+        }
+        if applied > snapshot && (large || old || restored_by > snapshot) {
             asked = world.clock.now();
             // openraft ignores this while it writes a checkpoint.
             if raft.trigger().snapshot().await.is_err() {

@@ -364,6 +364,16 @@ fn the_quota_bounds_a_restore_before_its_rows_are_read() {
     }
 }
 
+#[test]
+fn small_rows_count_with_their_memory_against_that_of_the_servers() {
+    let backup = state(1_000, 1);
+    let mut cluster = State::default();
+    apply(&mut cluster, Command::Cluster(ClusterChange::Upgrade { version: 10, new: false }));
+    let read = |memory| decode(&packed(&backup), MIB, Purpose::Restore(Capacity::with_memory(&cluster, Some(memory))));
+    assert!(read(2 * backup.footprint()).is_ok());
+    assert!(matches!(read(2 * backup.footprint() - 2), Err(Error::TooLarge(_))));
+}
+
 /// tar's octal digits end below 8 GiB.
 #[test]
 fn a_backup_can_announce_more_than_8_gib() {

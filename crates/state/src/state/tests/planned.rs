@@ -5,7 +5,6 @@ use quorate_testkit::memory::Measurement;
 
 use super::lifecycle::{commands, empty, filled, must, run};
 use super::*;
-use crate::archive::{self, Capacity, Purpose};
 use crate::limits::{KIB, MIB};
 use crate::state::restore::{Parts, RestorePlan, Stage};
 
@@ -114,22 +113,13 @@ fn the_backup_is_in_memory_once_and_the_switch_copies_no_key() {
 }
 
 #[test]
-fn a_backup_that_does_not_fit_is_refused_as_it_is_read_and_as_it_is_applied() {
+fn a_backup_that_does_not_fit_beside_the_data_is_refused_and_dropped() {
     let backup = small_keys();
-    let mut file = Vec::new();
-    archive::write(&backup, &archive::Origin { cluster: ID, index: 1, term: 1, servers: Vec::new() }, &mut file)
-        .unwrap();
     for (mut state, fits) in [(empty(), true), (backup.clone(), false)] {
         must(&mut state, Command::Cluster(ClusterChange::ServerMemory(14 * MIB as u64)));
-        let mut decoder = crate::import::Decoder::new(Purpose::Restore(Capacity::of(&state)));
-        let read = archive::pump(&mut &file[..], &mut |bytes| decoder.feed(bytes)).and_then(|()| decoder.finish(0));
-        match (read.err(), first_refusal(&mut state, steps(&backup, last_to_first(&backup), false))) {
-            (None, None) => assert!(fits),
-            (Some(Error::TooLarge(why)), Some(refusal @ Refusal::BackupExceedsMemory { .. })) => {
-                assert!(!fits && why == refusal.to_string() && state.epoch() == 0);
-            }
-            other => panic!("{other:?}"),
-        }
+        let refusal = first_refusal(&mut state, steps(&backup, last_to_first(&backup), false));
+        assert_eq!(matches!(refusal, Some(Refusal::BackupExceedsMemory { .. })), !fits, "{refusal:?}");
+        assert_eq!(state.epoch() > 0, fits);
         assert!(state.staging == Default::default());
     }
 }
