@@ -6,6 +6,7 @@ examples:
   benches/compare/run --baseline old/quorate --size servers=3 builds
   benches/compare/run --baseline old/quorate --consul /usr/bin/consul production costs
   benches/compare/run --quorate target/release/quorate --seconds 20 scale overload
+  benches/compare/run --row vault --system quorate --size keys=1000000 large
 
 Needs Linux, Python 3.11, Go, unshare and ip. A system that is not installed is left out; for etcd and ZooKeeper:
   apt-get install --no-install-recommends etcd-server zookeeper

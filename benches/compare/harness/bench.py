@@ -1,5 +1,6 @@
 """What a scenario works with: the programs, the ways to measure, and the report."""
 
+import argparse
 import contextlib
 import math
 import statistics
@@ -61,6 +62,7 @@ class Bench:
     rounds: int
     sizes: dict[str, int]
     report: Report
+    options: argparse.Namespace
 
     def installed(self, *names: str) -> dict[str, str]:
         """The paths of those systems that are there. The report names the others."""

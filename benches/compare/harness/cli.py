@@ -7,6 +7,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import textwrap
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -27,6 +28,9 @@ class Scenario:
     rounds: int | None = None
     # What --size can change, with the defaults.
     sizes: dict[str, int] = field(default_factory=dict)
+    add_options: Callable[[argparse.ArgumentParser], None] | None = None
+    # A scenario that can report stored results finds out itself which programs it needs.
+    needs_programs: bool = True
 
 
 def positive(kind: Callable[[str], float]) -> Callable[[str], float]:
@@ -50,8 +54,8 @@ def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespac
     for name, scenario in scenarios.items():
         rounds = f"{scenario.rounds} x " if scenario.rounds else ""
         listing.append(f"  {name:<11} {f'{rounds}{scenario.seconds:g} s':>9}  {scenario.summary}")
-        if scenario.sizes:
-            listing.append(" " * 25 + " ".join(f"{key}={number}" for key, number in scenario.sizes.items()))
+        sizes = " ".join(f"{key}={number}" for key, number in scenario.sizes.items())
+        listing += [" " * 25 + line for line in textwrap.wrap(sizes, 95)]
     parser = argparse.ArgumentParser(
         prog="benches/compare/run",
         description=description,
@@ -71,23 +75,27 @@ def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespac
     add("--size", metavar="NAME=N", type=size, action="append", default=[], help="see below; can be repeated")
     add("--out", metavar="DIR", type=Path, default=TARGET / "compare", help="for the results (target/compare)")
     add("--data", metavar="DIR", type=Path, default=Path("/var/tmp"), help="on the disk for the servers (%(default)s)")
+    for scenario in scenarios.values():
+        if scenario.add_options:
+            scenario.add_options(parser)
     options = parser.parse_intermixed_args()
     options.scenarios = options.scenarios or (manual.scenarios() if options.publish else ["stores"])
     if "all" in options.scenarios:
         options.scenarios = list(scenarios)
     if unknown := [name for name in options.scenarios if name not in scenarios]:
         parser.error(f"there is no scenario {unknown[0]}; choose from {', '.join(scenarios)}")
+    needs_programs = any(scenarios[name].needs_programs for name in options.scenarios)
     if options.publish:
         if options.baseline:
             parser.error("the manual compares with no older build; leave out --baseline or --publish")
         if missing := [name for name in options.scenarios if name not in manual.scenarios()]:
             parser.error(f"{manual.PAGE} has no section for {missing[0]}; add one like the others")
-        if absent := [name for name, path in find_programs(options).items() if not path]:
+        if needs_programs and (absent := [name for name, path in find_programs(options).items() if not path]):
             parser.error(f"--publish needs all systems; install {', '.join(absent)}")
     for name, _ in options.size:
         if not any(name in scenarios[chosen].sizes for chosen in options.scenarios):
             parser.error(f"there is no size {name} in {', '.join(options.scenarios)}")
-    if not shutil.which(options.quorate):
+    if needs_programs and not shutil.which(options.quorate):
         parser.error(f"{options.quorate} is not a program; run `cargo build --profile dist`, or use --quorate")
     if not options.data.is_dir():
         parser.error(f"{options.data} is not a directory")
@@ -114,7 +122,7 @@ def run(name: str, scenario: Scenario, options: argparse.Namespace) -> bool:
     sizes = scenario.sizes | dict(options.size)
     report = Report(name, options.out, seconds, rounds)
     try:
-        scenario.run(Bench(find_programs(options), options.data, seconds, rounds or 1, sizes, report))
+        scenario.run(Bench(find_programs(options), options.data, seconds, rounds or 1, sizes, report, options))
     except Failure as failure:
         report.note(f"**The scenario did not finish.**\n\n```\n{failure}\n```")
         finished = False

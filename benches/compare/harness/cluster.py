@@ -75,8 +75,9 @@ class Cluster:
             process.kill()
 
     def check_running(self) -> None:
-        for address, process in self.processes.items():
-            if process.poll() is not None:
+        # Another thread can replace a server meanwhile.
+        for address, process in list(self.processes.items()):
+            if process.poll() is not None and address in self.processes:
                 log = (self.directory / f"{address}.log").read_text(errors="replace")[-2000:]
                 raise Failure(f"{self.name} at {address} has ended with status {process.returncode}:\n{log.strip()}")
 

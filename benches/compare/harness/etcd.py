@@ -13,12 +13,15 @@ class Etcd(Cluster):
     peer_port = 2380
 
     def start(self) -> None:
-        members = ",".join(f"{server}=http://{server}:2380" for server in self.servers)
         for server in self.servers:
-            flags = [f"--name={server}", f"--data-dir={self.directory / server}", f"--initial-cluster={members}"]
-            flags += [f"--{kind}-client-urls=http://{server}:2379" for kind in ("listen", "advertise")]
-            flags += [f"--{kind}-peer-urls=http://{server}:2380" for kind in ("listen", "initial-advertise")]
-            self.spawn(server, [os.path.abspath(self.program), *flags])
+            self.start_member(server, self.servers, "new")
+
+    def start_member(self, server: str, servers: Sequence[str], state: str) -> None:
+        members = ",".join(f"{member}=http://{member}:2380" for member in servers)
+        flags = [f"--name={server}", f"--data-dir={self.directory / server}", f"--initial-cluster={members}"]
+        flags += [f"--{kind}-client-urls=http://{server}:2379" for kind in ("listen", "advertise")]
+        flags += [f"--{kind}-peer-urls=http://{server}:2380" for kind in ("listen", "initial-advertise")]
+        self.spawn(server, [os.path.abspath(self.program), *flags, f"--initial-cluster-state={state}"])
 
     def version(self) -> str:
         return first_line(self.program, "--version").replace(" Version:", "")

@@ -21,8 +21,8 @@ def duration(seconds: float) -> str:
     return f"{seconds * 1e3:.3g} ms" if seconds < 0.9995 else f"{seconds:.2f} s"
 
 
-def ratio(above: float, below: float) -> str:
-    return f"{above / below:.2f}" if below > 0 and not math.isnan(above) else "none"
+def ratio(above: float, below: float, *, digits: int = 2) -> str:
+    return f"{above / below:.{digits}f}" if below > 0 and not math.isnan(above) else "none"
 
 
 def spread(pairs: Sequence[tuple[float, float]]) -> str:

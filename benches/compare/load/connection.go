@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"syscall"
 	"time"
 )
 
@@ -17,6 +18,8 @@ type Connection struct {
 	address string
 	// The IP address that it comes from, or nil for any.
 	source net.IP
+	// Drops the bodies of responses with status 200.
+	discard bool
 	// When the socket was opened, until its first request.
 	unusedSince time.Time
 	socket      net.Conn
@@ -25,6 +28,7 @@ type Connection struct {
 	// The last answer.
 	status int
 	index  uint64
+	size   int
 	body   []byte
 }
 
@@ -95,7 +99,7 @@ func (c *Connection) receive() (closes bool, err error) {
 		return false, fmt.Errorf("not a status line: %q", line)
 	}
 	c.status, _ = strconv.Atoi(string(line[9:12]))
-	c.body = c.body[:0]
+	c.body, c.size = c.body[:0], 0
 	length, chunked := 0, false
 	for {
 		if line, err = c.line(); err != nil {
@@ -141,9 +145,40 @@ func (c *Connection) readChunks() error {
 }
 
 func (c *Connection) read(size int) error {
+	c.size += size
+	if c.discard && c.status == 200 {
+		return c.skip(size)
+	}
 	start := len(c.body)
 	c.body = slices.Grow(c.body, size)[:start+size]
 	_, err := io.ReadFull(c.reader, c.body[start:])
+	return err
+}
+
+// Gives recvfrom a length. With MSG_TRUNC, Linux drops the data of TCP and writes nothing here.
+var sink [4 << 20]byte
+
+// skip drops bytes without copying them out of the kernel.
+func (c *Connection) skip(size int) error {
+	buffered, _ := c.reader.Discard(min(size, c.reader.Buffered()))
+	size -= buffered
+	socket, err := c.socket.(*net.TCPConn).SyscallConn()
+	if err != nil {
+		return err
+	}
+	err = socket.Read(func(descriptor uintptr) bool {
+		for size > 0 {
+			dropped, _, err := syscall.Recvfrom(int(descriptor), sink[:min(size, len(sink))], syscall.MSG_TRUNC)
+			if dropped <= 0 {
+				return err != syscall.EAGAIN
+			}
+			size -= dropped
+		}
+		return true
+	})
+	if err == nil && size > 0 {
+		return io.ErrUnexpectedEOF
+	}
 	return err
 }
 

@@ -32,9 +32,9 @@ const stampPrefix = "sent-at:"
 // Keeps {n} different from that of earlier runs.
 var firstNumber = int(time.Now().UnixMicro())
 
-func cycle(list []string, n int) string {
+func cycle[T any](list []T, n int) (zero T) {
 	if len(list) == 0 {
-		return ""
+		return zero
 	}
 	return list[n%len(list)]
 }

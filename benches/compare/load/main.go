@@ -4,7 +4,7 @@
 // JSON. It stops after Seconds, after Count requests, or at the end of its input, whichever comes first.
 //
 // With the arguments "serve ADDRESS", it is the server for the protocols tcp and tcp-once instead. With
-// "delay DURATION FRONT BACK SOURCE", it is a relay that delays TCP.
+// "delay DURATION FRONT BACK SOURCE", it is a relay that delays TCP. With "workload", it runs a Workload.
 package main
 
 import (
@@ -42,6 +42,12 @@ func main() {
 			err = serveDelay(delay, os.Args[3], os.Args[4], os.Args[5])
 		}
 		log.Fatalf("load: %v", err)
+	}
+	if len(os.Args) == 2 && os.Args[1] == "workload" {
+		if err := runWorkload(); err != nil {
+			log.Fatalf("load: %v", err)
+		}
+		return
 	}
 	var load Load
 	input := json.NewDecoder(os.Stdin)

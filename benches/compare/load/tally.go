@@ -65,6 +65,13 @@ func (tally *Tally) record(latency time.Duration, size int, err error) {
 	tally.examples[kind] = text
 }
 
+// count returns the number of served requests.
+func (tally *Tally) count() int {
+	tally.mutex.Lock()
+	defer tally.mutex.Unlock()
+	return len(tally.served)
+}
+
 func classify(err error) (kind, text string) {
 	var refusal Refusal
 	var network net.Error
