@@ -22,6 +22,9 @@ pub const MAX_ROOT: usize = 16 * KIB;
 
 /// All indexes are below this, so that every JSON parser can represent them exactly.
 pub const MAX_REVISION: u64 = 1 << 53;
+/// A value up to this size is copied into its row. Sharing it with its command would allocate a counter of 32 bytes, which
+/// lives as long as the row.
+pub(crate) const COPIED_VALUE: usize = KIB;
 /// How long a tombstone is kept, in log time. Consul's number.
 pub const TOMBSTONE_TTL: Duration = Duration::from_secs(15 * 60);
 /// Most tombstones. If there are more, the oldest is removed early, which raises the smallest index of every list (R4).

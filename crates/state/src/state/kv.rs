@@ -19,7 +19,7 @@ use super::tombstones::Tombstones;
 use super::txn::KvVerb;
 use super::{Key, Step, Subject};
 use crate::codec::stored;
-use crate::limits::{MAX_KEY, MAX_VALUE_CEILING, TOUCHED_KEYS};
+use crate::limits::{COPIED_VALUE, MAX_KEY, MAX_VALUE_CEILING, TOUCHED_KEYS};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct KvRow {
@@ -187,7 +187,8 @@ impl KvTable {
             Tracking::rewritten(&mut self.tracking, key, step);
             return Ok(true);
         }
-        let row = KvRow { value: value.clone(), flags, ..KvRow::next(old, step) };
+        let value = if value.len() <= COPIED_VALUE { Bytes::copy_from_slice(value) } else { value.clone() };
+        let row = KvRow { value, flags, ..KvRow::next(old, step) };
         self.put(key, row, step);
         Ok(true)
     }
