@@ -74,7 +74,7 @@ pub async fn views_have_the_bytes_of_servers(t: &Testbed) -> Checked {
             // With `near`, a server encodes the list as a whole.
             let (whole, expected) = server.with(token).get_bytes(&format!("{target}&near=")).await;
             for node in ["a1", "s1"] {
-                let (answer, bytes) = t.at(node).with(token).get_bytes(&format!("{target}&index=1")).await;
+                let (answer, bytes) = t.at(node).with(token).get_bytes(&format!("{target}&index=1&wait=1ms")).await;
                 let has_head = (answer.status, answer.index, answer.filtered) == (200, whole.index, whole.filtered);
                 ensure!(
                     has_head && bytes == expected && !bytes.is_empty(),
@@ -239,7 +239,7 @@ pub async fn views_change_their_server(t: &Testbed) -> Checked {
         if crashes {
             t.start(lost, &[]).await?;
         }
-        t.sleep(15.0).await;
+        t.sleep(8.0).await;
     }
     // The view has the rows, but cannot know that they are the newest.
     has_metric(&agent, "quorate_views", 1.0).await?;
