@@ -103,7 +103,9 @@ impl Client {
     ) {
         if !self.watches {
             self.drawn_at = self.history.now();
-            self.next = (self.world.entropy.below(2) == 0).then(|| self.generator.draw_lock(&*self.world.entropy));
+            let entropy = &*self.world.entropy;
+            self.next =
+                (entropy.below(2) == 0).then(|| self.generator.draw_for(entropy, &["PUT"], "/v1/lock/")).flatten();
         }
         while let Some(left) = end.checked_sub(self.history.now() + IDLE_STEP) {
             // A server adds up to a sixteenth.

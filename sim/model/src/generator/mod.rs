@@ -72,11 +72,12 @@ impl Generator {
         self.draw_operation(entropy, operation)
     }
 
-    /// A request that can wait in the queue of a lock.
-    pub(crate) fn draw_lock(&self, entropy: &dyn Entropy) -> Request {
-        let mut all = OPERATIONS.iter().copied().flatten();
-        let lock = all.find(|operation| operation.method == "PUT" && operation.route == "/v1/lock/{*key}");
-        self.draw_operation(entropy, lock.expect("it is in the table"))
+    /// A request for any route with this beginning and one of these methods, whatever its weight.
+    pub fn draw_for(&self, entropy: &dyn Entropy, methods: &[&str], route: &str) -> Option<Request> {
+        let all = OPERATIONS.iter().copied().flatten();
+        let mut wanted = all.filter(|it| methods.contains(&it.method) && it.route.starts_with(route));
+        let drawn = entropy.below(wanted.clone().count().max(1) as u64);
+        wanted.nth(drawn as usize).map(|operation| self.draw_operation(entropy, operation))
     }
 
     fn draw_operation(&self, entropy: &dyn Entropy, operation: &Operation) -> Request {

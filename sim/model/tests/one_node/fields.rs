@@ -23,6 +23,9 @@ const UNTYPED: &[(&str, &str)] = &[
     ("/v1/connect/intentions/exact", "only `Action` is generated, and `serial/mesh.rs` has more"),
 ];
 
+/// For each route. The rarest field is in about one request of a thousand.
+const MAX_DRAWS: usize = 20_000;
+
 type Path = Vec<&'static str>;
 
 /// The paths of all fields, by the beginning of their routes.
@@ -120,16 +123,17 @@ pub fn missing(requests: &[Request]) -> Vec<String> {
 fn each_field_is_generated_wherever_it_can_occur() {
     let setup = Setup { management: Some(super::MANAGEMENT.into()), etcd: true, alone: true, ..Setup::default() };
     let mut unused = Unused::new();
-    for seed in 1..=100 {
-        let mut rng = Rng::new(seed);
-        let generator = Generator::new(&setup, || rng.u64());
-        let entropy = SeededEntropy::new(rng);
-        (0..5_000).for_each(|_| unused.remove(&generator.draw(&entropy, false)));
-        if unused.names().is_empty() {
-            return;
+    let generator = Generator::new(&setup, || 1);
+    let entropy = SeededEntropy::new(Rng::new(1));
+    for route in declared().into_keys() {
+        for _ in 0..MAX_DRAWS {
+            if unused.0[route].is_empty() {
+                break;
+            }
+            unused.remove(&generator.draw_for(&entropy, &["PUT", "POST"], route).unwrap());
         }
     }
-    panic!("generate these, or add them to EXCEPTIONS: {:#?}", unused.names());
+    assert_eq!(unused.names(), Vec::<String>::new(), "generate these, or add them to EXCEPTIONS");
 }
 
 #[test]
