@@ -448,7 +448,8 @@ fn frames_that_strangers_do_not_finish_hold_up_strangers_alone() {
             hostile.push(stream);
         }
         let (stranger, member) = (me(2), me(MEMBER));
-        let [stranger, member] = [stranger, member].map(|node| Client::new(&world, &node, server.addr, None));
+        let [stranger, member] =
+            [stranger, member].map(|node| Client::new(&faster(&world, 0), &node, server.addr, None));
         let waiting = stranger.call(GATE, Bytes::from(vec![0; limits::RPC_BODY]), LONG);
         let others = async {
             for _ in 0..100 {
