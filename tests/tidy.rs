@@ -200,6 +200,14 @@ fn only_the_real_world_touches_the_operating_system() {
 }
 
 #[test]
+fn every_index_counts_its_visits() {
+    for (file, text) in product_files() {
+        let is_direct = text.lines().any(|line| line.contains("imbl::") && line.contains("Ord"));
+        assert!(!is_direct || file.ends_with("state/index.rs"), "{file}: use the types of state/index.rs");
+    }
+}
+
+#[test]
 fn only_one_folder_knows_the_platform() {
     let forbidden = [
         "rustix",
