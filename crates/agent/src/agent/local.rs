@@ -162,6 +162,8 @@ pub struct Local {
     followers: OrdSet<(String, String)>,
     /// Those whose target has changed since their last update.
     stale_aliases: BTreeSet<String>,
+    /// The services that have changed since the agent last woke their watchers.
+    pub(super) changed_services: BTreeSet<String>,
     /// What to send to the cluster, and when.
     unsent: Unsent,
     /// The services and checks that were sent or retagged since the last comparison with the catalog.
@@ -199,6 +201,7 @@ impl Local {
             critical: OrdSet::default(),
             followers: OrdSet::default(),
             stale_aliases: BTreeSet::new(),
+            changed_services: BTreeSet::new(),
             unsent: Unsent::default(),
             unverified: OrdSet::default(),
             removed: OrdMap::default(),
@@ -581,6 +584,7 @@ impl Local {
 
     fn unlist_service(&mut self, id: &str) -> Option<OwnService> {
         let own = self.services.remove(id)?;
+        self.changed_services.insert(id.into());
         self.by_name.remove(&(own.service.name.to_ascii_lowercase(), id.to_owned()));
         self.by_port.remove(&(own.service.port, id.to_owned()));
         self.invalidate_aliases(Reach::Target(id.into()));
@@ -669,6 +673,7 @@ impl Local {
     pub fn retag(&mut self, id: &str, tags: &[String]) {
         if let Some(own) = self.services.get_mut(id).filter(|_| !self.new_tags.contains(id)) {
             own.service.tags = tags.to_vec();
+            self.changed_services.insert(id.into());
             self.changes += 1;
             for check in self.ids_under(id) {
                 if let Some(own) = self.checks.get_mut(&check) {

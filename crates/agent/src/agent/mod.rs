@@ -31,6 +31,7 @@ mod work;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -146,6 +147,8 @@ struct Inner {
     planned: Notify,
     /// The number of changes so far.
     changes: watch::Sender<u64>,
+    /// By the id of a service in lower case. Its next change closes the channel.
+    service_watches: Mutex<BTreeMap<String, watch::Sender<()>>>,
     /// The services and checks that the cluster has refused, with the reasons.
     refused: Mutex<Refusals>,
     /// The number of changes that the cluster has received, or that the agent has failed to send.
@@ -203,6 +206,7 @@ impl Agent {
             files,
             planned: Notify::new(),
             changes: watch::Sender::new(0),
+            service_watches: Mutex::default(),
             refused: Mutex::default(),
             told: watch::Sender::new(0),
             events: watch::Sender::new(Events::default()),
@@ -350,6 +354,18 @@ impl Agent {
         let _ = self.inner.world.timeout(wait, changes.wait_for(|changes| *changes > seen)).await;
     }
 
+    /// Like [`Agent::changed`], but once it waits, only a change of this service wakes it.
+    pub async fn service_changed(&self, id: &str, seen: u64, wait: std::time::Duration) {
+        let subscribe = || {
+            let mut watches = self.inner.service_watches.locked();
+            watches.entry(id.to_ascii_lowercase()).or_insert_with(|| watch::Sender::new(())).subscribe()
+        };
+        let watch = self.look(|local| (local.changes() == seen && local.service(id).is_some()).then(subscribe));
+        if let Some(mut watch) = watch {
+            let _ = self.inner.world.timeout(wait, watch.changed()).await;
+        }
+    }
+
     /// The user events for this node.
     pub fn events(&self) -> watch::Receiver<Events> {
         self.inner.events.subscribe()
@@ -406,6 +422,9 @@ impl Inner {
         let done = change(&mut local, self.world.clock.now());
         if local.next_due().is_some_and(|due| next.is_none_or(|next| due < next)) {
             self.planned.notify_one();
+        }
+        for id in std::mem::take(&mut local.changed_services) {
+            self.service_watches.locked().remove(&id);
         }
         let changes = local.changes();
         drop(local);

@@ -245,7 +245,7 @@ pub async fn service(call: Call) -> Outcome {
             return Ok(reply::json(&call.head.headers, headers, json::to_vec(&service, call.style())));
         }
         tokio::select! {
-            () = call.edge.node.agent.changed(seen, left) => {}
+            () = call.edge.node.agent.service_changed(&id, seen, left) => {}
             () = call.edge.stopped() => return Err(Failure::internal("This agent is shutting down")),
         }
     }
