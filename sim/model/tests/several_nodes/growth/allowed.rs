@@ -38,6 +38,8 @@ pub const MAY_GROW: &[(&str, &[&str])] = &[
             "GET /v1/summary/sessions",
         ],
     ),
+    ("it counts the agent's own checks by kind or status", &["GET /v1/agent/metrics", "GET /v1/agent/self"]),
+    ("it counts all instances by kind, for a rare report", &["GET /v1/operator/usage"]),
     ("a backup has all rows", &["GET /v1/snapshot", "PUT /v1/snapshot"]),
     (
         "the agent replaces the file with the status of all its checks, at most once a second",

@@ -48,13 +48,19 @@ pub(super) async fn run(t: &Testbed, size: u64) -> Checked<Vec<Sample>> {
     run.measure("an idle minute of a server", t.sleep(65.0)).await;
 
     t.join("a1", &[DEFAULT_DENY, AGENT_TOKEN, EVERY_NODE, &rows::services(&names)]).await?;
+    let watched = &unrelated[..(size / ROWS_PER_WATCHER) as usize];
+    let mut watchers = Vec::new();
+    for target in watched.iter().map(|name| format!("/v1/agent/service/local-{name}")) {
+        let service = t.at("a1").get(&target).await?;
+        watchers.push(Watch::get("a1", &format!("{target}?hash={}", text(&service["ContentHash"]))).start(t, 0).await);
+    }
     run.agent().await?;
     run.measure("an idle minute of an agent", t.sleep(65.0)).await;
 
     let index = revision(t).await?;
-    let mut watchers = Vec::new();
     let mut sessions = Vec::new();
-    for name in &unrelated[..(size / ROWS_PER_WATCHER) as usize] {
+    for name in watched {
+        watchers.push(Watch::get("s1", &format!("/v1/session/info/{}?", watches::ID)).start(t, index).await);
         for watch in watches::all(name).into_iter().filter(|watch| !is_wide(&watch.target)) {
             watchers.push(watch.start(t, index).await);
         }
@@ -144,7 +150,7 @@ impl Run<'_> {
         for watch in watches::all(OWN).into_iter().filter(|watch| is_wide(&watch.target)) {
             wide.push(watch.start(t, index).await);
         }
-        let mut critical = Watch::get("/v1/health/state/critical?").start(t, index).await;
+        let mut critical = Watch::get("s1", "/v1/health/state/critical?").start(t, index).await;
         self.measure("the creation of watched rows", rows::create(t, zookeeper, name)).await?;
         self.measure("the seconds after the creation", t.sleep(4.0)).await;
         watchers.append(&mut wide);

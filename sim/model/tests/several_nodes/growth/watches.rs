@@ -17,7 +17,7 @@ use crate::zookeeper::Session;
 
 const NO_NODE: i32 = -101;
 /// No row has it.
-const ID: &str = "0f0f0f0f-0000-4000-8000-000000000000";
+pub const ID: &str = "0f0f0f0f-0000-4000-8000-000000000000";
 
 /// The path of a route for the rows of a name.
 pub fn path(route: &str, name: &str) -> String {
@@ -75,8 +75,8 @@ pub struct Watcher {
 }
 
 impl Watch {
-    pub fn get(target: &str) -> Watch {
-        Watch { node: "s1", target: target.into(), body: Value::Null }
+    pub fn get(node: &'static str, target: &str) -> Watch {
+        Watch { node, target: target.into(), body: Value::Null }
     }
 
     /// Waits for a change after this index.
