@@ -285,7 +285,7 @@ impl AccessControl {
             return;
         }
         let checked = self.checked.fetch_max(index, Ordering::Relaxed);
-        for (id, row) in state.acl().all_policies().filter(|(_, row)| row.modify_index > checked) {
+        for (id, row) in state.acl().policies_since(checked) {
             if let Some(reason) = Rules::warning(&row.policy.rules) {
                 tracing::warn!(policy = row.policy.name, %id, %reason, "rewrite this policy with quorate acl policy update");
             }

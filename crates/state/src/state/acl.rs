@@ -176,6 +176,10 @@ impl Row for TokenRow {
 
 impl Row for PolicyRow {
     const TABLE: u8 = table::id::POLICIES;
+
+    fn changed(&self) -> u64 {
+        self.modify_index
+    }
 }
 
 impl Row for RoleRow {
@@ -387,6 +391,11 @@ impl Acl {
     /// All policies, by id.
     pub fn all_policies(&self) -> impl Iterator<Item = (Uuid, &Arc<PolicyRow>)> {
         rows(&self.policies)
+    }
+
+    /// The policies that have changed after a revision, by id.
+    pub(crate) fn policies_since(&self, revision: u64) -> impl Iterator<Item = (Uuid, &Arc<PolicyRow>)> {
+        self.policies.newer(b"", revision).map(|(key, row)| (id_of(key), row))
     }
 
     /// All roles, by id.
