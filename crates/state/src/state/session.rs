@@ -115,7 +115,7 @@ pub struct SessionTable {
     /// The sessions of each node. Derived from the rows, not stored.
     by_node: OrdSet<(Key, Uuid)>,
     /// The sessions without a TTL, by the keys of their checks. Also derived.
-    by_check: OrdSet<(Key, Uuid)>,
+    pub(super) by_check: OrdSet<(Key, Uuid)>,
     pub(super) owners: Owners,
 }
 

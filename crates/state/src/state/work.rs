@@ -47,6 +47,7 @@ impl Estimate<'_> {
                 self.sum(all.checks.iter().map(|check| self.put_check(&all.node.name, check)).chain([node]))
             }
             Command::Deregister { node, service: Some(id), check: None } => self.remove_service(node, id),
+            Command::Deregister { node, check: Some(id), .. } => self.remove_check(node, id),
             Command::Deregister { node, .. } => self.whole_node(node),
             Command::Places(places) => places.len(),
             Command::Etcd(change) => self.etcd(change),
@@ -105,7 +106,7 @@ impl Estimate<'_> {
             Operation::Node { node, .. } => self.replace_node(node),
             Operation::Service { node, service, .. } => self.remove_service(node, &service.id),
             Operation::Check { node, check, verb: Set | Cas(_) } => self.put_check(node, check),
-            Operation::Check { node, .. } => self.whole_node(node),
+            Operation::Check { node, check, .. } => self.remove_check(node, &check.id),
         }
     }
 
@@ -113,7 +114,12 @@ impl Estimate<'_> {
         self.keys(self.count(self.state.kv.locks_of(id).chain(self.state.queues.waits_of(id))))
     }
 
-    /// The sessions that can end with a check of their node.
+    /// The sessions that end with a check.
+    fn sessions_of(&self, node: &str, check: &str) -> usize {
+        self.sum(self.state.sessions.by_check.group(inner_key(node, check)).map(|id| self.session(*id)))
+    }
+
+    /// The sessions that can end with their node.
     fn sessions_on(&self, node: &str) -> usize {
         let sessions = self.state.sessions.on_node(node);
         self.sum(sessions.map(|(id, row)| if row.session.ttl.is_zero() { self.session(id) } else { 1 }))
@@ -140,12 +146,22 @@ impl Estimate<'_> {
     }
 
     fn put_check(&self, node: &str, check: &Check) -> usize {
-        let instances = if check.service_id.is_empty() { self.instances_on(node) } else { 1 };
-        if check.status == Status::Critical { self.sum([instances, self.sessions_on(node)]) } else { instances }
+        let sessions = if check.status == Status::Critical { self.sessions_of(node, &check.id) } else { 0 };
+        self.instances_of(node, check).saturating_add(sessions)
+    }
+
+    /// The instances that change with a check.
+    fn instances_of(&self, node: &str, check: &Check) -> usize {
+        if check.service_id.is_empty() { self.instances_on(node) } else { 1 }
+    }
+
+    fn remove_check(&self, node: &str, id: &str) -> usize {
+        let instances = self.state.catalog.check(node, id).map_or(0, |row| self.instances_of(node, &row.check));
+        instances.saturating_add(self.sessions_of(node, id))
     }
 
     fn remove_service(&self, node: &str, id: &str) -> usize {
-        self.sum(self.state.catalog.checks_of(node, id).map(|_| self.sessions_on(node)))
+        self.sum(self.state.catalog.own_checks(node, id).map(|row| self.sessions_of(node, &row.check.id)))
     }
 
     /// Only changes of single tokens are frequent. Others, such as the end of an auth method, can concern all tokens.
