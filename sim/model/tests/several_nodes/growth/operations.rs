@@ -72,11 +72,10 @@ pub(super) async fn run(t: &Testbed, size: u64) -> Checked<Vec<Sample>> {
     run.beside_neighbours().await?;
     run.zookeeper(&mut zookeeper).await?;
     run.generated().await?;
+    run.measure("the seconds in which generated sessions, leases and keys expire", t.sleep(6.0)).await;
     watchers.retain(|watcher| !watcher.is_stream());
     let woken = woken(&mut watchers);
-    if !woken.is_empty() {
-        println!("WOKEN {:?}", &woken[..woken.len().min(8)]);
-    }
+    ensure!(woken.is_empty(), "changes of other rows end these waits: {woken:?}")?;
 
     let backup = run.measure("GET /v1/snapshot", server.backup()).await?;
     run.measure("PUT /v1/snapshot", server.restore(&backup)).await?;
@@ -146,18 +145,18 @@ impl Run<'_> {
         for watch in watches::all(name).into_iter().filter(|watch| !is_wide(&watch.target)) {
             watchers.push(self.measure(&format!("a wait for {}", watch.target), watch.start(t, index)).await);
         }
-        let mut wide = Vec::new();
-        for watch in watches::all(OWN).into_iter().filter(|watch| is_wide(&watch.target)) {
-            wide.push(watch.start(t, index).await);
-        }
         let mut critical = Watch::get("s1", "/v1/health/state/critical?").start(t, index).await;
         self.measure("the creation of watched rows", rows::create(t, zookeeper, name)).await?;
         self.measure("the seconds after the creation", t.sleep(4.0)).await;
-        watchers.append(&mut wide);
+        let index = revision(t).await?;
         watchers.retain_mut(|watcher| watcher.received().is_empty());
-        if !watchers.is_empty() {
-            println!("ASLEEP {:?}", Vec::from_iter(watchers.iter().map(|it| &it.target)));
+        ensure!(watchers.is_empty(), "{} misses its change", watchers[0].target)?;
+        for watch in watches::all(OWN).into_iter().filter(|watch| is_wide(&watch.target)) {
+            watchers.push(watch.start(t, index).await);
         }
+        rows::create(t, zookeeper, "row-other").await?;
+        watchers.retain_mut(|watcher| watcher.received().is_empty());
+        ensure!(watchers.is_empty(), "{} is in WIDE_WAITS, but waits only for its name", watchers[0].target)?;
 
         ensure!(critical.received().is_empty(), "a check that passes wakes a watcher of the critical ones")?;
         self.request(&t.at("s1"), "PUT /v1/catalog/register", registration(FULL_NODE, name, "critical")).await?;
@@ -256,11 +255,8 @@ impl Run<'_> {
             let route = format!("{} {}", request.method, request.route);
             let kind = format!("{route} {}", response.status);
             self.samples.push(Sample { operation: request.to_string(), kind, cost });
-            if response.status == 200 {
-                missing.remove(&route);
-            }
+            missing.remove(&route);
         }
-        println!("MISSING {missing:?}");
-        Ok(())
+        ensure!(missing.is_empty(), "raise GENERATED, until it draws {missing:?}")
     }
 }
