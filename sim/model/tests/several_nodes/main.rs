@@ -103,7 +103,8 @@ macro_rules! cases {
 }
 
 cases! {
-    anti_entropy: syncs_with_weak_tokens syncs_without_enforcement repairs_of_the_catalog large_nodes syncs_after_a_cut;
+    anti_entropy: syncs_with_weak_tokens syncs_without_enforcement repairs_of_the_catalog large_nodes syncs_after_a_cut
+        repairs_at_an_older_server;
     autopilot: votes_and_removals health_of_servers read_replicas failed_leave commands_beside_a_dead_voter
         servers_that_come_back_changed;
     cache: cached_answers cache_without_servers cache_after_a_pause bounds_of_the_cache shared_queries
