@@ -74,7 +74,8 @@ impl Store {
         let world = &self.inner.world;
         let version = state.cluster_version();
         let id = world.entropy.uuid();
-        let plan = RestorePlan::new(id, &state, chunks.len().saturating_sub(1) as u64 * limits::RESTORE_HEADROOM);
+        // The seal takes one revision.
+        let plan = RestorePlan::new(id, &state, 1 + chunks.len().saturating_sub(1) as u64 * limits::RESTORE_HEADROOM);
         // The log makes its own copy, so free this one. That takes too long for a thread that serves requests.
         let _ = world.blocking(move || drop(state)).await;
         self.inner.raft.require_version(version).await?;

@@ -17,10 +17,16 @@ use super::{Session, State, zookeeper};
 /// What each row of a table takes beside the bytes of its key and its fields.
 pub(super) const fn row_overhead(table: u8) -> u64 {
     match table {
+        id::PLACES | id::ETCD_LEASES => 100,
+        id::ETCD_KEYS | id::DRAFT_KEYS => 170,
         id::KV => 180,
-        id::NODES => 600,
+        id::RULES | id::VERSIONS => 240,
+        id::QUERIES | id::AUTH_METHODS => 280,
+        id::POLICIES | id::ROLES | id::BINDING_RULES | id::DRAFTS => 350,
+        id::SESSIONS | id::TOKENS => 440,
+        id::NODES | id::CONFIG_ENTRIES => 520,
+        id::CHECKS => 760,
         id::SERVICES => 900,
-        id::CHECKS => 500,
         _ => 200,
     }
 }
@@ -86,13 +92,11 @@ impl Collections for Grants {
 /// The table also has the parsed JSON, and the intentions in it.
 impl Collections for StoredEntry {
     fn overhead(&self) -> u64 {
-        let weight = |byte| match byte {
-            b'{' => 800,
-            b'[' => 300,
-            b',' => 150,
-            _ => 2,
-        };
-        self.fields.bytes().map(weight).sum()
+        const OBJECT: usize = 800;
+        const LIST: usize = 300;
+        const ELEMENT: usize = 150;
+        let count = |text: &str| self.fields.matches(text).count();
+        (2 * self.fields.len() + count("{\"") * OBJECT + count("[") * LIST + count(",") * ELEMENT) as u64
     }
 }
 

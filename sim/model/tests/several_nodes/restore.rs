@@ -46,6 +46,8 @@ pub async fn large_restore(t: &Testbed) -> Checked {
     let before = client.index("/v1/kv/?keys").await;
     client.restore(&backup).await?;
     let (keys, after) = (client.get("/v1/kv/?keys").await?, client.index("/v1/kv/?keys").await);
+    // Each of the six parts but one leaves revisions to other writes.
+    let before = before + 5 * 4_096;
     ensure!(list(&keys).len() == 9 && (before + 1..before + 9).contains(&after), "{keys} at {before}, then {after}")?;
 
     // The holders of both states may still rely on their locks.

@@ -66,9 +66,13 @@ fn the_result_is_that_of_a_restore_without_a_plan_also_if_writes_overtake_it() {
             state
         };
         let planned = restored(&commands, writes);
-        commands[1] = commands[0].clone();
-        let unplanned = restored(&commands, writes.max(HEADROOM));
-        assert!(rows(&planned) == rows(&unplanned) && planned == unplanned, "{foreign} {writes}");
+        // An entry that changes nothing replaces the plan. The seal takes one revision of the headroom.
+        commands[1] = Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: false });
+        let unplanned = restored(&commands, writes.max(HEADROOM - 1));
+        let mut different = Vec::new();
+        planned.changes_since(&unplanned, &mut |row| different.push(row.kind()));
+        assert_eq!((planned.epoch(), different), (unplanned.epoch(), vec!["Index"]), "{foreign} {writes}");
+        assert!(planned == unplanned, "{foreign} {writes}");
     }
 }
 
@@ -147,5 +151,14 @@ fn the_commands_the_rows_and_the_refusal_keep_their_format() {
     encoded.extend(rows(&state).into_iter().skip(1).filter_map(|row| row.row));
     let refused = TypedResponse { revision: 1, reply: Err(Refusal::BackupExceedsMemory { capacity: 5 }) };
     encoded.push(table::seal(&refused.encode(FOOTPRINT_VERSION)));
-    assert_eq!(Vec::from_iter(encoded.iter().map(|bytes| crate::codec::hex(bytes))), ["PIN"]);
+    assert_eq!(
+        Vec::from_iter(encoded.iter().map(|bytes| crate::codec::hex(bytes))),
+        [
+            "04488e2e760000190610ffffffffffffffffffffffffffffffff02000700",
+            "0474ba9269000019050900",
+            "0a68677a760a0000",
+            "0a1241d8d8010901",
+            "0a16008972010109010fbd095b0002bf05"
+        ]
+    );
 }
