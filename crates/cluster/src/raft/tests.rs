@@ -105,6 +105,36 @@ fn who_waits_for_a_lead_waits_for_ever_once_raft_has_stopped() {
     });
 }
 
+/// A heavy entry does not end.
+struct EndlessComputation(Arc<dyn crate::world::Entropy>);
+
+impl crate::world::Entropy for EndlessComputation {
+    fn fill(&self, buffer: &mut [u8]) {
+        self.0.fill(buffer);
+    }
+
+    fn computation_time(&self) -> Duration {
+        Duration::from_secs(3_600)
+    }
+}
+
+/// By default, openraft stands still once 2,048 commits wait for the state machine.
+#[test]
+fn commits_and_rounds_go_on_behind_a_heavy_entry() {
+    run(|mut machine| async move {
+        machine.world.entropy = Arc::new(EndlessComputation(machine.world.entropy.clone()));
+        let raft = machine.start().await.unwrap();
+        let clock = raft.log_clock().await.unwrap();
+        let heavy = raft.inner.seal(clock, None.into(), Command::KeepHistory(Default::default())).unwrap();
+        let first = raft.inner.reads.confirmed_index().await.unwrap();
+        for index in first..first + 2_100 {
+            raft.inner.raft.write(heavy.clone()).await.unwrap();
+            while raft.inner.reads.confirmed_index().await.unwrap() <= index {}
+        }
+        assert!(raft.view().applied_index() <= Some(first));
+    });
+}
+
 #[test]
 fn a_checkpoint_lets_go_of_the_log_and_is_where_a_restart_begins() {
     run(|machine| async move {

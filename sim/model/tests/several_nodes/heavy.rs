@@ -35,7 +35,7 @@ async fn found(t: &Testbed) -> Checked<[&'static str; 2]> {
     for server in THREE {
         t.change_world(server, |world| world.entropy = Arc::new(SlowApply(world.entropy.clone(), is_slow.clone())));
     }
-    let settings = "ports { etcd = 2379, zookeeper = 2181 }\nlimits { http_max_conns_per_client = 5000 }";
+    let settings = "ports { etcd = 2379, zookeeper = 2181 }";
     t.found(&THREE, &[STABLE, DEFAULT_DENY, AGENT_TOKEN, settings]).await?;
     let [leader, follower, _] = t.roles().await?;
     let keys = Vec::from_iter((0..2_000).map(|number| json!({"Key": format!("a/{number}"), "Value": "YQ=="})));
@@ -109,13 +109,4 @@ pub async fn renewal_that_waits_for_a_heavy_entry(t: &Testbed) -> Checked {
         ensure!(answer.status == 200 && seconds > 3.0, "the renewal gets {} after {seconds} s", answer.status)
     };
     beside_deletion(t, leader, waiting).await
-}
-
-/// Each write has a commit of its own, and they are more than openraft queues by default.
-pub async fn many_commits_behind_a_heavy_entry(t: &Testbed) -> Checked {
-    let [leader, _] = found(t).await?;
-    let client = t.at(leader);
-    let write = |number| after(t, f64::from(number) * 0.002, client.put("/v1/kv/b", Value::Null));
-    let writing = async { join_all((0..2_200).map(write)).await.into_iter().try_for_each(|done| done.map(drop)) };
-    beside_deletion(t, leader, writing).await
 }
