@@ -32,9 +32,11 @@ impl State {
     /// Whether it is certain that no key with the prefix has changed after a revision.
     pub fn is_unchanged(&self, prefix: &[u8], revision: u64) -> bool {
         let history = self.kv.history();
-        let is_quiet = || !history.after(revision).any(|change| change.key.as_bytes().starts_with(prefix));
+        let newest = self.folder_revision(prefix);
+        let is_quiet = |after: u64| !history.after(after).any(|change| change.key.as_bytes().starts_with(prefix));
+        // The folder's revision is usually that of a change, which ends the search at once.
         revision <= self.revision.max(1)
-            && (self.folder_revision(prefix) <= revision || (revision >= history.floor() && is_quiet()))
+            && (newest <= revision || (revision >= history.floor() && is_quiet(newest - 1) && is_quiet(revision)))
     }
 
     /// The keys with a prefix that were deleted after a revision, and do not exist now. `None` if that is not known.
