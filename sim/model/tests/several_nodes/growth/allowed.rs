@@ -1,5 +1,7 @@
 //! The operations that may cost more in a larger cluster.
 
+pub const SINCE_THE_START: &str = "a comparison of a folder with the empty store";
+
 /// Each reason with its patterns. The test fails for a pattern whose operations do not grow.
 pub const MAY_GROW: &[(&str, &[&str])] = &[
     (
@@ -41,6 +43,7 @@ pub const MAY_GROW: &[(&str, &[&str])] = &[
     ("it counts the agent's own checks by kind or status", &["GET /v1/agent/metrics", "GET /v1/agent/self"]),
     ("it counts all instances by kind, for a rare report", &["GET /v1/operator/usage"]),
     ("without a rule, the web page finds the versions of a key in the bounded history", &["GET /v1/versions/row-own"]),
+    ("where versions do not reach back so far, only the bounded history has the answer", &[SINCE_THE_START]),
     ("a backup has all rows", &["GET /v1/snapshot", "PUT /v1/snapshot"]),
     (
         "the agent replaces the file with the status of all its checks, at most once a second",

@@ -11,7 +11,7 @@ use quorate_node::zookeeper::wire::opcode;
 use quorate_testkit::rng::{Rng, SeededEntropy};
 use serde_json::{Value, json};
 
-use super::allowed::WIDE_WAITS;
+use super::allowed::{SINCE_THE_START, WIDE_WAITS};
 use super::rows::{self, FULL_LEASE, FULL_NODE, base64, post, registration};
 use super::watches::{self, Watch, Watcher};
 use super::{Cost, ROWS_PER_WATCHER, Run, Sample};
@@ -72,8 +72,10 @@ pub(super) async fn run(t: &Testbed, size: u64) -> Checked<Vec<Sample>> {
     run.beside_neighbours().await?;
     run.zookeeper(&mut zookeeper).await?;
     run.generated().await?;
-    run.measure("the seconds in which generated sessions, leases and keys expire", t.sleep(6.0)).await;
+    // Each stream would send its progress meanwhile.
     watchers.retain(|watcher| !watcher.is_stream());
+    t.sleep(0.001).await;
+    run.measure("the seconds in which generated sessions, leases and keys expire", t.sleep(6.0)).await;
     let woken = woken(&mut watchers);
     ensure!(woken.is_empty(), "changes of other rows end these waits: {woken:?}")?;
 
@@ -147,6 +149,7 @@ impl Run<'_> {
         }
         let mut critical = Watch::get("s1", "/v1/health/state/critical?").start(t, index).await;
         self.measure("the creation of watched rows", rows::create(t, zookeeper, name)).await?;
+        // They end before the streams send their next progress.
         self.measure("the seconds after the creation", t.sleep(4.0)).await;
         let index = revision(t).await?;
         watchers.retain_mut(|watcher| watcher.received().is_empty());
@@ -196,6 +199,12 @@ impl Run<'_> {
         self.record("the body of the list of services after a new instance", Cost { bytes: 0, ..cost });
         services?;
         self.request(&server, "PUT /v1/catalog/deregister", json!({"Node": FULL_NODE, "ServiceID": "another"})).await?;
+
+        let push = |folder: &str| json!({"Base": 1, "Set": [{"Key": format!("{folder}/key"), "Value": ""}]});
+        let outdated = server.refuses("PUT /v1/folder/content/row-new/", push("row-new"), "has changed");
+        self.measure("a push with an outdated base", outdated).await?;
+        server.put("/v1/folder/rule/row-empty/", json!({"Versions": 2})).await?;
+        self.measure(SINCE_THE_START, server.put("/v1/folder/content/row-empty/", push("row-empty"))).await?;
 
         let intention = json!({"SourceName": "another", "DestinationName": OWN, "Action": "deny"});
         let created = self.request(&server, "POST /v1/connect/intentions", intention.clone()).await?;
@@ -254,7 +263,9 @@ impl Run<'_> {
             generator.learn(&request, &response, bytes);
             let route = format!("{} {}", request.method, request.route);
             let kind = format!("{route} {}", response.status);
-            self.samples.push(Sample { operation: request.to_string(), kind, cost });
+            let is_since_start = request.body["Base"] == 0 || request.target().contains("since=0");
+            let operation = if is_since_start { SINCE_THE_START.to_owned() } else { request.to_string() };
+            self.samples.push(Sample { operation, kind, cost });
             missing.remove(&route);
         }
         ensure!(missing.is_empty(), "raise GENERATED, until it draws {missing:?}")
