@@ -166,7 +166,7 @@ const CATALOG: &[Operation] = family! { d;
 const ACL: &[Operation] = family! { d;
     PUT "/v1/acl/bootstrap" Write 1 { d.as_manager() }
     PUT "/v1/acl/policy" Write 6 { d.request.body = d.policy() }
-    PUT "/v1/acl/policy/{*id}" Write 3 { d.name_id("policy").request.body = d.policy() }
+    PUT "/v1/acl/policy/{*id}" Write 3 { d.request.body = d.name_id("policy").policy() }
     DELETE "/v1/acl/policy/{*id}" Write 1 { d.name_id("policy") }
     GET "/v1/acl/policy/{*id}" Blocking 1 { by_id_or_name(d, "policy", POLICIES) }
     GET "/v1/acl/policies" Blocking 1 {}
@@ -198,7 +198,7 @@ const LOGIN: &[Operation] = family! { d;
     GET "/v1/acl/auth-method/{*name}" Blocking 1 { d.name(METHODS) }
     GET "/v1/acl/auth-methods" Blocking 1 {}
     PUT "/v1/acl/binding-rule" Write 3 { d.request.body = d.binding_rule() }
-    PUT "/v1/acl/binding-rule/{*id}" Write 1 { d.name_id("binding-rule").request.body = d.binding_rule() }
+    PUT "/v1/acl/binding-rule/{*id}" Write 1 { d.request.body = d.name_id("binding-rule").binding_rule() }
     DELETE "/v1/acl/binding-rule/{*id}" Write 1 { d.name_id("binding-rule") }
     GET "/v1/acl/binding-rule/{*id}" Blocking 1 { d.name_id("binding-rule") }
     GET "/v1/acl/binding-rules" Blocking 1 { d.maybe(40, "authmethod", METHODS) }
@@ -211,7 +211,7 @@ const LOGIN: &[Operation] = family! { d;
 
 const QUERY: &[Operation] = family! { d;
     POST "/v1/query" Write 3 { d.request.body = d.query() }
-    PUT "/v1/query/{id}" Write 2 { d.name_id("query").request.body = d.query() }
+    PUT "/v1/query/{id}" Write 2 { d.request.body = d.name_id("query").query() }
     DELETE "/v1/query/{id}" Write 1 { d.name_id("query") }
     GET "/v1/query" Blocking 1 {}
     GET "/v1/query/{id}" Blocking 1 { d.name_id("query") }

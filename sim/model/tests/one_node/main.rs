@@ -140,13 +140,14 @@ fn the_model_explains_every_answer_and_the_generator_uses_the_whole_api() {
     let seeds = asked_seeds();
     let mut outcome = Outcome::default();
     for seed in seeds.clone().unwrap_or(SEEDS) {
-        if seeds.is_none() && seed > ALWAYS && (!outcome.wrong.is_empty() || missing(&outcome).is_empty()) {
+        run(seed, false, &mut outcome);
+        let missing = missing(&outcome);
+        println!("up to seed {seed}, {} requests have succeeded, and none with {missing:?}", outcome.requests.len());
+        if seeds.is_none() && seed >= ALWAYS && (!outcome.wrong.is_empty() || missing.is_empty()) {
             break;
         }
-        run(seed, false, &mut outcome);
     }
     let missing = missing(&outcome);
-    println!("{} requests have succeeded, and none with {missing:?}", outcome.requests.len());
     assert!(outcome.wrong.is_empty(), "\n{}", outcome.wrong.join("\n\n"));
     assert!(seeds.is_some() || missing.is_empty(), "generate these, or add them to NOT_GENERATED: {missing:#?}");
 }
