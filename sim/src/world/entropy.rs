@@ -8,8 +8,10 @@ use quorate::world::{CallFault, Entropy, FaultPoint, InjectedFault};
 
 use super::fault_points::FaultPoints;
 use super::{Machine, hold};
+use crate::event;
+use crate::reached;
 use crate::rng::Rng;
-use crate::{event, reached, trace};
+use crate::trace;
 
 /// The size of the log, and of the batches, chunks, windows and caches of the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
