@@ -149,7 +149,8 @@ impl Reached {
         other.requests.iter().for_each(|(request, count)| *self.requests.entry(*request).or_default() += count);
     }
 
-    fn count(&self, situation: Situation) -> u64 {
+    /// How often a situation has happened.
+    pub fn count(&self, situation: Situation) -> u64 {
         self.situations.get(&situation).copied().unwrap_or(0)
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::guarantees;
 use super::text::{Took, count};
+use crate::reached::Situation;
 use crate::record::evidence::Alarm;
 use crate::run::Report;
 
@@ -70,6 +71,8 @@ fn checks(report: &Report, verbose: bool) -> String {
         _ => "reads and writes were in the order of their revisions",
     };
     let workloads = report.scene.workloads.iter().map(|one| (one.about().verdict, one.counts().first().copied()));
+    let catch_ups = ("snapshot", report.reached.count(Situation::SlowCatchUp));
+    let workloads = workloads.chain([("a follower caught up over a slow link", Some(catch_ups))]);
     let mut rows = Vec::from_iter(workloads.chain([(registers, Some(("operations", report.operations.all as u64)))]));
     rows.retain(|(claim, evidence)| !claim.is_empty() && evidence.is_none_or(|(_, number)| number > 0));
     rows.sort_by_key(|(_, evidence)| Reverse(evidence.map(|(_, number)| number)));
@@ -112,10 +115,12 @@ fn verdict(report: &Report) -> String {
 /// A label, and beside it a text in lines that fit a terminal.
 fn field(mut label: &str, text: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
-    for word in text.split(' ') {
+    // A number stays with the word after it.
+    let words = Vec::from_iter(text.split(' '));
+    for word in words.chunk_by(|word, _| word.parse::<u64>().is_ok()).map(|words| words.join(" ")) {
         match lines.last_mut().filter(|line| INDENT + line.len() + word.len() < WIDTH) {
             Some(line) => *line += &format!(" {word}"),
-            None => lines.push(word.into()),
+            None => lines.push(word),
         }
     }
     lines.iter().map(|line| format!("{:<INDENT$}{line}\n", std::mem::take(&mut label))).collect()

@@ -1,0 +1,43 @@
+//! The scenarios name only what exists.
+
+use super::*;
+use crate::nemesis::{Host, Planned};
+use crate::scene::Options;
+use crate::scene::features::Feature;
+use crate::workload::WORKLOADS;
+
+#[test]
+fn every_workload_and_feature_that_a_scenario_names_is_there() {
+    for name in SCENARIOS.iter().flat_map(|scenario| scenario.features) {
+        Feature::find(name).unwrap();
+    }
+    let known: Vec<&str> = WORKLOADS.iter().map(|draw| draw(1).about().name).collect();
+    for name in SCENARIOS.iter().flat_map(|scenario| scenario.only) {
+        assert!(known.contains(name), "{name}");
+    }
+}
+
+#[test]
+fn what_goes_wrong_strikes_whom_there_is_while_the_storm_lasts() {
+    for scenario in SCENARIOS {
+        for (seed, nodes) in (1..10).flat_map(|seed| (1..=9).map(move |nodes| (seed, nodes))) {
+            let options = Options { scenario: Some(scenario), nodes: Some(nodes), ..Options::of_everything() };
+            let scene = Scene::draw(seed, &options);
+            let is_there = |host: &Host| match *host {
+                Host::Node(place) => place < scene.nodes(),
+                Host::Site(place) => place < scene.sites,
+            };
+            let mut before = Duration::ZERO;
+            for planned in &scene.draw.plan {
+                let Planned { at, until, fault } = planned;
+                let struck = match fault.kind {
+                    Kind::Trickle | Kind::Freeze => Host::Site(fault.place),
+                    _ => Host::Node(fault.place),
+                };
+                assert!(is_there(&struck) && fault.cuts.iter().all(|(a, b)| is_there(a) && is_there(b)), "{planned:?}");
+                assert!(before <= *at && at <= until && *until <= scene.span, "{}: {planned:?}", scenario.name);
+                before = *at;
+            }
+        }
+    }
+}
