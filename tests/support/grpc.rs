@@ -14,6 +14,7 @@ const RESET: u8 = 3;
 const SETTINGS: u8 = 4;
 const GOAWAY: u8 = 7;
 const WINDOW: u8 = 8;
+const MAX_CONCURRENT_STREAMS: [u8; 2] = [0, 3];
 
 /// A field of protobuf with bytes or a message.
 pub fn field(number: u8, value: &[u8]) -> Vec<u8> {
@@ -50,6 +51,13 @@ impl Grpc {
         this.frame(SETTINGS, 0, 0, &[]);
         this.flush();
         this
+    }
+
+    /// The limit in the settings of the server. Call it before any read.
+    pub fn max_streams(mut self) -> u32 {
+        let (.., settings) = self.read_frame();
+        let value = settings.chunks(6).find_map(|setting| setting.strip_prefix(&MAX_CONCURRENT_STREAMS));
+        u32::from_be_bytes(value.unwrap().try_into().unwrap())
     }
 
     /// Lets the server send all that it has on a stream.
@@ -126,13 +134,19 @@ impl Grpc {
         self.unsent.extend([&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat());
     }
 
-    fn read(&mut self) {
+    /// The kind, the flags, the stream and the payload.
+    fn read_frame(&mut self) -> (u8, u8, u32, Vec<u8>) {
         self.flush();
         let mut head = [0; 9];
         self.socket.read_exact(&mut head).unwrap();
         let [a, b, c, kind, flags, stream @ ..] = head;
         let (stream, mut payload) = (u32::from_be_bytes(stream), vec![0; u32::from_be_bytes([0, a, b, c]) as usize]);
         self.socket.read_exact(&mut payload).unwrap();
+        (kind, flags, stream, payload)
+    }
+
+    fn read(&mut self) {
+        let (kind, flags, stream, payload) = self.read_frame();
         if kind == RESET || (matches!(kind, DATA | HEADERS) && flags & 1 == 1) {
             self.ended.insert(stream);
         }

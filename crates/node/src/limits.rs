@@ -259,9 +259,8 @@ pub(crate) const MESH_BOOTSTRAP: Duration = Duration::from_millis(250);
 
 // --- etcd's API ------------------------------------------------------------------------------------------------------
 
-/// Open calls on one connection. etcd's client sends all its calls over one, and at this limit it would queue them without
-/// an error. So it is above the largest share of a connection, beyond which a call is refused.
-pub(crate) const ETCD_STREAMS: u32 = MAX_STORE_WAITS as u32 / 4;
+/// Streams of one connection, however little memory a server has. etcd's client sends all its calls over one.
+pub(crate) const ETCD_STREAMS: u32 = 4096;
 /// [`HTTP2_STREAM_WINDOW`] for a call. It makes a burst of messages wait at its client, and still lets the largest
 /// request arrive within etcdctl's 5 s over a round trip of 300 ms.
 pub(crate) const ETCD_STREAM_WINDOW: u32 = 128 * KIB as u32;

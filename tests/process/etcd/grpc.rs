@@ -53,3 +53,12 @@ fn what_a_request_unpacks_to_has_the_limits_of_a_request() {
     assert_eq!(put("", "gzip", 1_500_000).unwrap(), "etcdserver: user name is empty");
     assert!(put("root", "snappy", 10).unwrap().contains("not gzip"));
 }
+
+/// Only this limit bounds the unsent refusals for a client that does not read.
+#[test]
+fn the_streams_of_a_connection_follow_the_memory() {
+    for (memory, streams) in [("256MiB", 4_096), ("16GiB", 200_000)] {
+        let etcd = Etcd::start(&[&format!("-hcl=limits {{ memory = {memory:?} }}")]);
+        assert_eq!(Grpc::open(etcd.port, "").max_streams(), streams);
+    }
+}

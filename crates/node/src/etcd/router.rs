@@ -180,11 +180,17 @@ pub(super) struct Router {
 }
 
 impl Answers for Router {
-    const STREAMS: u32 = limits::ETCD_STREAMS;
     const STREAM_WINDOW: u32 = limits::ETCD_STREAM_WINDOW;
     const PLAIN_HTTP2: bool = true;
     // Browsers speak HTTP/2 only with TLS, where they check the name of the host themselves.
     const IGNORES_AUTHORITY: bool = true;
+
+    /// At this limit, etcd's client would queue its calls without an error. So it is above the share of a connection, beyond
+    /// which a call is refused. It also bounds the refusals that h2 queues for a client that does not read.
+    fn max_streams(&self) -> u32 {
+        let capacity = self.service.context.budgets.memory().capacity(Resource::Streams);
+        limits::ETCD_STREAMS.max(capacity as u32 / 2)
+    }
 
     fn is_silent(uri: &Uri) -> bool {
         ["/watch", "/election/observe"].iter().any(|end| uri.path().ends_with(end))

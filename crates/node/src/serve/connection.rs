@@ -29,14 +29,17 @@ use crate::world::{BoxListener, BoxStream, World};
 
 /// Answers the requests of a connection.
 pub(crate) trait Answers: Send + Sync + 'static {
-    /// The open requests of one connection with HTTP/2.
-    const STREAMS: u32 = limits::HTTP2_STREAMS;
-    /// The bytes of one of them that may be unread.
+    /// The bytes of one request with HTTP/2 that may be unread.
     const STREAM_WINDOW: u32 = limits::HTTP2_STREAM_WINDOW;
     /// Whether clients may speak HTTP/2 without TLS.
     const PLAIN_HTTP2: bool = false;
     /// Whether the `:authority` of HTTP/2 may be anything. Such a request has no host.
     const IGNORES_AUTHORITY: bool = false;
+
+    /// The open requests of one connection with HTTP/2.
+    fn max_streams(&self) -> u32 {
+        limits::HTTP2_STREAMS
+    }
 
     /// Whether the answer to a request is a stream that can be silent for any time. It must close its connection.
     fn is_silent(_uri: &http::Uri) -> bool {

@@ -158,11 +158,11 @@ async fn run_connection<R: Answers>(
     let mut builder = http2::Builder::new(accepted);
     builder
         .auto_date_header(false)
-        .max_concurrent_streams(R::STREAMS)
+        .max_concurrent_streams(router.max_streams())
         .initial_stream_window_size(R::STREAM_WINDOW)
         .initial_connection_window_size(limits::HTTP2_CONNECTION_WINDOW)
         // A client that gives up its calls while the server stalls must keep its connection.
-        .max_pending_accept_reset_streams(R::STREAMS as usize)
+        .max_pending_accept_reset_streams(router.max_streams() as usize)
         .max_frame_size(limits::HTTP2_FRAME as u32)
         .max_header_list_size(limits::MAX_HEAD as u32);
     let stream = tokio::io::join(AnyAuthority::new(stream.clone(), R::IGNORES_AUTHORITY), stream);
