@@ -196,6 +196,8 @@ pub(crate) const ETCD_LOCK_LIFE: Duration = Duration::from_secs(600);
 pub const MAX_ETCD_URL: usize = 512;
 /// Bytes of the history before cluster version 10, counted like [`HISTORY_BYTES`]. `etcd.history_bytes` changes it.
 pub const ETCD_HISTORY_BYTES: u64 = 256 * MIB as u64;
+/// The history fills no more of the quota than this fraction of the smallest server's memory. A quota can exceed the memory.
+pub(crate) const ETCD_HISTORY_MEMORY_DIVISOR: u64 = 2;
 /// In a full cluster, the history still has this fraction of the quota, within these sizes. Watches read from it.
 pub(crate) const ETCD_HISTORY_RESERVE_DIVISOR: u64 = 8;
 pub(crate) const ETCD_HISTORY_RESERVE: std::ops::RangeInclusive<u64> = 16 * MIB as u64..=ETCD_HISTORY_BYTES;

@@ -5,7 +5,8 @@
 
 use super::KeySpace;
 use crate::limits::{
-    DEFAULT_QUOTA, ETCD_HISTORY_RESERVE, ETCD_HISTORY_RESERVE_DIVISOR, EVICTED_ETCD_CHANGES, MAX_ENTRY,
+    DEFAULT_QUOTA, ETCD_HISTORY_MEMORY_DIVISOR, ETCD_HISTORY_RESERVE, ETCD_HISTORY_RESERVE_DIVISOR,
+    EVICTED_ETCD_CHANGES, MAX_ENTRY,
 };
 use crate::state::{ISOLATION_VERSION, State};
 
@@ -44,6 +45,7 @@ impl State {
             return None;
         }
         let quota = self.storage_quota().unwrap_or(DEFAULT_QUOTA);
+        let quota = self.server_memory().map_or(quota, |memory| quota.min(memory / ETCD_HISTORY_MEMORY_DIVISOR));
         let reserve = (quota / ETCD_HISTORY_RESERVE_DIVISOR).clamp(least, most);
         Some(quota.saturating_sub(self.stored_bytes()).max(reserve))
     }

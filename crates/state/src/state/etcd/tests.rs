@@ -213,6 +213,26 @@ fn the_history_takes_the_free_quota_and_yields_to_the_data_of_any_protocol() {
 }
 
 #[test]
+fn the_history_fits_into_the_smallest_server_with_any_quota() {
+    for quota in [Some(0), Some(8 << 30)] {
+        let mut state = state();
+        for change in [
+            ClusterChange::Upgrade { version: ISOLATION_VERSION, new: true },
+            ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota },
+            ClusterChange::ServerMemory(48 << 20),
+        ] {
+            run(&mut state, Command::Cluster(change));
+        }
+        apply(&mut state, Change::KeepHistory(KeySpace::HISTORY_WITHIN_QUOTA)).unwrap();
+        let value = vec![7; 1 << 20];
+        for _ in 0..26 {
+            write(&mut state, put(b"a", &value, 0));
+        }
+        assert_eq!(state.etcd().history().bytes() >> 20, 22, "with the quota {quota:?}");
+    }
+}
+
+#[test]
 fn an_expiry_hits_neither_a_later_lease_with_the_same_id_nor_a_later_term() {
     let mut state = state();
     let grant = Change::Grant { lease: 7, ttl: 5 };
