@@ -140,7 +140,7 @@ cases! {
     strangers: requests_without_a_token handshakes_without_a_token hidden_keys_in_transactions writes_without_an_entry;
     upgrade: features_wait_for_their_version backups_of_releases;
     views: views_have_the_bytes_of_servers watchers_share_a_delta delayed_deltas permissions_in_a_view
-        views_change_their_server queries_without_a_view;
+        views_change_their_server watchers_of_unchanged_rows queries_without_a_view;
     writes: transactions_of_one_verb writes_without_a_change;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore
         events_between_pings watches_before_credentials

@@ -158,6 +158,34 @@ pub async fn watchers_share_a_delta(t: &Testbed) -> Checked {
     has_metric(&agent, "quorate_view_bytes", 0.0).await
 }
 
+pub async fn watchers_of_unchanged_rows(t: &Testbed) -> Checked {
+    start(t, &["s1"], 1).await?;
+    let server = t.at("s1");
+    let agent = t.at("a1");
+    let query = |index| format!("GET {WEB}filter=Service.Port==3&index={index}&wait=60s");
+    let first = query(server.index(WEB).await);
+    let changes = async {
+        after(t, 1.0, set_port(&server, 2)).await?;
+        after(t, 1.0, set_port(&server, 3)).await
+    };
+    let ((answer, took), changed) = join(agent.timed(&first, Value::Null), changes).await;
+    changed.and(ensure!(port(&answer) == 3 && took < 3.0, "{answer:?} in {took} s"))?;
+
+    // The list is empty at two polls, and the client has seen a row between them.
+    set_port(&server, 2).await?;
+    agent.expect(&query(1), Value::Null, status(200)).await?;
+    set_port(&server, 3).await?;
+    let between = query(server.index(WEB).await);
+    set_port(&server, 2).await?;
+    let (answer, took) = agent.timed(&between, Value::Null).await;
+    ensure!(answer.body == json!([]) && took < 1.0, "R8: {answer:?} in {took} s")?;
+
+    let backup = server.backup().await?;
+    let last = query(server.index(WEB).await);
+    let ((_, took), restored) = join(agent.timed(&last, Value::Null), after(t, 1.0, server.restore(&backup))).await;
+    restored.and(ensure!((1.0..5.0).contains(&took), "a restore ends the wait after {took} s"))
+}
+
 /// A query arrives while an older delta is on its way to the agent.
 pub async fn delayed_deltas(t: &Testbed) -> Checked {
     start(t, &["s1"], 1).await?;

@@ -174,6 +174,7 @@ impl List {
             self.revision = revision;
             return Ok(*position);
         }
+        let epoch = view.state.epoch();
         let last_change = store.last_change(&scope, index);
         let prefix = query.table.prefix().as_bytes().len();
         let keys: BTreeSet<Key> = match changes {
@@ -197,7 +198,7 @@ impl List {
             self.hidden.extend(row.is_hidden.then_some(row.key));
         }
         self.revision = revision;
-        Ok(*self.position.insert(Position { index, last_change, is_filtered: !self.hidden.is_empty() }))
+        Ok(*self.position.insert(Position { index, last_change, epoch, is_filtered: !self.hidden.is_empty() }))
     }
 
     /// Adds the delta that is applied next. Drops old ones that together cost more than a snapshot would.

@@ -82,6 +82,8 @@ pub struct Position {
     pub index: u64,
     /// No row has changed after this revision. A blocking query with a lower index does not wait.
     pub last_change: u64,
+    /// A restore ends every wait, also if it changes no row.
+    pub epoch: u64,
     /// Whether the class lacks the permission for some row.
     pub is_filtered: bool,
 }

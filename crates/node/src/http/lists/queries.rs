@@ -157,6 +157,7 @@ impl Queries {
         for (number, Secret(token)) in poll.request.joins {
             self.members.insert(token, Member { number, grant: response.grants.get(&number).copied(), used: now });
         }
+        self.skip_unchanged(&poll.request.digests, response);
         self.positions = response.updates.iter().map(|(class, update)| (*class, update.position)).collect();
         let mut answered = Vec::new();
         for (id, mut query) in std::mem::take(&mut self.queries) {
@@ -195,6 +196,24 @@ impl Queries {
                 _ => {}
             }
         }
+    }
+
+    /// Raises the index of each query that had the rows before a response, if the response leaves them as they were. A
+    /// server also reports a change for a row that the list does not select, and whenever it has forgotten what has changed.
+    fn skip_unchanged(&mut self, digests: &BTreeMap<Class, u64>, response: &PollResponse) {
+        let mut queries = std::mem::take(&mut self.queries);
+        for query in queries.values_mut() {
+            if let Some((Grant { class, .. }, old)) = self.grant(query)
+                && (old.last_change.max(1)..=old.index).contains(&query.index)
+                && let Some(update) = response.updates.get(&class)
+                && digests.get(&class) == Some(&update.digest)
+                && old.epoch == update.position.epoch
+                && old.is_filtered == update.position.is_filtered
+            {
+                query.index = query.index.max(update.position.index);
+            }
+        }
+        self.queries = queries;
     }
 
     fn remove_members(&mut self, must_leave: impl Fn(&Member) -> bool) {
