@@ -38,7 +38,9 @@ pub const MAX_WAITS: usize = 100_000;
 pub const MAX_STORE_WAITS: usize = 16_000_000;
 /// Recent changes that the watch index remembers. With them, repeating a query of unchanged data costs one comparison.
 pub const WATCH_RECENT: usize = 16_384;
-/// The most of them that a read looks through to save making its answer. The state machine waits meanwhile.
+/// Services whose last change it remembers beyond those. Each takes about 100 bytes.
+pub(crate) const WATCH_SERVICES: usize = 65_536;
+/// The most recent changes that a read looks through to save making its answer. The state machine waits meanwhile.
 pub const WATCH_SCAN: usize = 2_048;
 
 // --- Leases (guarantees.md G1) ---------------------------------------------------------------------------------------

@@ -90,12 +90,47 @@ struct Recent {
     changes: VecDeque<Touched>,
     /// Every change after this revision is in `changes`.
     since: u64,
+    /// For each service, the newest change that has left `changes`.
+    services: BTreeMap<Key, u64>,
+    /// The other services have no such change after this revision.
+    services_since: u64,
 }
 
 impl Default for Recent {
     fn default() -> Self {
-        Recent { most: limits::WATCH_RECENT, changes: VecDeque::new(), since: 0 }
+        Recent::after(0, limits::WATCH_RECENT)
     }
+}
+
+impl Recent {
+    fn after(since: u64, most: usize) -> Recent {
+        Recent { most, changes: VecDeque::new(), since, services: BTreeMap::new(), services_since: since }
+    }
+
+    /// Every change of the scope after this revision is in `changes`.
+    fn floor(&self, scope: &Scope) -> u64 {
+        let (Scope::Key(subject, key) | Scope::Prefix(subject, key)) = scope;
+        service_of(*subject, key).map_or(self.since, |name| *self.services.get(name).unwrap_or(&self.services_since))
+    }
+
+    fn evict(&mut self, oldest: &Touched) {
+        self.since = oldest.revision;
+        if let Some(name) = service_of(oldest.subject, &oldest.key) {
+            self.services.insert(name.into(), oldest.revision);
+        }
+    }
+
+    fn forget_services(&mut self) {
+        self.services.clear();
+        self.services_since = self.since;
+    }
+}
+
+/// The first part of an instance's key. All keys under a prefix that has one have the same.
+fn service_of(subject: Subject, key: &Key) -> Option<&[u8]> {
+    let bytes = (subject == Subject::Service).then(|| key.as_bytes())?;
+    // The name of a service in the mesh begins with the separator.
+    Some(&bytes[..=bytes.iter().skip(1).position(|byte| *byte == 0)?])
 }
 
 impl WatchIndex {
@@ -143,7 +178,7 @@ impl WatchIndex {
     pub(super) fn changed_since(&self, scope: &Scope, revision: u64) -> Option<bool> {
         let inner = self.lock();
         let recent = &inner.recent;
-        if revision < recent.since {
+        if revision < recent.floor(scope) {
             return None;
         }
         let start = recent.changes.partition_point(|change| change.revision <= revision);
@@ -170,7 +205,7 @@ impl WatchIndex {
         let inner = self.lock();
         let changes = &inner.recent.changes;
         let [start, end] = [from, to].map(|revision| changes.partition_point(|change| change.revision <= revision));
-        (inner.recent.since <= from && from <= to && to <= inner.told).then(|| {
+        (inner.recent.floor(scope) <= from && from <= to && to <= inner.told).then(|| {
             let held = changes.range(start..end).filter(|change| scope.holds(change));
             held.map(|change| (change.key.clone(), change.revision)).collect()
         })
@@ -180,7 +215,7 @@ impl WatchIndex {
     pub(super) fn last_change(&self, scope: &Scope, to: u64) -> u64 {
         let inner = self.lock();
         let last = inner.recent.changes.iter().rfind(|change| change.revision <= to && scope.holds(change));
-        if to > inner.told { to } else { last.map_or(inner.recent.since.min(to), |change| change.revision) }
+        if to > inner.told { to } else { last.map_or(inner.recent.floor(scope).min(to), |change| change.revision) }
     }
 
     /// The number of waiting reads.
@@ -306,8 +341,11 @@ impl Inner {
         recent.changes.extend(touched[touched.len().saturating_sub(recent.most + 1)..].iter().cloned());
         while recent.changes.len() > recent.most {
             if let Some(oldest) = recent.changes.pop_front() {
-                recent.since = oldest.revision;
+                recent.evict(&oldest);
             }
+        }
+        if touched.len() > recent.most || recent.services.len() > limits::WATCH_SERVICES {
+            recent.forget_services();
         }
     }
 }
@@ -324,7 +362,7 @@ impl Observer for WatchIndex {
                 touched.iter().for_each(|change| inner.wake(change));
             }
             None => {
-                inner.recent = Recent { changes: VecDeque::new(), since: view.state.revision(), ..inner.recent };
+                inner.recent = Recent::after(view.state.revision(), inner.recent.most);
                 inner.wake_all();
             }
         }
@@ -341,6 +379,7 @@ impl WatchIndex {
         let mut inner = self.lock();
         (inner.recent.since, inner.told, inner.told_etcd) =
             (state.revision(), state.revision(), state.etcd().revision());
+        inner.recent.forget_services();
     }
 }
 
@@ -538,6 +577,23 @@ mod tests {
         index.published(&at(20), None);
         assert_eq!(wait.quiet_after(16), 16, "a snapshot may hold anything");
         assert_eq!(wait.quiet_after(20), 20);
+    }
+
+    #[test]
+    fn changes_of_other_services_do_not_make_a_quiet_one_unknown() {
+        let index = WatchIndex::remembering(2);
+        index.starting_at(&View::at(10));
+        let publish = |revision, keys: &[&str]| {
+            let touched = keys.iter().map(|key| Touched { revision, subject: Subject::Service, key: (*key).into() });
+            index.published(&Arc::new(View::at(revision)), Some(&Vec::from_iter(touched)));
+        };
+        let [quiet, unused] = ["db\0", "dns\0"].map(|name| Scope::Prefix(Subject::Service, name.into()));
+        publish(11, &["db\0a"]);
+        (12..=20).for_each(|revision| publish(revision, &["web\0a"]));
+        assert_eq!([10, 11].map(|seen| index.changed_since(&quiet, seen)), [None, Some(false)]);
+        assert_eq!([&quiet, &unused].map(|scope| index.last_change(scope, 20)), [11, 10]);
+        publish(21, &["db\0a", "web\0a", "web\0b", "web\0c"]);
+        assert_eq!(index.changed_since(&quiet, 20), None, "its change never was in the index");
     }
 
     #[test]
