@@ -176,6 +176,8 @@ pub(crate) const RETAINED_LOG_BYTES: u64 = 1024 * MIB as u64;
 pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// With more log in memory, writes are refused: it means that checkpoints fail. A follower takes twice as much.
 pub const MAX_LOG_BYTES: u64 = 256 * MIB as u64;
+/// The longest delay of a part of a restore while the log is half that full. Far below [`RESTORE_PATIENCE`].
+pub(crate) const BULK_WRITE_DELAY: Duration = Duration::from_secs(2);
 /// Cache of the checkpoint's database, in bytes. A checkpoint is read once, from start to end, so more would not help.
 pub const CHECKPOINT_CACHE_BYTES: u64 = MIB as u64;
 /// Files that the checkpoint's database keeps open. It opens further ones for each read.

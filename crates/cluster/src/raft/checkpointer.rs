@@ -7,7 +7,7 @@
 //! repeated until it succeeds. Meanwhile the log grows until its own limit refuses writes
 //! ([`crate::limits::MAX_LOG_BYTES`]).
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -90,6 +90,7 @@ impl Checkpointer {
     /// Writes `view`, unless the store already has a newer state. Returns the state that the store has on disk then.
     pub(super) async fn checkpoint(&self, view: &View) -> Arc<View> {
         let mut overhead = self.turn.lock().await;
+        self.rewrite_if_obsolete(view).await;
         let stored = self.stored();
         // A snapshot may have been installed since this view was taken. Never replace a newer state with an older one.
         if stored.applied < view.applied {
@@ -100,6 +101,20 @@ impl Checkpointer {
             self.compact(view, &mut overhead).await;
         }
         self.stored()
+    }
+
+    /// Writes `view` whole if its changes would mostly remove rows. It tries once, because the changes can need less room.
+    async fn rewrite_if_obsolete(&self, view: &View) {
+        if self.stored().applied >= view.applied || !is_obsolete(&self.stored().state, &view.state) {
+            return;
+        }
+        let meta = SnapshotMeta { last_log_id: view.applied, last_membership: view.membership.clone() };
+        let Ok(meta) = seal_kept(&meta, self.wal.durable().batch) else { return };
+        match self.store.install(meta, Box::new(Everything(view.state.clone()))).await {
+            Ok(()) => self.replace(view).await,
+            // The store has the old rows or the new ones. The changes turn both into the new ones.
+            Err(error) => tracing::warn!(%error, "cannot rewrite the checkpoint; writing its changes instead"),
+        }
     }
 
     /// Writes the checkpoint anew if most of its room is taken by replaced rows. That at most doubles what is written.
@@ -164,11 +179,29 @@ impl Checkpointer {
     }
 }
 
+/// Whether a state is large, and a restore or deletions have removed most of its rows since.
+fn is_obsolete(stored: &State, newer: &State) -> bool {
+    let remaining = if stored.epoch() == newer.epoch() { newer.total_bytes() } else { 0 };
+    stored.total_bytes() > 2 * remaining + limits::CHECKPOINT_SLACK
+}
+
+impl Raft {
+    /// Waits while checkpoints are far behind the log. A bulk writer calls this before each entry, so that it does not fill
+    /// the log until all writes are refused.
+    pub(crate) async fn throttle_bulk_write(&self) {
+        let super::Inner { world, wal, links, .. } = &*self.inner;
+        let deadline = world.clock.now() + limits::BULK_WRITE_DELAY;
+        while wal.bytes() > links.retention.limits.max / 2 && world.clock.now() < deadline {
+            world.sleep(limits::CHECKPOINT_POLL).await;
+        }
+    }
+}
+
 /// Writes checkpoints when the log grows, and deletes the log before them. Runs until the node stops.
 ///
 /// The sizes come from the log and the newest checkpoint, not from a counter. A counter would start again with each
 /// restart. A server that restarts often would then never write a checkpoint.
-pub(super) async fn run(server: Raft, due: Checkpoints) {
+pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Checkpoints) {
     let super::Inner { world, raft, wal, links, .. } = &*server.inner;
     let bounds = links.retention.limits;
     let mut asked = world.clock.now();
@@ -189,7 +222,9 @@ pub(super) async fn run(server: Raft, due: Checkpoints) {
             epoch = server.view().state.epoch();
             restored_by = server.view().applied;
         }
-        if applied > snapshot && (large || old || restored_by > snapshot) {
+        // So do deleted rows.
+        let has_shrunk = checkpointer.upgrade().is_some_and(|it| is_obsolete(&it.stored().state, &server.view().state));
+        if applied > snapshot && (large || old || has_shrunk || restored_by > snapshot) {
             asked = world.clock.now();
             // openraft ignores this while it writes a checkpoint.
             if raft.trigger().snapshot().await.is_err() {

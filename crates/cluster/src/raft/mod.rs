@@ -215,7 +215,7 @@ impl Raft {
         let offload = Arc::new(offload::Offload::new(world));
         let state_machine = StateMachine::new(
             published.clone(),
-            checkpointer,
+            checkpointer.clone(),
             unreadable.clone(),
             digests.clone(),
             offload.clone(),
@@ -277,14 +277,14 @@ impl Raft {
             tasks: OnceLock::new(),
         };
         let raft = Raft { inner: Opaque::new(inner) };
-        raft.run(options.checkpoints, waiting);
+        raft.run(Arc::downgrade(&checkpointer), options.checkpoints, waiting);
         Ok(raft)
     }
 
-    fn run(&self, checkpoints: Checkpoints, waiting: reads::Queue) {
+    fn run(&self, checkpointer: Weak<Checkpointer>, checkpoints: Checkpoints, waiting: reads::Queue) {
         let world = &self.inner.world;
         let tasks = vec![
-            world.spawn(checkpointer::run(self.clone(), checkpoints)),
+            world.spawn(checkpointer::run(self.clone(), checkpointer, checkpoints)),
             world.spawn(fitness::run(self.clone())),
             world.spawn(lag::run(self.clone())),
             world.spawn(failover::run(self.clone())),

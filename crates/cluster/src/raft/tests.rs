@@ -344,6 +344,36 @@ fn a_checkpoint_that_fails_is_tried_again_and_writes_go_on() {
 }
 
 #[test]
+fn a_large_deletion_replaces_the_checkpoint_and_writes_no_tombstones() {
+    run(|mut machine| async move {
+        let store = Arc::new(Refuses { left: Mutex::new(0), store: MemoryCheckpoint::new() });
+        machine.store = store.clone();
+        let raft = machine.start().await.unwrap();
+        let checkpointed = async || {
+            let applied = raft.view().applied;
+            let mut metrics = raft.inner.raft.data_metrics();
+            while metrics.borrow_and_update().snapshot < applied {
+                metrics.changed().await.unwrap();
+            }
+        };
+        let value = "v".repeat(limits::CHECKPOINT_SLACK as usize / 40);
+        for number in 0..44 {
+            raft.propose(None, set(&format!("large/{number}"), &value)).await.unwrap();
+        }
+        raft.propose(None, set("small", "1")).await.unwrap();
+        raft.inner.raft.trigger().snapshot().await.unwrap();
+        checkpointed().await;
+        *store.left.lock().unwrap() = 1;
+        raft.propose(None, Command::KvDeleteTree { prefix: "large/".into() }).await.unwrap();
+        raft.inner.raft.trigger().snapshot().await.unwrap();
+        checkpointed().await;
+        assert_eq!(*store.left.lock().unwrap(), 1, "changes were written");
+        raft.shutdown().await;
+        assert_eq!(machine.start().await.unwrap().view().state.kv().len(), 1);
+    });
+}
+
+#[test]
 fn a_change_of_the_voters_that_was_left_halfway_is_finished() {
     run(|machine| async move {
         let raft = machine.start().await.unwrap();

@@ -105,6 +105,7 @@ impl Store {
         let began = clock.now();
         for (number, rows) in (0..).zip(chunks) {
             clock.sleep_until(began + interval * number).await;
+            self.inner.raft.throttle_bulk_write().await;
             self.advance(id, Stage::Part { number, rows }).await?;
         }
         self.advance(id, Stage::Seal { parts }).await.map(drop)
