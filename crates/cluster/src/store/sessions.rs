@@ -68,7 +68,8 @@ impl Store {
         // The first lease is a renewal like any other, because only the current leader can grant it.
         match self.renew_session(id).await {
             Ok(Some(alive)) => Ok(Some(alive)),
-            Ok(None) => Err(Error::Retry(format!("session {id} was created and has ended since")).into()),
+            // `Error::Retry` would promise that nothing was applied (R3).
+            Ok(None) => Err(Error::Unknown(format!("session {id} was created and has ended since")).into()),
             Err(error) => {
                 Err(Error::Unknown(format!("session {id} was created, but no leader answers for it: {error}")).into())
             }
