@@ -26,6 +26,7 @@ use crate::{codec, limits};
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Arc<State>>;
 
 /// A decoded entry.
+#[expect(clippy::large_enum_variant, reason = "nearly every entry is a command, and a box would allocate for each")]
 enum Payload {
     Command(GuardedEntry),
     Blank,
