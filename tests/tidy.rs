@@ -26,6 +26,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "coordinate",
             "backoff",
             "lru",
+            "visits",
             "opaque",
         ],
     ),
