@@ -165,7 +165,7 @@ impl Runner {
             body => {
                 let escaped = |line: &[u8]| line.escape_ascii().to_string().replace("\\\"", "\"").replace("\\'", "'");
                 for line in body.strip_suffix(b"\n").unwrap_or(body).split(|byte| *byte == b'\n') {
-                    writeln!(shown, "{}", escaped(line))?;
+                    writeln!(shown, "{}", self.number_known_ids(escaped(line)))?;
                 }
             }
         }
@@ -211,6 +211,10 @@ impl Runner {
             self.ids.len() - 1
         });
         format!("#{}", place + 1)
+    }
+
+    fn number_known_ids(&self, text: String) -> String {
+        self.ids.iter().zip(1..).fold(text, |text, (id, number)| text.replace(id, &format!("#{number}")))
     }
 
     /// The status of a stream, and its next lines.
