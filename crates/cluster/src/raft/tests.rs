@@ -213,8 +213,9 @@ fn checkpoints_by_time_keep_no_more_of_the_log_than_they_are_told_to() {
     run(|mut machine| async move {
         machine.checkpoints = Checkpoints { interval: Duration::from_millis(1), trailing: 20 };
         let raft = machine.start().await.unwrap();
-        // Otherwise the entry with the cluster version can follow the writes.
+        // Otherwise the entries with the cluster version and the memory can follow the writes.
         raft.require_version(crate::state::STATE_FORMAT).await.unwrap();
+        raft.update_server_memory().await.unwrap();
         for number in 0..50 {
             raft.propose(None, set(&format!("k{number}"), "v")).await.unwrap();
         }

@@ -258,7 +258,7 @@ fn what_unpacks_to_too_much_is_refused() {
     assert!(refusal(&zeros("././@LongLink", 8 << 20, b"")).contains("@LongLink"));
     assert!(refusal(&zeros(STATE, 1 << 30, b"")).contains("it ends early"));
     for begin in [&b""[..], b"quorate state 1\n"] {
-        assert!(refusal(&zeros(STATE, 1 << 40, begin)).contains("a restore takes at most 34359738368 bytes"));
+        assert!(refusal(&zeros(STATE, 1 << 44, begin)).contains("a restore takes at most 34359738368 bytes"));
     }
     let mut endless = GzEncoder::new(Vec::new(), Compression::fast());
     endless.write_all(&vec![0; 2 * MIB]).unwrap();
