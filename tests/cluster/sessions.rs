@@ -204,7 +204,7 @@ fn a_follower_does_not_call_a_transaction_refused_whose_answer_is_too_large() {
     let registration = serde_json::json!({"Node": "n", "Address": "10.0.0.1", "Service": service}).to_string();
     wait_until("the service", || follower.put("/v1/catalog/register", &registration).status == 200);
     let get = r#"{"Service": {"Verb": "get", "Node": "n", "Service": {"ID": "large"}}}"#;
-    let body = format!(r#"[{{"KV": {{"Verb": "set", "Key": "k", "Value": ""}}}}, {}]"#, [get; 40].join(", "));
+    let body = format!(r#"[{{"KV": {{"Verb": "set", "Key": "k", "Value": ""}}}}, {}]"#, [get; 80].join(", "));
     // A client agent adds such an id.
     for id in [&[][..], &[("X-Quorate-Request-Id", "6ba7b810-9dad-11d1-80b4-00c04fd430c8/1")]] {
         let answer = request(follower.http, "PUT", "/v1/txn", id, body.as_bytes()).unwrap();

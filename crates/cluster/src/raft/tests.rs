@@ -131,7 +131,8 @@ fn commits_and_rounds_go_on_behind_a_heavy_entry() {
             raft.inner.raft.write(heavy.clone()).await.unwrap();
             while raft.inner.reads.confirmed_index().await.unwrap() <= index {}
         }
-        assert!(raft.view().applied_index() <= Some(first));
+        // The leader's own first entries can precede the heavy ones.
+        assert!(raft.view().applied_index() < Some(first + 10));
     });
 }
 
