@@ -61,6 +61,8 @@ impl Engine for Madsim {
             .rng_seed(RngSeed::from_bytes(&scene.seed.to_le_bytes()))
             .build()
             .map_err(|error| error.to_string())?;
+        // Inside `Runtime::block_on`, `yield_now` would leave its waker with tokio's scheduler, which never runs here.
+        let tokio = tokio.handle();
         let run = || tokio.block_on(tokio::task::unconstrained(async { runtime.block_on(direct(scene)) }));
         let outcome = catch_unwind(AssertUnwindSafe(run)).map_err(|_| "panicked".to_owned());
         if outcome.is_err() {
