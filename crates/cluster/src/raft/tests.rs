@@ -358,6 +358,9 @@ fn a_large_deletion_replaces_the_checkpoint_and_writes_no_tombstones() {
                 metrics.changed().await.unwrap();
             }
         };
+        // Otherwise the history keeps the deleted values.
+        let bounds = crate::state::history::Bounds { revisions: 10, bytes: 4_096 };
+        raft.propose(None, Command::KeepHistory(bounds)).await.unwrap();
         let value = "v".repeat(limits::CHECKPOINT_SLACK as usize / 40);
         for number in 0..44 {
             raft.propose(None, set(&format!("large/{number}"), &value)).await.unwrap();
