@@ -97,7 +97,7 @@ fn create_session(model: &mut Model, request: &Request, id: String) -> Refusable
     // Its first lease is a renewal.
     let is_alive =
         move |later: &Model, id: &str| later.tables.sessions.get(id).is_some_and(|row| later.is_healthy(row));
-    Ok(Box::new(move |later| Some(if is_alive(later, &id) { ok(json!({"ID": id})) } else { status(500) })))
+    Ok(Box::new(move |later| Some(if is_alive(later, &id) { ok(json!({"ID": id})) } else { status(504) })))
 }
 
 fn enqueue(model: &mut Model, lock: &str, session: &str, wait: u64) -> Refusable<Outcome> {
