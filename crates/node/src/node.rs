@@ -146,6 +146,7 @@ async fn launch(
 ) -> Result<Node> {
     // Reports mistakes in watches before anything is started.
     watches::read(&config.watches)?;
+    world = world.with_problems();
     if let Some(configured) = config.memory {
         if let Some(available) = world.spawn.memory_limit().filter(|available| *available < configured) {
             tracing::warn!(configured, available, "limits.memory is more than this process may use: lower it");

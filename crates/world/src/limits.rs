@@ -76,3 +76,19 @@ pub const RESOLVE_WAIT: Duration = Duration::from_secs(2);
 pub(crate) const OUTPUT_WAIT: Duration = Duration::from_millis(100);
 /// The bytes of the lines that this reader has not taken yet.
 pub(crate) const OUTPUT_BACKLOG: usize = 4 << 20;
+
+// --- The register of problems ----------------------------------------------------------------------------------------
+
+/// How long a failure that restarts and elections cause too must last to be a problem.
+pub(crate) const PROBLEM_DELAY: Duration = Duration::from_secs(10);
+/// How long a recurring problem lasts after its last report. It is longer than the pauses of retries.
+pub(crate) const PROBLEM_TTL: Duration = Duration::from_secs(90);
+/// The subjects of one kind. All further ones share an entry.
+pub(crate) const PROBLEM_SUBJECTS: usize = 32;
+/// The characters of a subject, and of a cause.
+pub(crate) const PROBLEM_TEXT: usize = 600;
+/// The problems of one kind whose start is logged within [`PROBLEM_LOG_WINDOW`].
+pub(crate) const PROBLEM_LOG_LINES: usize = 10;
+pub(crate) const PROBLEM_LOG_WINDOW: Duration = Duration::from_secs(60);
+/// When a problem is logged again, so that a rotated log has it too.
+pub(crate) const PROBLEM_REMINDER: Duration = Duration::from_secs(3600);

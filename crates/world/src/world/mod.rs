@@ -11,11 +11,12 @@ mod clock;
 mod disk;
 mod entropy;
 mod fault_point;
-mod limited;
 mod machine;
 mod memory;
 mod net;
+mod problems;
 pub mod real;
+mod scoped;
 mod spawn;
 mod timeout;
 
@@ -36,6 +37,7 @@ pub use net::{
     BoxListener, BoxStream, Connection, Control, Interface, Link, Listener, Network, Requester, Socket, SocketOwner,
     Stream,
 };
+pub use problems::{Problem, ProblemKind, Problems, Severity};
 pub use spawn::{Abort, BoxTask, Given, Pool, Program, Spawn, Task, TaskLost};
 use timeout::Timeout;
 

@@ -13,7 +13,7 @@ use futures_util::FutureExt;
 use tokio::io::AsyncRead;
 use tokio::sync::oneshot;
 
-use super::{Machine, Usage, World};
+use super::{Machine, Problems, Usage, World};
 
 pub type BoxTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -70,6 +70,10 @@ pub trait Spawn: Send + Sync {
     }
     /// How many bytes of memory this process may use, if the world knows it.
     fn memory_limit(&self) -> Option<u64> {
+        None
+    }
+    /// The register that these tasks report to. See [`World::with_problems`].
+    fn problems(&self) -> Option<Problems> {
         None
     }
     /// Starts a program with its arguments. It inherits no open files. Some test worlds have no programs.

@@ -1,0 +1,220 @@
+//! The register of a node's lasting problems. The log, a metric, the web UI and `quorate doctor` all show its entries.
+//!
+//! Code that meets a failure reports it each time. The register decides when that begins and ends a problem, and limits
+//! the log. Nothing else depends on its content. Start with [`Problems::report`]; `kind.rs` lists what can be reported.
+
+mod kind;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use self::kind::{ProblemKind, Severity};
+use super::{Clock, Instant};
+use crate::limits;
+use crate::sync::{Mutex, MutexExt};
+
+/// The subject of the reports beyond [`limits::PROBLEM_SUBJECTS`].
+const OVERFLOW: &str = "others";
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Problem {
+    pub kind: ProblemKind,
+    /// The other side or the thing at fault, such as an address, a file or a limit.
+    pub subject: String,
+    /// That of the last report.
+    pub cause: String,
+    /// The time since the first report.
+    pub age: Duration,
+    pub reports: u64,
+}
+
+/// A handle of the register. [`World::problems`](super::World::problems) returns it.
+#[derive(Clone)]
+pub struct Problems(Arc<Register>);
+
+struct Register {
+    clock: Arc<dyn Clock>,
+    /// Each kind has its own bounds and lock, so what a stranger can cause displaces no other kind.
+    sections: Vec<Mutex<Section>>,
+}
+
+#[derive(Default)]
+struct Section {
+    entries: BTreeMap<String, Entry>,
+    log: LogQuota,
+}
+
+#[derive(Default)]
+struct Entry {
+    cause: String,
+    first: Instant,
+    expires: Option<Instant>,
+    reports: u64,
+    has_begun: bool,
+    logged: Option<Instant>,
+}
+
+#[derive(Default)]
+struct LogQuota {
+    refill: Instant,
+    lines: usize,
+}
+
+impl Problems {
+    pub(super) fn new(clock: Arc<dyn Clock>) -> Problems {
+        let sections = ProblemKind::ALL.iter().map(|_| Mutex::default()).collect();
+        Problems(Arc::new(Register { clock, sections }))
+    }
+
+    /// Enters a problem, or prolongs the one with this kind and subject. Neither text may contain a secret.
+    pub fn report(&self, kind: ProblemKind, subject: impl Display, cause: impl Display) {
+        let subject = printable(&subject);
+        let cause = printable(&cause);
+        self.section(kind).locked().report(kind, subject, cause, self.0.clock.now());
+    }
+
+    /// Ends a problem, if there is one.
+    pub fn resolve(&self, kind: ProblemKind, subject: impl Display) {
+        let mut section = self.section(kind).locked();
+        if !section.entries.is_empty()
+            && let Some((subject, entry)) = section.entries.remove_entry(&printable(&subject))
+        {
+            entry.log_end(kind, &subject, self.0.clock.now());
+        }
+    }
+
+    /// Reports an error, and resolves the problem after a success.
+    pub fn observe<T>(&self, kind: ProblemKind, subject: impl Display, outcome: &Result<T, impl Display>) {
+        match outcome {
+            Ok(_) => self.resolve(kind, subject),
+            Err(cause) => self.report(kind, subject, cause),
+        }
+    }
+
+    /// Reports these subjects with their causes, and resolves all others of the kind.
+    pub fn replace(&self, kind: ProblemKind, current: impl IntoIterator<Item = (String, String)>) {
+        let current: BTreeMap<_, _> =
+            current.into_iter().map(|(subject, cause)| (printable(&subject), cause)).collect();
+        let overflows = current.len() > limits::PROBLEM_SUBJECTS;
+        let now = self.0.clock.now();
+        let mut section = self.section(kind).locked();
+        section.retain(kind, now, |subject, _| current.contains_key(subject) || (overflows && subject == OVERFLOW));
+        for (subject, cause) in current {
+            section.report(kind, subject, printable(&cause), now);
+        }
+    }
+
+    /// Ends the problems that no longer recur, and logs those that had to wait. A node calls this regularly.
+    pub fn sweep(&self) {
+        let now = self.0.clock.now();
+        for &kind in ProblemKind::ALL {
+            let section = &mut *self.section(kind).locked();
+            section.retain(kind, now, |_, entry| !entry.has_expired(now));
+            for (subject, entry) in &mut section.entries {
+                entry.log(kind, subject, now, &mut section.log);
+            }
+        }
+    }
+
+    /// The current problems, by kind and subject.
+    pub fn list(&self) -> Vec<Problem> {
+        let now = self.0.clock.now();
+        let mut problems = Vec::new();
+        for &kind in ProblemKind::ALL {
+            let section = self.section(kind).locked();
+            let current = section.entries.iter().filter(|(_, entry)| entry.has_begun && !entry.has_expired(now));
+            problems.extend(current.map(|(subject, entry)| Problem {
+                kind,
+                subject: subject.clone(),
+                cause: entry.cause.clone(),
+                age: now.since(entry.first),
+                reports: entry.reports,
+            }));
+        }
+        problems
+    }
+
+    fn section(&self, kind: ProblemKind) -> &Mutex<Section> {
+        &self.0.sections[kind as usize]
+    }
+}
+
+impl Section {
+    fn report(&mut self, kind: ProblemKind, mut subject: String, mut cause: String, now: Instant) {
+        self.retain(kind, now, |_, entry| !entry.has_expired(now));
+        let mut timing = kind.timing();
+        if self.entries.len() >= limits::PROBLEM_SUBJECTS && !self.entries.contains_key(&subject) {
+            cause = format!("the latest is {subject}: {cause}");
+            subject = OVERFLOW.into();
+            // Nobody resolves this subject.
+            timing.ttl = Some(limits::PROBLEM_TTL);
+        }
+        let entry = self.entries.entry(subject.clone()).or_insert_with(|| Entry { first: now, ..Entry::default() });
+        entry.cause = cause;
+        entry.expires = timing.ttl.map(|ttl| now + ttl);
+        entry.reports += 1;
+        entry.has_begun = now.since(entry.first) >= timing.delay;
+        entry.log(kind, &subject, now, &mut self.log);
+    }
+
+    fn retain(&mut self, kind: ProblemKind, now: Instant, lasts: impl Fn(&str, &Entry) -> bool) {
+        self.entries.retain(|subject, entry| {
+            let lasts = lasts(subject, entry);
+            if !lasts {
+                entry.log_end(kind, subject, now);
+            }
+            lasts
+        });
+    }
+}
+
+impl Entry {
+    fn has_expired(&self, now: Instant) -> bool {
+        self.expires.is_some_and(|at| at <= now)
+    }
+
+    /// Logs the start or a reminder, if one is due.
+    fn log(&mut self, kind: ProblemKind, subject: &str, now: Instant, quota: &mut LogQuota) {
+        let is_due = self.has_begun && self.logged.is_none_or(|at| now.since(at) >= limits::PROBLEM_REMINDER);
+        if !is_due || !quota.take(now) {
+            return;
+        }
+        self.logged = Some(now);
+        let message = format!("{} ({subject}): {}", kind.summary(), self.cause);
+        let problem = kind.name();
+        match kind.severity() {
+            Severity::Error => tracing::error!(target: "quorate::problems", problem, cure = kind.cure(), "{message}"),
+            Severity::Warning => tracing::warn!(target: "quorate::problems", problem, cure = kind.cure(), "{message}"),
+        }
+    }
+
+    /// Only after a logged start, so the quota bounds these lines too.
+    fn log_end(&self, kind: ProblemKind, subject: &str, now: Instant) {
+        if self.logged.is_some() {
+            let seconds = now.since(self.first).as_secs();
+            let problem = kind.name();
+            tracing::info!(target: "quorate::problems", problem, subject, seconds, reports = self.reports, "a problem has ended");
+        }
+    }
+}
+
+impl LogQuota {
+    fn take(&mut self, now: Instant) -> bool {
+        if now >= self.refill {
+            *self = LogQuota { refill: now + limits::PROBLEM_LOG_WINDOW, lines: limits::PROBLEM_LOG_LINES };
+        }
+        let is_granted = self.lines > 0;
+        self.lines = self.lines.saturating_sub(1);
+        is_granted
+    }
+}
+
+/// One bounded line. A stranger can choose parts of the text, and it reaches the operator's terminal.
+fn printable(text: &dyn Display) -> String {
+    text.to_string().chars().take(limits::PROBLEM_TEXT).map(|c| if c.is_control() { ' ' } else { c }).collect()
+}

@@ -1,0 +1,80 @@
+//! A world with what belongs to one node, and not to its machine: a configured limit of memory, and its problems.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use super::{Abort, BoxTask, Given, Machine, Pool, Problems, Program, Spawn, Usage, World};
+
+impl World {
+    /// The same world with another [`Spawn::memory_limit`], which its pools inherit.
+    pub fn with_memory_limit(&self, bytes: u64) -> World {
+        let scoped = Scoped { inner: self.spawn.clone(), memory_limit: Some(bytes), problems: None };
+        World { spawn: Arc::new(scoped), ..self.clone() }
+    }
+
+    /// The same world with an empty register of problems, which its pools share.
+    pub fn with_problems(&self) -> World {
+        let problems = Some(Problems::new(self.clock.clone()));
+        World { spawn: Arc::new(Scoped { inner: self.spawn.clone(), memory_limit: None, problems }), ..self.clone() }
+    }
+
+    /// The register of the node that runs in this world. Outside a node, each call returns an empty one.
+    pub fn problems(&self) -> Problems {
+        self.spawn.problems().unwrap_or_else(|| Problems::new(self.clock.clone()))
+    }
+}
+
+/// What is `None` comes from `inner`.
+#[derive(Clone)]
+struct Scoped {
+    inner: Arc<dyn Spawn>,
+    memory_limit: Option<u64>,
+    problems: Option<Problems>,
+}
+
+#[async_trait]
+#[deny(clippy::missing_trait_methods)]
+impl Spawn for Scoped {
+    fn memory_limit(&self) -> Option<u64> {
+        self.memory_limit.or_else(|| self.inner.memory_limit())
+    }
+
+    fn problems(&self) -> Option<Problems> {
+        self.problems.clone().or_else(|| self.inner.problems())
+    }
+
+    fn pool(&self, pool: Pool, threads: usize) -> io::Result<Option<Arc<dyn Spawn>>> {
+        Ok(self.inner.pool(pool, threads)?.map(|inner| Arc::new(Scoped { inner, ..self.clone() }) as Arc<dyn Spawn>))
+    }
+
+    fn spawn(&self, task: BoxTask) -> Box<dyn Abort> {
+        self.inner.spawn(task)
+    }
+
+    fn blocking(&self, work: Box<dyn FnOnce() + Send>) {
+        self.inner.blocking(work);
+    }
+
+    fn processors(&self) -> usize {
+        self.inner.processors()
+    }
+
+    async fn program(&self, words: &[String], given: &Given) -> io::Result<Box<dyn Program>> {
+        self.inner.program(words, given).await
+    }
+
+    async fn machine(&self, dir: &Path) -> io::Result<Machine> {
+        self.inner.machine(dir).await
+    }
+
+    fn usage(&self) -> Option<Usage> {
+        self.inner.usage()
+    }
+
+    fn variable(&self, name: &str) -> Option<String> {
+        self.inner.variable(name)
+    }
+}
