@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use super::validate::Validated;
 use super::{AccessError, AuthorizedStore, Caller, Confirm, WriteOptions, stopped};
-use crate::acl::{self, Authorizer, Permission};
+use crate::acl::{self, Access, Authorizer, Permission, Resource, Rights};
 use crate::api::session::NewSession;
 use crate::error::Error;
 use crate::limits;
@@ -27,6 +27,13 @@ pub(super) struct Permitted {
     restricted: Option<Box<Command>>,
     /// The state that answers the command, if it may not enter the log.
     unlogged: Option<Box<State>>,
+}
+
+impl Permitted {
+    /// Whether the command enters the log as the caller has sent it.
+    fn is_unchanged(&self) -> bool {
+        self.unlogged.is_none() && self.restricted.is_none()
+    }
 }
 
 /// One attempt of a write, authorized and validated.
@@ -109,6 +116,7 @@ impl AuthorizedStore {
         }
         // The log does not check again what these commands replace or delete, so this server must not be behind.
         let newest = newest || !self.0.access.is_on() || self.0.store.here(|state| needs_newest(state, command));
+        let changes_catalog = changes_catalog(command);
         let permitted = |state: &State, authorizer: &Authorizer| {
             let Permission { may_propose, restricted, .. } = Permission::of(state, authorizer.rights(), command)?;
             let unlogged = (!may_propose).then(|| state.clone().into());
@@ -119,9 +127,21 @@ impl AuthorizedStore {
                 unlogged,
             })
         };
+        // No row of the catalog can deny a caller that may write all of it, so this caller needs no read index.
+        let unconditional = |state: &State| {
+            let authorizer = self.authorizer(caller, state).ok().filter(|it| may_write_catalog(it.rights()))?;
+            permitted(state, &authorizer).ok().filter(Permitted::is_unchanged)
+        };
+        if changes_catalog
+            && !newest
+            && let Some(found) = self.0.store.here(unconditional)
+        {
+            return Ok(found);
+        }
+        let newest = newest || changes_catalog;
         let found = self.decide(caller, newest, &permitted).await?;
         let is_linearizable = newest && caller.confirm == Confirm::Always;
-        if is_linearizable || (found.unlogged.is_none() && found.restricted.is_none()) {
+        if is_linearizable || found.is_unchanged() {
             return Ok(found);
         }
         // The response depends on this state, or on a right that another server may have just added.
@@ -239,21 +259,33 @@ impl AuthorizedStore {
     }
 }
 
-/// Whether the right for a command depends on rows that can be different in a newer state. A session never changes, but
-/// ending one that this server does not know yet would need no right.
+/// Whether the right for a command depends on rows outside the catalog that can be different in a newer state. A session
+/// never changes, but ending one that this server does not know yet would need no right.
 fn needs_newest(state: &State, command: &Command) -> bool {
     let is_unknown = |session: &Uuid| state.sessions().get(*session).is_none();
     match command {
-        Command::Register(_) | Command::Deregister { .. } | Command::QuerySet { .. } | Command::QueryDelete { .. } => {
-            true
-        }
+        Command::QuerySet { .. } | Command::QueryDelete { .. } => true,
         Command::SessionDestroy { id } => is_unknown(id),
         Command::Etcd(change) => matches!(**change, etcd::Change::Revoke(_)),
+        Command::Txn(operations) => {
+            operations.iter().any(|it| matches!(it, Operation::SessionDelete(id) if is_unknown(id)))
+        }
+        _ => false,
+    }
+}
+
+/// Whether the permission for a command depends on the nodes, services and checks that it replaces.
+fn changes_catalog(command: &Command) -> bool {
+    match command {
+        Command::Register(_) | Command::Deregister { .. } => true,
         Command::Txn(operations) => operations.iter().any(|operation| match operation {
-            Operation::Kv { .. } | Operation::GetRanges(_) => false,
-            Operation::SessionDelete(id) => is_unknown(id),
+            Operation::Kv { .. } | Operation::GetRanges(_) | Operation::SessionDelete(_) => false,
             Operation::Node { .. } | Operation::Service { .. } | Operation::Check { .. } => true,
         }),
         _ => false,
     }
+}
+
+fn may_write_catalog(rights: &Rights) -> bool {
+    [Resource::Node, Resource::Service].into_iter().all(|resource| rights.allows_all(resource, "", Access::Write))
 }
