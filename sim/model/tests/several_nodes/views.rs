@@ -269,6 +269,7 @@ pub async fn views_change_their_server(t: &Testbed) -> Checked {
         }
         t.sleep(8.0).await;
     }
+    has_metric(&agent, "quorate_view_snapshots_total", 1.0).await?;
     // The view has the rows, but cannot know that they are the newest.
     has_metric(&agent, "quorate_views", 1.0).await?;
     t.cut(&["a1"], &THREE);

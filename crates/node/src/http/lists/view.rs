@@ -339,6 +339,11 @@ impl Poller {
                 return Err(PollError::Overloaded);
             }
         }
+        if response.new_subscription.is_some() {
+            // The members join again with the next poll, and the server can then continue from their rows.
+            let room = limits::VIEW_CLASSES.saturating_sub(self.classes.len());
+            self.classes.extend(old.into_iter().take(room));
+        }
         self.view.rows.store(self.classes.values().map(Rows::count).max().unwrap_or(0), Relaxed);
         Ok(())
     }
