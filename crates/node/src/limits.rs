@@ -353,9 +353,17 @@ pub(crate) const ZOOKEEPER_LONG_LIST: usize = 2_000;
 /// The identities of a connection, and the bytes of a user with a password. Each entry carries the identities.
 pub(crate) const ZOOKEEPER_IDENTITIES: usize = 16;
 pub(crate) const ZOOKEEPER_SECRET: usize = KIB;
+/// The limit of RFC 2831.
+pub(crate) const ZOOKEEPER_SASL_RESPONSE: usize = 4 * KIB;
 /// How long a server that stops goes on with the requests that it has.
 pub(crate) const ZOOKEEPER_STOP: Duration = Duration::from_secs(1);
 /// Children in an answer of the HTTP API, and nodes in a part of an import.
 pub const ZOOKEEPER_LISTED_NODES: usize = 1_000;
 /// Largest body of such a part. A client agent can forward it.
 pub(crate) const ZOOKEEPER_IMPORT_REQUEST: usize = CARRIED_BODY;
+
+/// After this many wrong passwords for a user, an address may try one in each interval.
+pub(crate) const LOGIN_BURST: u32 = 10;
+pub(crate) const LOGIN_INTERVAL: Duration = Duration::from_secs(1);
+/// The pairs of address and user whose logins a port remembers.
+pub(crate) const LOGIN_CLIENTS: usize = 16_384;

@@ -374,6 +374,7 @@ static TABLE: &[Key] = &[
     key("ports.sidecar_max_port", Number, Used),
     key("ports.sidecar_min_port", Number, Used),
     key("ports.zookeeper", Number, Used),
+    key("ports.zookeeper_tls", Number, Used),
     key("primary_datacenter", Text, Used),
     key("primary_gateways", Texts, Idle(NO_ENVOY)),
     key("primary_gateways_interval", Duration, Idle(NO_ENVOY)),
@@ -519,4 +520,5 @@ static TABLE: &[Key] = &[
     key("zookeeper.reads", Text, Used),
     key("zookeeper.reap_interval", Duration, Used),
     key("zookeeper.tls", Bool, Used),
+    key("zookeeper.users", Any, Used),
 ];

@@ -70,6 +70,7 @@ impl Config {
             ("dns", self.dns_addrs()),
             ("etcd", self.etcd_addrs()),
             ("zookeeper", self.zookeeper_addrs()),
+            ("zookeeper_tls", self.zookeeper_tls_addrs()),
             ("server", at(bind, ports.server.filter(|_| self.server))),
             ("serf_lan", at(bind, ports.serf_lan)),
             ("serf_wan", at(self.wan.bind.unwrap_or(bind), ports.serf_wan.filter(|_| self.server && self.wan.open))),

@@ -372,6 +372,14 @@ impl Config {
         self.zookeeper.as_ref().map(|it| self.client_addrs(&it.addresses, &[], Some(it.port))).unwrap_or_default()
     }
 
+    /// The addresses for `ports.zookeeper_tls`. Empty if it is off, or the same as `ports.zookeeper`.
+    #[doc(hidden)]
+    pub fn zookeeper_tls_addrs(&self) -> Vec<SocketAddr> {
+        let Some(zookeeper) = &self.zookeeper else { return Vec::new() };
+        let port = zookeeper.tls_port.filter(|port| *port == 0 || *port != zookeeper.port);
+        self.client_addrs(&zookeeper.addresses, &[], port)
+    }
+
     fn client_addrs(&self, own: &[IpAddr], sockets: &[PathBuf], port: Option<u16>) -> Vec<SocketAddr> {
         let addrs = if own.is_empty() && sockets.is_empty() { &self.client_addr } else { own };
         port.map(|port| addrs.iter().map(|addr| SocketAddr::new(*addr, port)).collect()).unwrap_or_default()
@@ -411,6 +419,7 @@ impl Config {
             "check_output_max_size",
             "check_update_interval",
             "discard_check_output",
+            "zookeeper.users",
         ];
         live.contains(&key)
             || key.starts_with("dns_config.")

@@ -63,7 +63,7 @@ use merge::Merged;
 pub use mesh::Mesh;
 use raw::{Format, Layer};
 pub use rules::log_level;
-pub use zookeeper::ZooKeeper;
+pub use zookeeper::{ZooKeeper, ZooKeeperUser};
 pub use {listeners::Sockets, telemetry::LogTargets, telemetry::Telemetry, wan::Replication};
 
 /// The flags of the command line.

@@ -72,6 +72,9 @@ impl Combiner {
         let blocks: Option<Vec<_>> = elements().map(Node::entries).collect();
         match (key.kind, blocks) {
             (Kind::Any, _) if key.fate != Fate::Used => Ok(Node::combine(nodes)),
+            (Kind::Any, _) if key.path == super::zookeeper::USERS => {
+                elements().map(|node| self.field(path, &[node], Scope::Fields)).collect()
+            }
             (Kind::Section, Some(blocks)) => self.object(path, &blocks, Scope::Section),
             (Kind::Any, Some(blocks)) => self.object(path, &blocks, Scope::Fields),
             (Kind::Labels | Kind::Durations, Some(blocks)) => self.object(path, &blocks, Scope::Map),

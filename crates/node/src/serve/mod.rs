@@ -14,6 +14,7 @@ pub(crate) mod dial;
 mod http2;
 mod implicit_token;
 pub(crate) mod list_timeout;
+mod logins;
 mod patience;
 mod port;
 mod rejections;
@@ -29,6 +30,7 @@ use async_trait::async_trait;
 
 pub(crate) use self::connection::{Acceptor, Answers, Client, Tls, serve_connection};
 pub(crate) use self::implicit_token::{CertificateTokens, ImplicitToken};
+pub(crate) use self::logins::Logins;
 pub(crate) use self::port::{Accepted, Capacity, Port, Ports, listen};
 use crate::config::Config;
 use crate::error::Result;

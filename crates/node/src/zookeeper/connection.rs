@@ -12,6 +12,7 @@ use tokio::sync::{mpsc, watch};
 use super::metrics::Closed;
 use super::pipeline::{Output, Pipeline, Queued};
 use super::requests::Request;
+use super::transport::Transport;
 use super::wire::{Frames, Hello, Malformed, Reader, Writer};
 use super::{Service, words};
 use crate::budget::{self, Account, Permit, Resource};
@@ -28,10 +29,10 @@ use crate::world::{BoxStream, Instant};
 /// The length of a session's password.
 const PASSWORD: usize = 16;
 
-pub(super) async fn serve(service: Opaque<Service>, accepted: Accepted) {
+pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accepted: Accepted) {
     let Accepted { stream, client, mut stopping, seat: _seat } = accepted;
     let (_open, address) = (service.counters.open_connection(), client.to_canonical());
-    let running = run(&service, stream, address, stopping.clone());
+    let running = run(&service, transport, stream, address, stopping.clone());
     let stopped = async {
         let _ = stopping.wait_for(|stopping| *stopping).await;
         service.world.sleep(limits::ZOOKEEPER_STOP).await;
@@ -46,12 +47,15 @@ pub(super) async fn serve(service: Opaque<Service>, accepted: Accepted) {
 
 async fn run(
     service: &Service,
+    transport: Transport,
     stream: BoxStream,
     address: IpAddr,
     stopping: watch::Receiver<bool>,
 ) -> Result<(), Closed> {
     let (world, mut frames) = (&service.world, Frames::default());
-    let (mut stream, names) = secure(service, stream).await?;
+    let (stream, is_tls) =
+        world.timeout(limits::HEAD_TIMEOUT, transport.detect(stream)).await.ok_or(Closed::Silent)??;
+    let (mut stream, names) = if is_tls { secure(service, stream).await? } else { (stream, None) };
     let first = world.timeout(limits::HEAD_TIMEOUT, first_frame(service, &mut stream, &mut frames)).await;
     let Some((zxid, hello)) = first.ok_or(Closed::Silent)?? else { return Ok(()) };
     // The client should try the next server at once.

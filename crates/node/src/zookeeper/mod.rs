@@ -10,9 +10,12 @@ mod metrics;
 mod pipeline;
 mod replies;
 mod requests;
+mod sasl;
+mod transport;
 pub mod wire;
 mod words;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -21,12 +24,13 @@ use async_trait::async_trait;
 use tokio::sync::Semaphore;
 
 use self::metrics::Counters;
-use crate::config::{Config, ZooKeeper};
+use self::transport::Transport;
+use crate::config::{Config, ZooKeeper, ZooKeeperUser};
 use crate::context::{Backend, Context};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::serve::{self, Capacity, Port, Ports, Protocol, Reload, Tls, certificates};
+use crate::serve::{self, Capacity, Logins, Port, Ports, Protocol, Reload, Tls, certificates};
 use crate::store::Store;
 use crate::store::zookeeper::{self, ZooKeeperStore};
 use crate::world::{Task, World};
@@ -66,6 +70,8 @@ struct Service {
     sessions_per_client: u32,
     tls: Option<Tls>,
     certificate_tokens: serve::CertificateTokens,
+    users: ArcSwap<BTreeMap<String, ZooKeeperUser>>,
+    logins: Logins,
     long_lists: Arc<Semaphore>,
     counters: Counters,
 }
@@ -84,10 +90,11 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) ->
         return Ok(Some(Box::new(Server { listening: None, task: Background(world.spawn(reaping)) })));
     };
     let mut listeners = Vec::new();
-    for addr in config.zookeeper_addrs() {
-        listeners.push(serve::listen(world, addr, NAME).await?);
+    for (addr, transport) in Transport::of_addrs(config, &settings) {
+        let (addr, listener) = serve::listen(world, addr, NAME).await?;
+        listeners.push((addr, listener, transport));
     }
-    let addrs = Vec::from_iter(listeners.iter().map(|(addr, _)| *addr));
+    let addrs = Vec::from_iter(listeners.iter().map(|(addr, ..)| *addr));
     let acceptor = certificates::acceptor(&context, settings.tls.as_ref()).await?;
     let (nodes, serving) = ZooKeeperStore::new(store.clone(), workers);
     let service = Opaque::new(Service {
@@ -98,6 +105,8 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) ->
         sessions_per_client: config.limits.sessions_per_client.unwrap_or(limits::ZOOKEEPER_SESSIONS_PER_CLIENT),
         tls: acceptor.map(|acceptor| Tls { acceptor, patience: config.limits.https_handshake_timeout }),
         certificate_tokens: ArcSwap::from_pointee(settings.certificate_tokens.clone()),
+        users: ArcSwap::from_pointee(settings.users.clone()),
+        logins: Logins::new(world, NAME),
         long_lists: Arc::new(Semaphore::new(workers.max(1))),
         counters: Counters::default(),
         settings,
@@ -116,14 +125,15 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) ->
             files,
         },
     );
-    let is_open = !context.access.is_on() && !service.settings.tls.as_ref().is_some_and(|tls| tls.verify_incoming);
-    for (addr, listener) in listeners {
+    let verifies = service.settings.tls.as_ref().is_some_and(|tls| tls.verify_incoming);
+    for (addr, listener, transport) in listeners {
+        let is_open = !(context.access.is_on() || (verifies && transport == Transport::Tls));
         if is_open && !addr.ip().to_canonical().is_loopback() {
-            let cure = "set tls.zookeeper.verify_incoming, or acl.enabled";
+            let cure = "allow only TLS with tls.zookeeper.verify_incoming, or set acl.enabled";
             tracing::warn!(%addr, "whoever reaches ZooKeeper's port can change all nodes without an access list: {cure}");
         }
         let service = service.clone();
-        port.accept(listener, None, move |accepted| connection::serve(service.clone(), accepted));
+        port.accept(listener, None, move |accepted| connection::serve(service.clone(), transport, accepted));
     }
     let task = Background(world.spawn(async { _ = tokio::join!(reaping, serving) }));
     Ok(Some(Box::new(Server { listening: Some(Listening { addrs, service, port }), task })))
@@ -135,7 +145,7 @@ impl Protocol for Server {
         self.listening.as_ref().filter(|_| port == "zookeeper").map_or(&[], |listening| &listening.addrs)
     }
 
-    /// New connections get the new certificates, and all of them the new tokens.
+    /// New connections get the new certificates, and all of them the new tokens and users.
     async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
         let Some((Listening { service, .. }, settings)) = self.listening.as_ref().zip(config.zookeeper.as_ref()) else {
             return Ok(Box::new(|| Ok(())));
@@ -144,7 +154,10 @@ impl Protocol for Server {
         let renew =
             certificates::prepare_reload(&service.context, acceptor, settings.tls.as_ref(), "ports.zookeeper").await?;
         Ok(Box::new(move || {
-            renew().map(|()| service.certificate_tokens.store(settings.certificate_tokens.clone().into()))
+            renew()?;
+            service.certificate_tokens.store(settings.certificate_tokens.clone().into());
+            service.users.store(settings.users.clone().into());
+            Ok(())
         }))
     }
 

@@ -3,14 +3,13 @@
 //! Consecutive writes share an entry, and the reads that wait share a round. Nothing else writes to the connection. So
 //! events wait while a request is under way, and each reply follows the events up to its zxid.
 
-use std::collections::VecDeque;
+mod login;
+
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use tokio::io::{AsyncWrite, AsyncWriteExt, WriteHalf};
 use tokio::sync::{mpsc, watch};
 
@@ -18,20 +17,18 @@ use super::Service;
 use super::metrics::{Closed, Outstanding};
 use super::replies::{self, ReplyTo};
 use super::requests::{Body, Request};
+use super::sasl::Challenge;
 use super::wire::{Writer, opcode};
 use crate::budget::{self, Account, Permit, Resource};
+use crate::config::ZooKeeperUser;
 use crate::context::Audited;
 use crate::error::Error;
 use crate::limits;
-use crate::secret::Secret;
 use crate::serve::{ImplicitToken, list_timeout, yield_now};
 use crate::state::zookeeper::{self, Children, Code, Identity, Op, Stat};
 use crate::store::Caller;
 use crate::store::zookeeper::{Found, Lease, Read, Session};
 use crate::world::{BoxStream, Instant, World};
-
-/// With this user, the password of a digest is also a token.
-const TOKEN_USER: &str = "quorate";
 
 /// A request that waits for its turn.
 pub(super) struct Queued {
@@ -145,6 +142,9 @@ pub(super) struct Pipeline<'a> {
     account: watch::Sender<Account>,
     /// `None` once the client has sent a token.
     implicit_token: Option<ImplicitToken>,
+    /// Those that the client has logged in as, as they were then.
+    users: BTreeMap<String, ZooKeeperUser>,
+    challenge: Option<Challenge>,
     is_over: bool,
 }
 
@@ -168,6 +168,8 @@ impl<'a> Pipeline<'a> {
             budget,
             account,
             implicit_token: Some(implicit_token),
+            users: BTreeMap::new(),
+            challenge: None,
             is_over: false,
         }
     }
@@ -183,9 +185,10 @@ impl<'a> Pipeline<'a> {
             {
                 self.queue.extend(piece);
             }
+            self.check_users()?;
             self.refresh_token().await?;
             let next = self.queue.front().map(|queued| &queued.request.body);
-            if !matches!(next, None | Some(Body::Auth { .. } | Body::ResumeWatches(_))) {
+            if !matches!(next, None | Some(Body::Auth { .. } | Body::Sasl(_) | Body::ResumeWatches(_))) {
                 self.session.settle_watches()?;
             }
             match next {
@@ -346,8 +349,13 @@ impl<'a> Pipeline<'a> {
                 self.reply(&to, Ok(()))
             }
             Body::Auth { scheme, secret } => {
-                let status = Box::pin(self.authenticate(&scheme, &secret)).await?;
-                self.reply(&to, status)
+                let is_accepted = Box::pin(self.authenticate(&scheme, &secret)).await?;
+                self.reply(&to, if is_accepted { Ok(()) } else { Err(Code::AuthFailed) })
+            }
+            Body::Sasl(message) => {
+                let next = Box::pin(self.sasl(&message)).await?;
+                to.sasl(&mut self.output.frames, self.promised, next.as_deref());
+                next.map(drop).ok_or(Code::AuthFailed)
             }
             Body::Ping => self.reply(&to, Ok(())),
             Body::Refused(code) => self.reply(&to, Err(code)),
@@ -355,6 +363,10 @@ impl<'a> Pipeline<'a> {
         };
         self.is_over = status == Err(Code::AuthFailed);
         self.end(begun, status);
+        if self.is_over {
+            // The connection ends before a renewal can be refused.
+            Box::pin(self.output.lease.authorize_or_condemn()).await?;
+        }
         Ok(())
     }
 
@@ -409,40 +421,6 @@ impl<'a> Pipeline<'a> {
             }
         }
         self.output.frames.0.extend(tail.0);
-        Ok(Ok(()))
-    }
-
-    /// Adds an identity. Any password is accepted, but no unknown token.
-    async fn authenticate(&mut self, scheme: &str, secret: &[u8]) -> Result<Result<(), Code>, Closed> {
-        match scheme {
-            Identity::DIGEST if secret.len() <= limits::ZOOKEEPER_SECRET => {}
-            // The connection has these already.
-            Identity::IP => return Ok(Ok(())),
-            Identity::X509 if self.service.tls.is_some() => return Ok(Ok(())),
-            _ => return Ok(Err(Code::AuthFailed)),
-        }
-        let text = String::from_utf8_lossy(secret);
-        let (user, password) = text.split_once(':').unwrap_or((&text, ""));
-        let id = format!("{user}:{}", STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, text.as_bytes())));
-        let identity = Identity { scheme: Identity::DIGEST.into(), id };
-        if user == TOKEN_USER {
-            let caller = self.service.context.caller(Secret(password.into()), self.session.client.caller.address());
-            if !self.session.knows_token(&caller).await? {
-                // The connection ends before a renewal can be refused.
-                self.output.lease.authorize_or_condemn().await?;
-                return Ok(Err(Code::AuthFailed));
-            }
-            self.set_caller(caller);
-            self.implicit_token = None;
-        }
-        let identities = &mut self.session.client.credentials.identities;
-        if !identities.contains(&identity) {
-            if identities.len() == limits::ZOOKEEPER_IDENTITIES {
-                return Ok(Err(Code::AuthFailed));
-            }
-            identities.push(identity);
-            self.session.retry_watches()?;
-        }
         Ok(Ok(()))
     }
 }

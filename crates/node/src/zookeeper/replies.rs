@@ -33,6 +33,12 @@ impl ReplyTo {
         out.frame(|out| _ = out.int(self.xid).unsigned(zxid).int(status.map_or_else(|code| code as i32, |()| 0)));
     }
 
+    /// Even a refusal has a body. Without one, Java's client would take it for a broken connection, and try again for ever.
+    pub fn sasl(&self, out: &mut Writer, zxid: u64, message: Option<&str>) {
+        let error = message.map_or(Code::AuthFailed as i32, |_| 0);
+        out.frame(|out| _ = out.int(self.xid).unsigned(zxid).int(error).data(message.map(str::as_bytes)));
+    }
+
     pub fn written(&self, out: &mut Writer, Written { zxid, result }: &Written) {
         match (self.opcode, result) {
             (MULTI, Ok(results)) => self.with(out, *zxid, |out| {

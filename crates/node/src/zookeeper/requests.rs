@@ -22,6 +22,7 @@ pub(super) enum Body {
     Sync(String),
     Ping,
     Auth { scheme: String, secret: Vec<u8> },
+    Sasl(Vec<u8>),
     WhoAmI,
     ResumeWatches(Box<Resumed>),
     AddWatch(String, Watches),
@@ -63,7 +64,7 @@ impl Request {
                 _ => Body::Refused(Code::BadArguments),
             },
             RECONFIG => Body::Refused(Code::ReconfigDisabled),
-            SASL => Body::Refused(Code::AuthFailed),
+            SASL => Body::Sasl(fields.buffer()?.unwrap_or_default().into()),
             _ => match (operation(opcode, fields)?, read(opcode, fields)?) {
                 (Some(op), _) => Body::Write(zookeeper::Request::Ops(vec![op])),
                 (_, Some(read)) => Body::Reads(vec![read]),
@@ -90,6 +91,7 @@ impl Request {
             MULTI_READ => "multiRead",
             ADD_WATCH => "addWatch",
             AUTH => "auth",
+            SASL if matches!(&self.body, Body::Sasl(message) if !message.is_empty()) => "sasl",
             _ => return None,
         };
         let paths = || match &self.body {

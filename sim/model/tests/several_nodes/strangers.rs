@@ -219,7 +219,7 @@ async fn send_opcodes(audit: &mut Audit<'_>) -> Checked {
         audit.note(&format!("the opcode {code}"), is_understood).await?;
     }
     // It ends the connection.
-    audit.note("SASL", session.call(opcode::SASL, |out| out).await.is_some()).await?;
+    audit.note("SASL", session.call(opcode::SASL, |out| out.bytes("wrong")).await.is_some()).await?;
     let guess = Hello { password: vec![1; 16], ..session.hello };
     audit.note("a wrong password", Session::open(audit.testbed, "s1", Some(&guess)).await?.hello.session == 0).await
 }

@@ -77,7 +77,8 @@ impl Session {
                 let zxid = store.here(|state| self.reader(state).map(|reader| reader.namespace.zxid()))?;
                 return Ok(failures.into_iter().map(|failure| Written { zxid, result: Err(failure) }).collect());
             }
-            let credentials = Credentials { is_superuser: rights.is_superuser(), ..credentials.clone() };
+            let is_superuser = credentials.is_superuser || rights.is_superuser();
+            let credentials = Credentials { is_superuser, ..credentials.clone() };
             let batch =
                 Batch { timer: self.row.timer(), time: store.world().clock.wall().0, credentials, requests: permitted };
             let origin = GuardedOrigin::new(None, rights.accessor, access.may_be_on().then_some(index));

@@ -20,7 +20,7 @@ pub enum Permission {
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Identity {
-    /// `world`, `ip`, `digest` or `x509`. In a request also `auth`, for the identities of its sender.
+    /// `world`, `ip`, `digest`, `sasl` or `x509`. In a request also `auth`, for the identities of its sender.
     pub scheme: String,
     pub id: String,
 }
@@ -73,7 +73,7 @@ impl From<List> for Vec<Grant> {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Credentials {
     pub address: Option<IpAddr>,
-    /// Its digests and its certificate.
+    /// Its digests, its users of SASL and its certificate.
     pub identities: Vec<Identity>,
     /// Access lists do not apply to it.
     pub is_superuser: bool,
@@ -90,6 +90,7 @@ impl Grant {
 impl Identity {
     pub const DIGEST: &str = "digest";
     pub const X509: &str = "x509";
+    pub const SASL: &str = "sasl";
     pub const IP: &str = "ip";
 
     fn is_valid(&self) -> bool {
@@ -98,6 +99,7 @@ impl Identity {
             Self::IP => self.network().is_some(),
             Self::DIGEST => self.id.split_once(':').is_some_and(|(_, hash)| !hash.is_empty() && !hash.contains(':')),
             Self::X509 => self.id.contains('='),
+            Self::SASL => !self.id.is_empty(),
             _ => false,
         }
     }

@@ -295,7 +295,7 @@ fn access_lists_apply_to_addresses_and_identities() {
     let sent = Acl::from(vec![grant(Permission::Create, "auth", ""), grant(Permission::Write, "ip", "10.1.0.9/16")]);
     assert_eq!((sent.resolve(&near, 999), sent.resolve(&user, 30)), (None, None));
     for invalid in [
-        grant(Permission::Read, "sasl", "u"),
+        grant(Permission::Read, "sasl", ""),
         grant(Permission::Read, "ip", "x"),
         grant(Permission::Read, "digest", "u"),
     ] {

@@ -1,0 +1,44 @@
+//! Which connections have TLS: those of its own port, or on a shared port those that begin with its handshake.
+
+use std::io::{self, Cursor};
+use std::net::SocketAddr;
+
+use tokio::io::AsyncReadExt;
+
+use crate::config::{Config, ZooKeeper};
+use crate::world::BoxStream;
+
+/// The first byte of TLS. A frame begins with a zero, and a four-letter word with a letter.
+const TLS_HANDSHAKE: u8 = 22;
+
+/// What a listener accepts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Transport {
+    Plain,
+    Tls,
+    Both,
+}
+
+impl Transport {
+    /// All addresses to listen on.
+    pub fn of_addrs(config: &Config, settings: &ZooKeeper) -> Vec<(SocketAddr, Transport)> {
+        let separate = config.zookeeper_tls_addrs();
+        let main = match settings.tls_port {
+            None if settings.tls.is_some() => Transport::Tls,
+            Some(_) if separate.is_empty() => Transport::Both,
+            _ => Transport::Plain,
+        };
+        let separate = separate.into_iter().map(|addr| (addr, Transport::Tls));
+        config.zookeeper_addrs().into_iter().map(|addr| (addr, main)).chain(separate).collect()
+    }
+
+    /// The unread stream, and whether it has TLS.
+    pub async fn detect(self, mut stream: BoxStream) -> io::Result<(BoxStream, bool)> {
+        if self != Transport::Both {
+            return Ok((stream, self == Transport::Tls));
+        }
+        let first = stream.read_u8().await?;
+        let (input, output) = tokio::io::split(stream);
+        Ok((Box::new(tokio::io::join(Cursor::new([first]).chain(input), output)), first == TLS_HANDSHAKE))
+    }
+}
