@@ -136,6 +136,11 @@ pub const REQUEST_MEMORY: Duration = Duration::from_secs(10 * 60);
 pub(crate) const MAX_RULES: usize = 10_000;
 /// Removed rules below a rule, whose keys have their versions from a later revision on than the others.
 pub(crate) const MAX_VERSION_GAPS: usize = 16;
+/// File patterns of one rule. A write under the rule tries each.
+pub(crate) const MAX_FILE_RULES: usize = 64;
+/// The logged changes of one rule, and of all. The oldest one makes room.
+pub(crate) const CHANGES_PER_RULE: usize = 100;
+pub(crate) const MAX_RULE_CHANGES: usize = 100_000;
 /// Versions of one key.
 pub(crate) const MAX_VERSIONS: u32 = 10_000;
 /// Versions that the change of a rule makes or drops. It is one entry, and the servers apply no other meanwhile.

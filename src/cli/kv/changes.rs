@@ -8,7 +8,7 @@ use quorate_api::text;
 use similar::{ChangeTag, TextDiff};
 
 use super::printable;
-use crate::api::folder::{Content, Entry, Push, Rule, Set};
+use crate::api::folder::{Content, Entry, ExtendedRule, Push, Set, applying};
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
 use crate::client::lock::{LOCK_FLAGS, SEMAPHORE_FLAGS};
@@ -178,18 +178,17 @@ fn lines(out: &mut dyn Write, old: &[u8], new: &[u8]) -> io::Result<()> {
 }
 
 /// Knows which keys are secret, also those that do not exist yet.
-pub struct Secrets(Vec<Rule>);
+pub struct Secrets(Vec<ExtendedRule>);
 
 impl Secrets {
     pub async fn read(http: &Http, content: &Content, options: &ReadOptions) -> anyhow::Result<Secrets> {
-        let mut rules = http.folder_rules(options).await?.data;
+        let mut rules = http.folder_extended_rules(options).await?.data;
         // The list can lack the rule of a folder above, which the token may not read.
-        rules.extend(content.rule.clone());
+        rules.extend(content.rule.clone().map(ExtendedRule::from));
         Ok(Secrets(rules))
     }
 
     fn covers(&self, key: &str) -> bool {
-        let rules = self.0.iter().filter(|rule| key.starts_with(&rule.prefix));
-        rules.max_by_key(|rule| rule.prefix.len()).is_some_and(|rule| rule.secret)
+        applying(&self.0, key).iter().any(|rule| rule.secret)
     }
 }

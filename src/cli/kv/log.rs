@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::changes::{Changes, Detail, Secrets, values};
 use super::printable;
-use crate::api::folder::LogEntry;
+use crate::api::folder::{ExtendedLogEntry, LogEntry, RuleChange};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::folder::Selection;
@@ -14,7 +14,7 @@ use crate::client::http::Http;
 
 /// Lists who has changed the keys with a prefix, when and why
 ///
-/// Only keys under a rule with versions have a log: see `kv rule set`.
+/// Only keys under a rule with versions have a log: see `kv rule set`. Changes of rules are always logged.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv log app/\n  \
@@ -47,13 +47,14 @@ pub async fn run(cx: &mut Context, log: Log) -> anyhow::Result<ExitCode> {
     let (mut left, mut before) = (log.limit, log.before);
     // The server bounds a page.
     while left > 0 {
-        let entries = client.folder_log(prefix, left, before, &options).await?.data;
+        let entries = client.folder_extended_log(prefix, left, before, &options).await?.data;
         let Some(last) = entries.last() else { break };
-        before = Some(last.revision);
+        before = Some(last.entry.revision);
         left = left.saturating_sub(entries.len() as u64);
-        for entry in &entries {
+        for ExtendedLogEntry { entry, rule, .. } in &entries {
             head(cx, entry)?;
-            if !(log.patch && patch(cx, &client, &log, entry.revision).await?) {
+            rule.iter().try_for_each(|change| rule_change(cx, change))?;
+            if !(log.patch && rule.is_none() && patch(cx, &client, &log, entry.revision).await?) {
                 keys(cx, entry)?;
             }
             writeln!(cx.out)?;
@@ -69,6 +70,15 @@ fn head(cx: &mut Context, entry: &LogEntry) -> std::io::Result<()> {
     let author = super::author(&entry.author, &entry.accessor);
     writeln!(cx.out, "{}", format!("revision {}  {}  {author}", entry.revision, printable(&entry.time)).trim_end())?;
     entry.message.lines().try_for_each(|line| writeln!(cx.out, "    {}", printable(line)))
+}
+
+fn rule_change(cx: &mut Context, RuleChange { prefix, before, after, .. }: &RuleChange) -> std::io::Result<()> {
+    let line = match (before.join(" "), after.join(" ")) {
+        (before, after) if before.is_empty() => format!("created the rule of {prefix:?}: {after}"),
+        (before, after) if after.is_empty() => format!("deleted the rule of {prefix:?}: {before}"),
+        (before, after) => format!("changed the rule of {prefix:?}: {before} -> {after}"),
+    };
+    writeln!(cx.out, "{}", printable(&line))
 }
 
 fn keys(cx: &mut Context, entry: &LogEntry) -> std::io::Result<()> {

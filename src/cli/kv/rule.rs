@@ -2,11 +2,11 @@
 
 use std::process::ExitCode;
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use clap::{Args, Subcommand};
 
 use super::printable;
-use crate::api::folder::{FORMATS, Rule};
+use crate::api::folder::{ExtendedRule, FORMATS, FileRule, Rule, applying};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::table;
@@ -25,8 +25,9 @@ pub enum Rules {
     List(List),
     /// Creates or replaces the rule of a prefix
     ///
-    /// A key follows only the rule with the longest prefix. A rule is replaced as a whole, so repeat the flags that
-    /// should stay. Only -versions stays by itself, because a lower number deletes versions.
+    /// A key follows the rule with the longest prefix, and each rule above it that has -inherit. A rule is replaced as a
+    /// whole, so repeat the flags that should stay. Only -versions stays by itself, because a lower number deletes
+    /// versions.
     Set(Set),
 }
 
@@ -53,7 +54,9 @@ pub struct List {
 #[command(after_help = "Examples:\n  \
     quorate kv rule set -versions=50 -format=auto app/\n  \
     quorate kv rule set -format=json -schema=@limits.schema.json app/limits/\n  \
-    quorate kv rule set -secret -review app/passwords/")]
+    quorate kv rule set -format=auto -file='*.csv,encoding=gbk' -file='templates/,format=none' game/\n  \
+    quorate kv rule set -review -publisher=release -inherit prod/\n  \
+    quorate kv rule set -secret -inherit app/passwords/")]
 pub struct Set {
     #[arg(long, value_name = "NUMBER", help = format!(
         "The versions to keep of each key [default: as in the rule that applies now, or else {DEFAULT_VERSIONS}]"
@@ -71,6 +74,16 @@ pub struct Set {
     /// Accept changes only as drafts, which another token must publish
     #[arg(long)]
     review: bool,
+    /// Only a token with this role may publish a draft
+    #[arg(long, value_name = "ROLE", requires = "review", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    publisher: Option<String>,
+    /// Also hold below rules with longer prefixes, which can then only add to this rule
+    #[arg(long)]
+    inherit: bool,
+    /// Settings for some files, as PATTERN[,format=NAME][,encoding=NAME][,schema=@FILE]; can be repeated, and the first
+    /// match applies
+    #[arg(long, value_name = "SETTINGS")]
+    file: Vec<String>,
     /// The prefix of the keys
     prefix: String,
     #[command(flatten)]
@@ -96,17 +109,23 @@ async fn delete(cx: &mut Context, delete: Delete) -> anyhow::Result<()> {
 }
 
 async fn list(cx: &mut Context, list: List) -> anyhow::Result<()> {
-    let rules = list.http.client(cx).await?.folder_rules(&list.http.read_options()).await?.data;
+    let rules = list.http.client(cx).await?.folder_extended_rules(&list.http.read_options()).await?.data;
     if list.json {
         return Ok(writeln!(cx.out, "{}", serde_json::to_string_pretty(&rules)?)?);
     }
-    let mut rows = vec![["Prefix", "Versions", "Format", "Schema", "Secret", "Review"].map(String::from).to_vec()];
+    let mut rows = vec![
+        ["Prefix", "Versions", "Format", "Schema", "Secret", "Review", "Inherit", "Publisher", "Files"]
+            .map(String::from)
+            .to_vec(),
+    ];
     for rule in &rules {
         let yes = |set: bool| if set { "yes" } else { "-" };
         let (prefix, versions) = (if rule.prefix.is_empty() { "/" } else { &rule.prefix }, rule.versions.to_string());
         let format = if rule.format.is_empty() { "-" } else { &rule.format };
         let cells = [prefix, &versions, format, yes(!rule.schema.is_empty()), yes(rule.secret), yes(rule.review)];
-        rows.push(cells.map(printable).to_vec());
+        let files = Vec::from_iter(rule.files.iter().map(|file| file.pattern.as_str())).join(",");
+        let more = [yes(rule.inherit), &rule.publisher, &files].map(|cell| if cell.is_empty() { "-" } else { cell });
+        rows.push(cells.into_iter().chain(more).map(printable).collect());
     }
     Ok(write!(cx.out, "{}", table::columns(&rows))?)
 }
@@ -122,28 +141,81 @@ async fn set(cx: &mut Context, set: Set) -> anyhow::Result<()> {
     let Set { format, secret, review, .. } = set;
     let prefix = super::key(&set.prefix).to_owned();
     let client = set.http.client(cx).await?;
-    let rules = client.folder_rules(&set.http.read_options()).await?.data;
+    let rules = client.folder_extended_rules(&set.http.read_options()).await?.data;
     let before = rules.iter().filter(|old| prefix.starts_with(&old.prefix)).max_by_key(|old| old.prefix.len());
     let versions = set.versions.or(before.map(|old| old.versions)).unwrap_or(DEFAULT_VERSIONS);
-    let rule = Rule { prefix, versions, format: format.unwrap_or_default(), schema, secret, review };
-    client.folder_set_rule(&rule).await?;
-    if let Some(old) = before {
-        if versions == 0 && set.versions.is_none() {
-            writeln!(cx.err, "Warning: no versions are kept, as in the rule of {:?}: set -versions", old.prefix)?;
-        }
-        let dropped = [
-            ("-format", !old.format.is_empty() && rule.format.is_empty()),
-            ("-schema", !old.schema.is_empty() && rule.schema.is_empty()),
-            ("-secret", old.secret && !secret),
-            ("-review", old.review && !review),
-        ];
-        for (flag, _) in dropped.iter().filter(|it| it.1) {
-            writeln!(
-                cx.err,
-                "Warning: these keys had {flag} from the rule of {:?}: repeat the flag to keep it",
-                old.prefix
-            )?;
-        }
+    let mut rule =
+        ExtendedRule::from(Rule { prefix, versions, format: format.unwrap_or_default(), schema, secret, review });
+    rule.inherit = set.inherit;
+    rule.publisher = set.publisher.unwrap_or_default();
+    for settings in &set.file {
+        rule.files.push(file_rule(cx, settings).await?);
+    }
+    client.folder_set_extended_rule(&rule).await?;
+    if let Some(old) = before.filter(|_| versions == 0 && set.versions.is_none()) {
+        writeln!(cx.err, "Warning: no versions are kept, as in the rule of {:?}: set -versions", old.prefix)?;
+    }
+    for warning in warnings(&rules, before, &rule) {
+        writeln!(cx.err, "Warning: {warning}")?;
     }
     Ok(writeln!(cx.out, "Success! Set the rule of: {}", rule.prefix)?)
+}
+
+/// Reads the value of `-file`. The schema comes last, because its text can have commas.
+async fn file_rule(cx: &mut Context, text: &str) -> anyhow::Result<FileRule> {
+    let mut file = FileRule::default();
+    let mut settings = text;
+    if let Some((before, schema)) = text.split_once(",schema=") {
+        settings = before;
+        file.schema = cx.document(schema).await?;
+        ensure!(!file.schema.trim().is_empty(), "-file: the schema is empty: give a JSON Schema, or leave it out");
+    }
+    let mut settings = settings.split(',');
+    file.pattern = settings.next().unwrap_or_default().into();
+    for setting in settings {
+        match setting.split_once('=') {
+            Some(("format", format)) => file.format = format.into(),
+            Some(("encoding", encoding)) => file.encoding = encoding.into(),
+            _ => bail!("-file: expected format=, encoding= or schema= after the pattern, found {setting:?}"),
+        }
+    }
+    Ok(file)
+}
+
+/// The flags of a rule that protect its keys.
+fn protections(rule: &ExtendedRule) -> impl Iterator<Item = &'static str> {
+    let flags = [
+        ("-format", !rule.format.is_empty()),
+        ("-schema", !rule.schema.is_empty()),
+        ("-file", !rule.files.is_empty()),
+        ("-secret", rule.secret),
+        ("-review", rule.review),
+        ("-publisher", !rule.publisher.is_empty()),
+    ];
+    flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag))
+}
+
+/// What the keys of a new rule lose of the rule that they had `before`, and which inner rules escape it.
+fn warnings(old_rules: &[ExtendedRule], before: Option<&ExtendedRule>, rule: &ExtendedRule) -> Vec<String> {
+    let rules = Vec::from_iter(old_rules.iter().filter(|old| old.prefix != rule.prefix).chain([rule]).cloned());
+    let missing = |outer: &ExtendedRule, prefix: &str| {
+        let held = Vec::from_iter(applying(&rules, prefix).into_iter().flat_map(protections));
+        Vec::from_iter(protections(outer).filter(|flag| !held.contains(flag)))
+    };
+    let mut warnings = Vec::new();
+    if let Some(old) = before {
+        let inherit = (old.prefix == rule.prefix && old.inherit && !rule.inherit).then_some("-inherit");
+        for flag in missing(old, &rule.prefix).into_iter().chain(inherit) {
+            warnings
+                .push(format!("these keys had {flag} from the rule of {:?}: repeat the flag to keep it", old.prefix));
+        }
+    }
+    for ExtendedRule { prefix, .. } in rules.iter().filter(|inner| inner.prefix.starts_with(&rule.prefix)) {
+        let flags = missing(rule, prefix).join(", ");
+        if !flags.is_empty() {
+            warnings
+                .push(format!("{prefix:?} has a rule of its own, and so escapes {flags}: add -inherit to cover it"));
+        }
+    }
+    warnings
 }

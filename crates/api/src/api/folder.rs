@@ -32,6 +32,63 @@ pub struct Rule {
     pub review: bool,
 }
 
+/// A [`Rule`] with all its settings: the body of `PUT /v1/folder/rule/:prefix`, and an element of
+/// `GET /v1/folder/rules?extended`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct ExtendedRule {
+    pub prefix: String,
+    pub versions: u32,
+    pub format: String,
+    pub schema: String,
+    pub secret: bool,
+    pub review: bool,
+    /// Whether the rule also holds below rules with longer prefixes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub inherit: bool,
+    /// The name of the role that a token needs to publish a draft, or empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub publisher: String,
+    /// The first one that matches applies.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<FileRule>,
+}
+
+impl From<Rule> for ExtendedRule {
+    fn from(Rule { prefix, versions, format, schema, secret, review }: Rule) -> ExtendedRule {
+        ExtendedRule { prefix, versions, format, schema, secret, review, ..ExtendedRule::default() }
+    }
+}
+
+impl ExtendedRule {
+    /// The settings for a key under this rule, by its full name.
+    pub fn file(&self, key: &str) -> Option<&FileRule> {
+        let path = key.strip_prefix(&self.prefix[..self.prefix.rfind('/').map_or(0, |slash| slash + 1)])?;
+        self.files.iter().find(|file| super::glob::matches(&file.pattern, path.as_bytes()))
+    }
+}
+
+/// The rules that hold for a key: the one with the longest prefix, and then the inherited ones from the inside out.
+pub fn applying<'a>(rules: &'a [ExtendedRule], key: &str) -> Vec<&'a ExtendedRule> {
+    let mut enclosing = Vec::from_iter(rules.iter().filter(|rule| key.starts_with(&rule.prefix)));
+    enclosing.sort_by_key(|rule| std::cmp::Reverse(rule.prefix.len()));
+    let longest = enclosing.first().map(|rule| rule.prefix.len());
+    enclosing.retain(|rule| rule.inherit || Some(rule.prefix.len()) == longest);
+    enclosing
+}
+
+/// The settings of a rule for the files that match a [pattern](super::glob::matches). An empty one is as in the rule.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct FileRule {
+    pub pattern: String,
+    pub format: String,
+    pub encoding: String,
+    pub schema: String,
+}
+
 /// The answer of `GET /v1/folder/content/:prefix`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
@@ -113,6 +170,28 @@ pub struct LogEntry {
     pub accessor: String,
     pub message: String,
     pub keys: Vec<LogKey>,
+}
+
+/// An element of `GET /v1/folder/log/:prefix?rules`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct ExtendedLogEntry {
+    #[serde(flatten)]
+    pub entry: LogEntry,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rule: Option<RuleChange>,
+}
+
+/// What a revision has done to a rule.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct RuleChange {
+    pub prefix: String,
+    /// The settings, such as `versions=50` and `review`, with digests for schemas and file patterns. Empty for no rule.
+    pub before: Vec<String>,
+    pub after: Vec<String>,
 }
 
 /// A key that a revision has changed.

@@ -21,6 +21,7 @@ pub mod etcd;
 pub mod event;
 pub mod exec;
 pub mod folder;
+pub mod glob;
 pub mod host;
 pub mod intention;
 pub mod json;

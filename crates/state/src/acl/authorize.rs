@@ -177,7 +177,9 @@ fn on_folder(state: &State, rights: &Demands<'_>, change: &FolderChange) -> Resu
         }
     };
     match change {
-        FolderChange::SetRule { prefix, .. } | FolderChange::Erase { prefix, recurse: true, .. } => {
+        FolderChange::SetRule { prefix, .. }
+        | FolderChange::SetExtendedRule { prefix, .. }
+        | FolderChange::Erase { prefix, recurse: true, .. } => {
             rights.demand(Resource::Operator, "", Write)?;
             rights.demand_all(Resource::Key, prefix.as_bytes(), Write)
         }
@@ -193,7 +195,7 @@ fn on_folder(state: &State, rights: &Demands<'_>, change: &FolderChange) -> Resu
             edits.iter().try_for_each(on_edit)?;
             // A filter can select every host, and so would replace the review.
             let (rules, folder) = (state.rules(), prefix.as_bytes());
-            let mut rules = rules.of(folder).into_iter().chain(rules.under(folder));
+            let mut rules = rules.applying(folder).map(|it| (it.prefix, it.rule)).chain(rules.under(folder));
             if draft.as_ref().is_some_and(|new| !new.canary.is_empty()) && rules.any(|(_, rule)| rule.review) {
                 rights.demand(Resource::Operator, "", Write)?;
             }

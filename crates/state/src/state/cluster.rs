@@ -29,6 +29,8 @@ pub(super) const CODES_VERSION: u8 = 10;
 pub const ISOLATION_VERSION: u8 = 10;
 /// The first version whose quota counts memory, and that decodes a backup part by part.
 pub const FOOTPRINT_VERSION: u8 = 10;
+/// The first version in which drafts merge, and rules are inherited and logged.
+pub const MERGE_VERSION: u8 = 10;
 
 /// A change of the cluster as a whole. Add new changes at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -292,7 +292,8 @@ impl Command {
             Command::Etcd(change) => change.first_version(),
             Command::InstallRoot { .. } | Command::Authority(_) | Command::Config(_) => SETTINGS_VERSION,
             Command::ZooKeeper(change) => change.first_version(),
-            Command::Folder(_) | Command::Annotated(_) => FACTS_VERSION,
+            Command::Folder(change) => change.first_version(),
+            Command::Annotated(_) => FACTS_VERSION,
         }
     }
 }

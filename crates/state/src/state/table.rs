@@ -99,6 +99,7 @@ pub(super) mod id {
     pub const RESTORE_PLAN: u8 = 60;
     /// One row with the memory of the servers.
     pub const SIZING: u8 = 61;
+    pub const RULE_CHANGES: u8 = 71;
 }
 
 pub(super) trait Row: Stored + Eq {

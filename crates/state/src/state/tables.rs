@@ -606,6 +606,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &restore::StagedRows,
     &restore::PLAN,
     &sizing::SIZING,
+    &folder::RULE_CHANGES,
 ];
 
 /// The tables of the catalog share their indexes.

@@ -79,6 +79,8 @@ impl AuthorizedStore {
         mut newest: bool,
     ) -> Result<Validated, AccessError> {
         let store = &self.0.store;
+        // The annotation hides the version of its command from the leader.
+        store.raft().require_version(command.first_version()).await?;
         let state = loop {
             let state = match newest {
                 true => store.look(&ReadOptions::default()).await?.view.state.clone(),
@@ -124,7 +126,10 @@ impl AuthorizedStore {
             KeyWrite::Lock(..) | KeyWrite::Delete(_) | KeyWrite::DeleteTree(_) => {}
         });
         match command.folder_change() {
-            Some(FolderChange::SetRule { rule: Some(rule), .. }) if !rule.schema.is_empty() => {
+            Some(change)
+                if let Some((rule, _)) = change.new_rule()
+                    && !rule.schema.is_empty() =>
+            {
                 let schema = rule.schema.clone();
                 return self.parse(caller, move || validation::check_schema(&schema)).await?;
             }

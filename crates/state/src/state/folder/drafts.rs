@@ -313,6 +313,7 @@ impl State {
         if is_own && edits.iter().any(|edit| self.check_unreviewed(&edit.key).is_err()) {
             return Ok(Outcome::OwnDraft);
         }
+        edits.iter().try_for_each(|edit| self.may_publish(publisher.accessor, &edit.key))?;
         edits.iter().try_for_each(|edit| self.check_own_key(&edit.key))?;
         // The versions name who wrote the change, and their message who let it pass.
         let by = if publisher.author.is_empty() { publisher.client() } else { publisher.author.clone() };

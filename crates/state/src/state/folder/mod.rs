@@ -11,6 +11,7 @@ mod expiry;
 mod reports;
 mod review;
 mod revision;
+mod rule_log;
 mod rules;
 mod stamp;
 pub(super) mod tables;
@@ -26,13 +27,14 @@ pub use drafts::{Commit, Draft, Edit, NewDraft};
 pub use reports::{Report, ReportRow};
 pub use review::{KeyWrite, REVIEW_REQUIRED};
 pub use revision::Unreachable;
-pub use rules::{Format, INVALID_VALUE, Rule, Rules};
+pub use rule_log::RuleChange;
+pub use rules::{AppliedRule, FileRule, Format, INVALID_VALUE, Rule, RuleExtension, Rules};
 pub use stamp::{Annotated, Stamp};
 pub(super) use versions::Displaced;
 pub use versions::{Content, Erasure, Value, Version, Versions};
 
 use super::table::{Row, Table};
-use super::{FACTS_VERSION, Key, KvRow, LogTime, Reply, State, Step};
+use super::{FACTS_VERSION, Key, KvRow, LogTime, MERGE_VERSION, Reply, State, Step};
 use crate::limits::{DRAFTS_BEYOND_QUOTA, MAX_NAME};
 use crate::state::refusal::{Entity, Refusal, Result};
 
@@ -79,6 +81,38 @@ pub enum FolderChange {
         host: String,
         report: Option<Report>,
     },
+    /// Sets a rule that has more settings than [`FolderChange::SetRule`] can carry.
+    SetExtendedRule {
+        prefix: Key,
+        rule: Rule,
+        extension: RuleExtension,
+    },
+}
+
+impl FolderChange {
+    /// See [`Command::first_version`](super::Command::first_version).
+    pub(super) fn first_version(&self) -> u8 {
+        match self {
+            FolderChange::SetRule { .. }
+            | FolderChange::Stage { .. }
+            | FolderChange::Abandon { .. }
+            | FolderChange::Commit(_)
+            | FolderChange::Publish { .. }
+            | FolderChange::Discard { .. }
+            | FolderChange::Erase { .. }
+            | FolderChange::Report { .. } => FACTS_VERSION,
+            FolderChange::SetExtendedRule { .. } => MERGE_VERSION,
+        }
+    }
+
+    /// The rule that it sets, with its file patterns.
+    pub fn new_rule(&self) -> Option<(&Rule, &[FileRule])> {
+        match self {
+            FolderChange::SetRule { rule: Some(rule), .. } => Some((rule, &[])),
+            FolderChange::SetExtendedRule { rule, extension, .. } => Some((rule, &extension.files)),
+            _ => None,
+        }
+    }
 }
 
 /// The answer to a commit and to publishing. Add new outcomes at the end.
@@ -106,7 +140,8 @@ impl Tracking {
     /// Notes that a key has another value or other flags, or is deleted.
     pub fn changed(this: &mut Arc<Tracking>, key: &Key, row: Option<&KvRow>, step: &mut Step<'_>) {
         Tracking::keep(this, key);
-        let most = this.note_change(key, step).map_or(0, |rule| rule.versions);
+        this.note_change(key, step);
+        let most = this.rules.versions_of(key.as_bytes());
         if most > 0 {
             Arc::make_mut(this).versions.record(key, row, most, step);
         }
@@ -130,18 +165,16 @@ impl Tracking {
         }
     }
 
-    /// Returns the rule of the key.
-    fn note_change(&self, key: &Key, step: &mut Step<'_>) -> Option<&Rule> {
-        let (_, rule) = self.rules.of(key.as_bytes())?;
-        if rule.review {
+    fn note_change(&self, key: &Key, step: &mut Step<'_>) {
+        if self.rules.review_of(key.as_bytes()).is_some() {
             step.under_review.get_or_insert_with(|| key.clone());
         }
-        Some(rule)
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Folders {
+    rule_log: rule_log::RuleLog,
     drafts: drafts::Drafts,
     uploads: drafts::Uploads,
     reports: reports::Reports,
@@ -174,7 +207,12 @@ impl State {
                 FolderChange::Publish { prefix, name, revision } => {
                     return state.publish(prefix, name, *revision, step).map(Reply::Folder);
                 }
-                FolderChange::SetRule { prefix, rule } => state.set_rule(prefix, rule.as_ref(), step)?,
+                FolderChange::SetRule { prefix, rule } => {
+                    state.set_rule(prefix, rule.as_ref().zip(Some(&RuleExtension::default())), step)?
+                }
+                FolderChange::SetExtendedRule { prefix, rule, extension } => {
+                    state.set_rule(prefix, Some((rule, extension)), step)?
+                }
                 FolderChange::Stage { upload, part, edits } => state.stage(*upload, *part, edits, step)?,
                 FolderChange::Abandon { upload } => drop(state.folders_mut().uploads.take(*upload)),
                 FolderChange::Discard { prefix, name } => state.discard(prefix, name, step),
@@ -190,6 +228,7 @@ impl State {
         let writes = |edit: &Edit| edit.value.is_some();
         match change {
             FolderChange::SetRule { rule, .. } => rule.is_some(),
+            FolderChange::SetExtendedRule { .. } => true,
             FolderChange::Commit(commit) => {
                 let mut staged = commit.upload.iter().flat_map(|(id, _)| self.folders.uploads.edits(*id));
                 let has_no_room = commit.draft.is_some() && self.folders.drafts.edits.bytes() >= DRAFTS_BEYOND_QUOTA;

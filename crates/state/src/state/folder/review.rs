@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::{Edit, FolderChange, Format, Rules};
+use super::{AppliedRule, Edit, FolderChange, Format, Rules};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::session::Behavior;
 use crate::state::txn::{KvVerb, Operation};
@@ -141,10 +141,11 @@ impl State {
     /// Refuses to create a key without a value under a schema, or where it must be JSON. The server that has validated
     /// the command may still have seen the key.
     fn check_empty_value(&self, key: &Key) -> Result<()> {
-        let missing = self.rules().of(key.as_bytes()).filter(|_| self.kv.get(key.as_bytes()).is_none());
-        let Some((prefix, rule)) = missing else { return Ok(()) };
-        match rule.format_of(key.as_bytes(), b"") {
-            Some(format) if format == Format::Json || !rule.schema.is_empty() => {
+        let refuses = |AppliedRule { rule, .. }: &AppliedRule<'_>| {
+            rule.format_of(key.as_bytes(), b"").is_some_and(|format| format == Format::Json || !rule.schema.is_empty())
+        };
+        match self.rules().applying(key.as_bytes()).find(refuses) {
+            Some(AppliedRule { prefix, .. }) if self.kv.get(key.as_bytes()).is_none() => {
                 Err(Refusal::LockWithoutValue { key: key.clone(), prefix: prefix.clone() })
             }
             _ => Ok(()),
@@ -153,13 +154,28 @@ impl State {
 
     /// Whether a rule could refuse this key with an empty value.
     pub(in crate::state) fn checks_creation(&self, key: &Key) -> bool {
-        let rule = self.rules().of(key.as_bytes());
-        rule.is_some_and(|(_, rule)| rule.review || rule.format_of(key.as_bytes(), b"").is_some())
+        let key = key.as_bytes();
+        self.rules()
+            .applying(key)
+            .any(|it| it.rule.review || it.rule.format_of(key, b"").is_some() || it.file(key).is_some())
     }
 
     /// Refuses a key whose rule demands a review.
     pub(super) fn check_unreviewed(&self, key: &Key) -> Result<()> {
-        let Some((prefix, _)) = self.rules().of(key.as_bytes()).filter(|(_, rule)| rule.review) else { return Ok(()) };
+        let Some(prefix) = self.rules().review_of(key.as_bytes()) else { return Ok(()) };
         Err(Refusal::ReviewRequired { prefix: prefix.clone(), key: key.clone() })
+    }
+
+    /// Refuses a token that lacks a role which the rules of a key name as their publisher.
+    pub(crate) fn may_publish(&self, accessor: Option<Uuid>, key: &Key) -> Result<()> {
+        let token = accessor.and_then(|accessor| self.acl.token(accessor));
+        for AppliedRule { prefix, extension, .. } in self.rules().applying(key.as_bytes()) {
+            let role = &extension.publisher;
+            let is_linked = |id| token.is_some_and(|row| row.token.grants.roles.contains(&id));
+            if !role.is_empty() && !self.acl.role_named(role).is_some_and(is_linked) {
+                return Err(Refusal::NotPublisher { prefix: prefix.clone(), role: role.clone() });
+            }
+        }
+        Ok(())
     }
 }

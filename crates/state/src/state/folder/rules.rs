@@ -1,17 +1,19 @@
-//! The rules of folders. The rule with the longest prefix applies to a key, and inherits nothing.
+//! The rules of folders. The rule with the longest prefix applies to a key, and so does each inherited rule above it.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::row;
-use crate::limits::{MAX_RULES, MAX_SCHEMA, MAX_VERSION_GAPS, MAX_VERSIONS};
+use super::rule_log;
+use crate::api::glob;
+use crate::codec::{Grown, Stored};
+use crate::limits::{MAX_FILE_RULES, MAX_NAME, MAX_RULES, MAX_SCHEMA, MAX_VERSION_GAPS, MAX_VERSIONS};
 use crate::state::index::OrdMap;
 use crate::state::kv::check_length;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::revocations::rule_key;
-use crate::state::table::Table;
-use crate::state::{ISOLATION_VERSION, Key, State, Step, Subject};
+use crate::state::table::{Row, Table, id};
+use crate::state::{FACTS_VERSION, ISOLATION_VERSION, Key, MERGE_VERSION, State, Step, Subject};
 
 /// The beginning of the refusal of a value that breaks its rule.
 pub const INVALID_VALUE: &str = "Invalid value";
@@ -71,6 +73,67 @@ impl Rule {
     }
 }
 
+/// The settings that rules have from cluster version 10 on.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct RuleExtension {
+    /// Whether the rule also holds below rules with longer prefixes.
+    pub inherit: bool,
+    /// The name of the role that a token needs to publish a draft, or empty.
+    pub publisher: String,
+    /// The first one that matches applies.
+    pub files: Vec<FileRule>,
+}
+
+/// The settings for the files that match a [pattern](glob::matches). An empty one is as in the rule.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct FileRule {
+    pub pattern: String,
+    pub format: String,
+    pub encoding: String,
+    pub schema: String,
+}
+
+impl RuleExtension {
+    fn check(&self, rule: &Rule) -> Result<()> {
+        let schemas = rule.schema.len() + self.files.iter().map(|file| file.schema.len()).sum::<usize>();
+        if rule.versions > MAX_VERSIONS || schemas > MAX_SCHEMA {
+            return Err(Refusal::RuleTooLarge);
+        }
+        let is_valid = |FileRule { pattern, format, encoding, .. }: &FileRule| {
+            !pattern.is_empty() && [pattern, format, encoding].iter().all(|text| text.len() <= MAX_NAME)
+        };
+        if self.files.len() > MAX_FILE_RULES || !self.files.iter().all(is_valid) {
+            return Err(Refusal::InvalidFileRules);
+        }
+        if !self.publisher.is_empty() && !rule.review {
+            return Err(Refusal::PublisherWithoutReview);
+        }
+        Ok(())
+    }
+}
+
+/// A stored rule with all its settings.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct AppliedRule<'a> {
+    pub prefix: &'a Key,
+    pub rule: &'a Rule,
+    pub extension: &'a RuleExtension,
+}
+
+impl<'a> AppliedRule<'a> {
+    fn of((prefix, row): (&'a Key, &'a Arc<RuleRow>)) -> AppliedRule<'a> {
+        AppliedRule { prefix, rule: &row.rule, extension: &row.extension }
+    }
+
+    /// The settings for a key under this rule. Patterns see what follows the last `/` of the prefix.
+    pub fn file(&self, key: &[u8]) -> Option<&'a FileRule> {
+        let folder = self.prefix.as_bytes().iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
+        let path = key.get(folder..)?;
+        self.extension.files.iter().find(|file| glob::matches(&file.pattern, path))
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct RuleRow {
     rule: Rule,
@@ -78,16 +141,18 @@ pub(in crate::state) struct RuleRow {
     since: u64,
     /// Longer prefixes that have had a rule of their own. For their keys, that holds only from these later revisions on.
     gaps: Vec<(Key, u64)>,
+    #[serde(default)]
+    extension: RuleExtension,
 }
 
 impl RuleRow {
     /// If the gaps are too many, the oldest ones count for all keys.
-    fn new(rule: &Rule, since: u64, gaps: impl IntoIterator<Item = (Key, u64)>) -> RuleRow {
+    fn new(rule: &Rule, extension: &RuleExtension, since: u64, gaps: impl IntoIterator<Item = (Key, u64)>) -> RuleRow {
         let mut gaps = Vec::from_iter(gaps);
         gaps.sort_by_key(|(_, own)| *own);
         let since = gaps.iter().rev().nth(MAX_VERSION_GAPS).map_or(since, |(_, own)| since.max(*own));
         gaps.retain(|(_, own)| *own > since);
-        RuleRow { rule: rule.clone(), since, gaps }
+        RuleRow { rule: rule.clone(), since, gaps, extension: extension.clone() }
     }
 
     /// The gaps that concern keys with a prefix.
@@ -98,7 +163,16 @@ impl RuleRow {
     }
 }
 
-row!(RuleRow, RULES, "rule of a folder");
+impl Stored for RuleRow {
+    const NAME: &'static str = "rule of a folder";
+    const VERSION: u8 = MERGE_VERSION;
+    const OLDEST: u8 = FACTS_VERSION;
+    const GROWN: &'static [Grown] = &[Grown { name: "RuleRow", until: FACTS_VERSION, fields: 3 }];
+}
+
+impl Row for RuleRow {
+    const TABLE: u8 = id::RULES;
+}
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Rules {
@@ -112,7 +186,7 @@ impl Rules {
         self.sorted.is_empty()
     }
 
-    /// The rule that applies to a key, with its prefix.
+    /// The innermost rule of a key, with its prefix. [`Rules::applying`] also has the inherited ones.
     pub fn of(&self, key: &[u8]) -> Option<(&Key, &Rule)> {
         self.row_of(key).map(|(prefix, row)| (prefix, &row.rule))
     }
@@ -122,16 +196,39 @@ impl Rules {
         self.rows.prefix(prefix, None).map(|(prefix, row)| (prefix, &row.rule))
     }
 
-    pub(super) fn versions_of(&self, key: &[u8]) -> u32 {
-        self.of(key).map_or(0, |(_, rule)| rule.versions)
+    /// The rule with exactly this prefix.
+    pub fn at(&self, prefix: &Key) -> Option<AppliedRule<'_>> {
+        self.sorted.get_key_value(prefix).map(AppliedRule::of)
+    }
+
+    /// The rules that hold for a key: the one with the longest prefix, and then the inherited ones from the inside out.
+    pub fn applying<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = AppliedRule<'a>> + use<'a> {
+        let rows =
+            std::iter::successors(self.row_of(key), |(prefix, _)| self.row_of(prefix.as_bytes().split_last()?.1));
+        let mut enclosing = rows.map(AppliedRule::of);
+        enclosing.next().into_iter().chain(enclosing.filter(|outer| outer.extension.inherit))
+    }
+
+    pub fn is_secret(&self, key: &[u8]) -> bool {
+        self.applying(key).any(|applied| applied.rule.secret)
+    }
+
+    /// The prefix of a rule that demands a review for a key.
+    pub fn review_of(&self, key: &[u8]) -> Option<&Key> {
+        self.applying(key).find(|applied| applied.rule.review).map(|applied| applied.prefix)
+    }
+
+    /// The number of versions that a key keeps.
+    pub fn versions_of(&self, key: &[u8]) -> u32 {
+        self.applying(key).map(|applied| applied.rule.versions).max().unwrap_or(0)
     }
 
     /// The revision from which on all keys with this prefix have versions, if they all do.
     pub(super) fn versioned_since(&self, prefix: &[u8]) -> Option<u64> {
         let mut all = [self.row_of(prefix)?].into_iter().chain(self.rows.prefix(prefix, None));
-        all.try_fold(0, |since, (_, row)| {
+        all.try_fold(0, |since, (ruled, row)| {
             let gaps = row.gaps_of(prefix).map(|(_, own)| *own);
-            (row.rule.versions > 0).then(|| gaps.fold(row.since.max(since), u64::max))
+            (self.versions_of(ruled.as_bytes()) > 0).then(|| gaps.fold(row.since.max(since), u64::max))
         })
     }
 
@@ -154,20 +251,32 @@ impl Rules {
 }
 
 impl State {
-    pub(super) fn set_rule(&mut self, prefix: &Key, rule: Option<&Rule>, step: &mut Step<'_>) -> Result<()> {
+    pub(super) fn set_rule(
+        &mut self,
+        prefix: &Key,
+        rule: Option<(&Rule, &RuleExtension)>,
+        step: &mut Step<'_>,
+    ) -> Result<()> {
         check_length(prefix)?;
         let (bytes, rules) = (prefix.as_bytes(), self.rules());
-        let old = rules.rows.get(bytes).map(|row| &row.rule);
-        if old == rule {
+        let old = rules.at(prefix);
+        if old.map(|old| (old.rule, old.extension)) == rule {
             return Ok(());
         }
         if old.is_none() && rules.rows.len() >= MAX_RULES {
             return Err(Refusal::TooManyRules);
         }
-        if rule.is_some_and(|rule| rule.versions > MAX_VERSIONS || rule.schema.len() > MAX_SCHEMA) {
-            return Err(Refusal::RuleTooLarge);
+        if let Some((rule, extension)) = rule {
+            extension.check(rule)?;
+            if !extension.publisher.is_empty() && self.acl.role_named(&extension.publisher).is_none() {
+                return Err(Refusal::UnknownPublisher { role: extension.publisher.chars().take(MAX_NAME).collect() });
+            }
         }
-        let versioned = rules.row_of(bytes).filter(|(_, row)| row.rule.versions > 0);
+        let old_settings = old.map(rule_log::settings).unwrap_or_default();
+        let is_inherited = old.is_some_and(|old| old.extension.inherit) || rule.is_some_and(|(_, new)| new.inherit);
+        let heirs = rules.under(bytes).take_while(|_| is_inherited).filter(|(inner, _)| *inner != prefix);
+        let heirs = Vec::from_iter(heirs.map(|(inner, _)| (inner.clone(), rules.versions_of(inner.as_bytes()))));
+        let versioned = rules.row_of(bytes).filter(|_| rules.versions_of(bytes) > 0);
         let since = versioned.map_or(step.revision, |(_, row)| row.since);
         let gaps = Vec::from_iter(versioned.into_iter().flat_map(|(_, row)| row.gaps_of(bytes)).cloned());
         let before = rules.versions_of(bytes);
@@ -175,14 +284,27 @@ impl State {
         rules.rows.remove(bytes);
         rules.sorted.remove(bytes);
         match (rule, rules.row_of(bytes)) {
-            (Some(rule), _) => rules.load(prefix.clone(), RuleRow::new(rule, since, gaps)),
+            (Some((rule, extension)), _) => rules.load(prefix.clone(), RuleRow::new(rule, extension, since, gaps)),
             (None, Some((outer, row))) => {
                 let inner = gaps.into_iter().chain([(prefix.clone(), since)]).filter(|gap| !row.gaps.contains(gap));
-                rules.load(outer.clone(), RuleRow::new(&row.rule, row.since, row.gaps.iter().cloned().chain(inner)));
+                rules.load(
+                    outer.clone(),
+                    RuleRow::new(&row.rule, &row.extension, row.since, row.gaps.iter().cloned().chain(inner)),
+                );
             }
             (None, None) => {}
         }
-        self.adapt_versions(prefix, before, step)?;
+        let mut work = 0;
+        for (heir, before) in heirs {
+            let rules = &mut self.tracking_mut().rules;
+            let begins_versions = before == 0 && rules.versions_of(heir.as_bytes()) > 0;
+            if let Some(own) = rules.at(&heir).filter(|_| begins_versions) {
+                rules.load(heir.clone(), RuleRow::new(own.rule, own.extension, step.revision, []));
+            }
+            self.adapt_versions(&heir, before, &mut work, step)?;
+        }
+        self.adapt_versions(prefix, before, &mut work, step)?;
+        self.log_rule(prefix, old_settings, step);
         // What was validated under the old rules must not be written under the new ones.
         if self.cluster_version() < ISOLATION_VERSION {
             self.folders_mut().uploads = Default::default();

@@ -4,7 +4,7 @@ use super::drafts::Part;
 use super::expiry::Expiry;
 use super::rules::RuleRow;
 use super::trims::Trim;
-use super::{Draft, Edit, ReportRow, Stamp, Version};
+use super::{Draft, Edit, ReportRow, RuleChange, Stamp, Version};
 use crate::state::State;
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{
@@ -16,6 +16,22 @@ pub(in crate::state) static RULES: Rows<RuleRow> = Rows {
     kind: "FolderRule",
     of: |state| &state.kv.tracking.rules.rows,
     load: |state, key, row| state.tracking_mut().rules.load(key, row),
+    lifecycle: Lifecycle {
+        backup: Backup::Saved,
+        restore: Restore::Replace(|row, _| Some(row.clone())),
+        rebuild: Rebuild::Nobody,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Refused,
+    },
+};
+
+pub(in crate::state) static RULE_CHANGES: Rows<RuleChange> = Rows {
+    name: "changes of rules",
+    kind: "FolderRule",
+    of: |state| &state.folders.rule_log.rows,
+    load: |state, key, row| state.folders_mut().rule_log.load(key, row),
     lifecycle: Lifecycle {
         backup: Backup::Saved,
         restore: Restore::Replace(|row, _| Some(row.clone())),

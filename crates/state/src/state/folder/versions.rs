@@ -180,14 +180,20 @@ impl Versions {
 
 impl State {
     /// Makes the versions agree with a changed rule. The keys that follow it kept `before` versions until now. A key
-    /// without versions gets its value as the first.
-    pub(super) fn adapt_versions(&mut self, prefix: &Key, before: u32, step: &mut Step<'_>) -> Result<()> {
+    /// without versions gets its value as the first. `work` counts the versions that this entry has made or dropped.
+    pub(super) fn adapt_versions(
+        &mut self,
+        prefix: &Key,
+        before: u32,
+        work: &mut usize,
+        step: &mut Step<'_>,
+    ) -> Result<()> {
         let (rows, bytes) = (&self.kv.rows, prefix.as_bytes());
         let Tracking { rules, versions, trims, .. } = Arc::make_mut(&mut self.kv.tracking);
         let most = rules.versions_of(bytes);
         // The keys under a longer prefix with a rule stay as they are.
         let inner = |key: &Key| Some(rules.of(key.as_bytes())?.0.as_bytes()).filter(|own| own.len() > bytes.len());
-        let (mut keys, mut work) = (Vec::new(), 0);
+        let mut keys = Vec::new();
         if before == 0 && most > 0 {
             super::trims::check_finished(trims, prefix)?;
             let mut all = rows.prefix(bytes, None);
@@ -197,13 +203,14 @@ impl State {
                     None => keys.push(key.clone()),
                 }
             }
-            if keys.len() > VERSIONS_AT_ONCE {
+            *work += keys.len();
+            if *work > VERSIONS_AT_ONCE {
                 return Err(Refusal::TooManyFirstVersions { prefix: prefix.clone() });
             }
             keys.iter().for_each(|key| versions.record(key, rows.get(key.as_bytes()).map(|row| &**row), most, step));
         } else if most < before {
             let mut all = versions.rows.prefix(&escaped(bytes), None);
-            while let Some((key, _)) = all.next().filter(|_| work <= VERSIONS_AT_ONCE) {
+            while let Some((key, _)) = all.next().filter(|_| *work <= VERSIONS_AT_ONCE) {
                 let key = split(key).0;
                 if let Some(own) = inner(&key) {
                     all.skip_alike(escaped(own).len());
@@ -211,10 +218,10 @@ impl State {
                 }
                 let own = row_key(key.as_bytes(), b"");
                 all.skip_alike(own.as_bytes().len());
-                work += count(&versions.rows, own.as_bytes()).saturating_sub(most as usize).max(1);
+                *work += count(&versions.rows, own.as_bytes()).saturating_sub(most as usize).max(1);
                 keys.push(key);
             }
-            if work > VERSIONS_AT_ONCE {
+            if *work > VERSIONS_AT_ONCE {
                 if self.cluster_version() < ISOLATION_VERSION {
                     return Err(Refusal::TooManyTrimmedVersions { prefix: prefix.clone() });
                 }

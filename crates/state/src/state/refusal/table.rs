@@ -205,6 +205,13 @@ refusals! {
     113 ReviewRequired { prefix: Key, key: Key } =>
         "{REVIEW_REQUIRED}: the rule of \"{prefix}\" allows no direct change of \"{key}\". Store the change as a \
          draft with quorate kv push -draft=NAME, and let somebody else publish it";
+    220 InvalidFileRules =>
+        "a rule has at most {} file patterns, each of 1 to {MAX_NAME} bytes", crate::limits::MAX_FILE_RULES;
+    221 PublisherWithoutReview => "without a review, writers need no publisher: let the rule demand a review, too";
+    222 UnknownPublisher { role: String } =>
+        "there is no role {role:?} that could publish: create it with quorate acl role create";
+    223 NotPublisher { prefix: Key, role: String } =>
+        "Permission denied: by the rule of \"{prefix}\", only a token with the role {role:?} may publish this draft";
     114 TooManyUploads => "too many large pushes are under way: repeat this one when they are done";
     115 KeyOutsideFolder { key: Key, prefix: Key } =>
         "\"{key}\" is not under \"{prefix}\": give the full name of each key";

@@ -126,6 +126,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     vec![
         (id::ZOOKEEPER_SESSIONS, Command::ZooKeeper(open.into())),
         (id::ZNODES, Command::ZooKeeper(zookeeper::Change::Import(znodes).into())),
+        (id::RULE_CHANGES, FolderChange::SetRule { prefix: prefix.clone(), rule: Some(Rule::default()) }.into()),
         (id::RULES, FolderChange::SetRule { prefix: prefix.clone(), rule }.into()),
         (id::VERSIONS, set(&ruled, "1")),
         (id::STAMPS, stamped(set(&ruled, "2"), None)),

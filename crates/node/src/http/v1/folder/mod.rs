@@ -4,6 +4,7 @@
 
 mod canaries;
 mod erase;
+mod log;
 mod read;
 mod write;
 
@@ -25,9 +26,13 @@ const OPERATE: &[Right] = &[Right::Key(Access::Write), Right::Operator(Access::W
 const DRAFT: Parameter = text("name", "The name of the draft.");
 
 pub static ROUTES: &[Route] = &[
-    Route::summary("/v1/folder/rules", "Lists the rules of folders (blocking).", &[FRESH, WAIT], READ, |call, _| {
-        boxed(read::rules(call))
-    }),
+    Route::summary(
+        "/v1/folder/rules",
+        "Lists the rules of folders (blocking).",
+        &[FRESH, WAIT, &[flag("extended", "Also Inherit, Publisher and Files.")]],
+        READ,
+        |call, _| boxed(read::rules(call)),
+    ),
     change(
         Method::PUT,
         ("/v1/folder/rule/{*prefix}", OPERATE),
@@ -76,10 +81,11 @@ pub static ROUTES: &[Route] = &[
             &[
                 number("limit", "The largest number of revisions. The default is 100."),
                 number("before", "Only revisions below this one."),
+                flag("rules", "Also the changes of rules."),
             ],
         ],
         READ,
-        |call, _| boxed(read::log(call)),
+        |call, _| boxed(log::get(call)),
     ),
     Route::summary(
         "/v1/folder/drafts/{*prefix}",

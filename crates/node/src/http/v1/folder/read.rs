@@ -1,4 +1,4 @@
-//! Reads of folders: their keys, rules, log, drafts and reports.
+//! Reads of folders: their keys, rules, drafts and reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,16 +13,15 @@ use crate::api::{folder as api, json};
 use crate::budget::{self, Permit};
 use crate::http::server::held;
 use crate::http::server::reply::{self, Encoded, Failure};
-use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
-use crate::state::folder::{Content, Draft, Rule, Stamp};
+use crate::state::folder::{Draft, Rule, RuleExtension, Rules, Stamp};
 use crate::state::{Key, State, Subject};
 use crate::store::{Answer, Consistency, Found, ReadOptions, Scope};
 
 /// What a read of a folder waits for, beside its keys.
 #[derive(Clone, Copy)]
-enum Also {
+pub(super) enum Also {
     RulesAndDrafts,
     Reports,
 }
@@ -31,7 +30,7 @@ enum Also {
 type Seen = Arc<(State, Authorizer)>;
 
 /// Waits as the request says, and makes the answer on another thread.
-async fn answer<T: Serialize>(
+pub(super) async fn answer<T: Serialize>(
     call: &ServerCall,
     awaited: (&Key, Also),
     make: impl Fn(&State, &Authorizer) -> Result<T, Failure> + Send + Sync + 'static,
@@ -87,14 +86,49 @@ fn shown_rule((prefix, rule): (&Key, &Rule)) -> api::Rule {
     api::Rule { prefix: prefix.to_string(), versions, format, schema, secret, review }
 }
 
+/// The innermost rule of a prefix, with the protection that it inherits.
+fn effective_rule(rules: &Rules, prefix: &[u8]) -> Option<api::Rule> {
+    Some(api::Rule {
+        versions: rules.versions_of(prefix),
+        secret: rules.is_secret(prefix),
+        review: rules.review_of(prefix).is_some(),
+        ..shown_rule(rules.of(prefix)?)
+    })
+}
+
+fn extend_rule(shown: &mut api::ExtendedRule, extension: RuleExtension) {
+    shown.inherit = extension.inherit;
+    shown.publisher = extension.publisher;
+    for stored in extension.files {
+        let mut file = api::FileRule::default();
+        file.pattern = stored.pattern;
+        file.format = stored.format;
+        file.encoding = stored.encoding;
+        file.schema = stored.schema;
+        shown.files.push(file);
+    }
+}
+
+/// Whoever reads a part of a folder must know that it is secret, or needs a review.
+pub(super) fn may_read_rule(authorizer: &Authorizer, prefix: &Key) -> bool {
+    authorizer.rights().allows(Resource::Operator, "", Access::Read)
+        || authorizer.rights().allows_some(Resource::Key, prefix.as_bytes(), Access::Read)
+        || authorizer.key(prefix.as_bytes())
+}
+
 /// `GET /v1/folder/rules`
 pub async fn rules(call: ServerCall) -> Outcome {
-    let rules = |state: &State, sight: &Authorizer| {
-        let is_operator = sight.rights().allows(Resource::Operator, "", Access::Read);
-        // Whoever reads a part of a folder must know that it is secret, or needs a review.
-        let reads = |prefix: &Key| sight.rights().allows_some(Resource::Key, prefix.as_bytes(), Access::Read);
-        let is_shown = |prefix: &Key| is_operator || reads(prefix) || sight.key(prefix.as_bytes());
-        Ok(Vec::from_iter(state.rules().under(b"").filter(|(prefix, _)| is_shown(prefix)).map(shown_rule)))
+    // Released clients refuse a rule with a field that they do not know.
+    let is_extended = call.query.has("extended");
+    let rules = move |state: &State, sight: &Authorizer| {
+        let readable = state.rules().under(b"").filter(|(prefix, _)| may_read_rule(sight, prefix));
+        Ok(Vec::from_iter(readable.map(|(prefix, rule)| {
+            let mut shown = api::ExtendedRule::from(shown_rule((prefix, rule)));
+            if let Some(stored) = state.rules().at(prefix).filter(|_| is_extended) {
+                extend_rule(&mut shown, stored.extension.clone());
+            }
+            shown
+        })))
     };
     let found = |state: &State, sight: &Authorizer| {
         Ok(Found { value: Some(Arc::new((state.clone(), sight.clone()))), index: state.index_of(Subject::Folder) })
@@ -238,13 +272,13 @@ impl Selection {
             return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
         }
         let keys = rows.into_iter().map(|(key, (value, flags, modify_index))| {
-            let secret = state.rules().of(key.as_bytes()).is_some_and(|(_, rule)| rule.secret);
+            let secret = state.rules().is_secret(key.as_bytes());
             api::Entry { key: key.to_string(), value: value.to_vec(), flags, modify_index, secret }
         });
         Ok(api::Content {
             revision: self.at.unwrap_or(revision),
             // Its schema can be larger than any change.
-            rule: state.rules().of(prefix).filter(|_| deleted.is_none()).map(shown_rule),
+            rule: deleted.is_none().then(|| effective_rule(state.rules(), prefix)).flatten(),
             draft: draft.map_or(String::new(), |draft| draft.name.clone()),
             draft_revision: draft.map_or(0, |draft| draft.revision),
             complete: deleted.is_none(),
@@ -264,40 +298,8 @@ impl Selection {
     }
 }
 
-fn accessor(stamp: &Stamp) -> String {
+pub(super) fn accessor(stamp: &Stamp) -> String {
     stamp.accessor.map_or(String::new(), |accessor| accessor.to_string())
-}
-
-/// `GET /v1/folder/log/:prefix`
-pub async fn log(call: ServerCall) -> Outcome {
-    let (prefix, limit) = (prefix(&call)?, kv::page_limit(&call.query)?.unwrap_or(limits::SUMMARY_ROWS));
-    let (folder, before) = (prefix.clone(), call.query.index("before")?.unwrap_or(u64::MAX));
-    let log = move |state: &State, sight: &Authorizer| {
-        let (versions, mut log, mut size) = (state.versions(), Vec::<api::LogEntry>::new(), 0);
-        for (revision, key) in
-            versions.newest_under(folder.as_bytes(), before).filter(|(_, key)| sight.key(key.as_bytes()))
-        {
-            if log.last().is_none_or(|last| last.revision != revision) {
-                if log.len() == limit || size > limits::MAX_FOLDER_ANSWER {
-                    break;
-                }
-                let stamp = versions.stamp(revision).cloned().unwrap_or_default();
-                let (accessor, Stamp { time, author, message, .. }) = (accessor(&stamp), stamp);
-                size += author.len() + message.len();
-                log.push(api::LogEntry { revision, time: date(time), author, accessor, message, keys: Vec::new() });
-            }
-            let is = |content| versions.get(key.as_bytes(), revision).is_some_and(|it| it.content == content);
-            let shown =
-                api::LogKey { key: key.to_string(), deleted: is(Content::Deleted), erased: is(Content::Erased) };
-            size += shown.key.len() + size_of::<api::LogKey>();
-            if let Some(last) = log.last_mut() {
-                last.keys.push(shown);
-            }
-        }
-        log.iter_mut().for_each(|entry| entry.keys.reverse());
-        Ok(log)
-    };
-    answer(&call, (&prefix, Also::RulesAndDrafts), log).await
 }
 
 /// `GET /v1/folder/drafts/:prefix`

@@ -27,8 +27,9 @@ pub async fn set_rule(call: ServerCall, body: Body) -> Outcome {
     let prefix = prefix(&call)?;
     // JSON escapes the quotes of the schema.
     let body = call.read_body(body, &Limit::new("Rule", 2 * limits::MAX_SCHEMA, "the size of a schema")).await?;
-    let api::Rule { prefix: named, versions, format, schema, secret, review } =
-        body::json(&call, &body, Unknown::Refused)?;
+    let api::ExtendedRule {
+        prefix: named, versions, format, schema, secret, review, inherit, publisher, files, ..
+    } = body::json(&call, &body, Unknown::Refused)?;
     if !named.is_empty() && named != prefix.to_string() {
         return Err(Failure::bad_request(format!("The path names the prefix \"{prefix}\", and the body {named:?}")));
     }
@@ -39,8 +40,19 @@ pub async fn set_rule(call: ServerCall, body: Body) -> Outcome {
             api::FORMATS.join(", ")
         )));
     }
-    let rule = Some(Rule { versions, format: known, schema, secret, review });
-    change(&call, FolderChange::SetRule { prefix, rule }).await
+    let rule = Rule { versions, format: known, schema, secret, review };
+    let file = |api::FileRule { pattern, format, encoding, schema, .. }| folder::FileRule {
+        pattern,
+        format,
+        encoding,
+        schema,
+    };
+    let extension = folder::RuleExtension { inherit, publisher, files: files.into_iter().map(file).collect() };
+    let set = match extension == folder::RuleExtension::default() {
+        true => FolderChange::SetRule { prefix, rule: Some(rule) },
+        false => FolderChange::SetExtendedRule { prefix, rule, extension },
+    };
+    change(&call, set).await
 }
 
 /// `DELETE /v1/folder/rule/:prefix`

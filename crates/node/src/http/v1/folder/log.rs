@@ -1,0 +1,86 @@
+//! The log of a folder: the versions of its keys and the changes of its rules, by revision.
+
+use super::read::{Also, accessor, answer, may_read_rule};
+use super::{date, prefix};
+use crate::acl::Authorizer;
+use crate::api::folder as api;
+use crate::http::v1::kv;
+use crate::http::{Outcome, ServerCall};
+use crate::limits;
+use crate::state::folder::{Content, RuleChange, Stamp};
+use crate::state::{Key, State};
+
+struct Page {
+    folder: Key,
+    before: u64,
+    limit: usize,
+    has_rules: bool,
+}
+
+/// `GET /v1/folder/log/:prefix`
+pub async fn get(call: ServerCall) -> Outcome {
+    let prefix = prefix(&call)?;
+    let page = Page {
+        folder: prefix.clone(),
+        limit: kv::page_limit(&call.query)?.unwrap_or(limits::SUMMARY_ROWS),
+        before: call.query.index("before")?.unwrap_or(u64::MAX),
+        has_rules: call.query.has("rules"),
+    };
+    answer(&call, (&prefix, Also::RulesAndDrafts), move |state, authorizer| Ok(page.entries(state, authorizer))).await
+}
+
+impl Page {
+    /// Newest first.
+    fn entries(&self, state: &State, authorizer: &Authorizer) -> Vec<api::ExtendedLogEntry> {
+        let versions = state.versions();
+        let keys = versions.newest_under(self.folder.as_bytes(), self.before);
+        let mut keys = keys.filter(|(_, key)| authorizer.key(key.as_bytes())).peekable();
+        let mut rules = if self.has_rules { self.rule_changes(state, authorizer) } else { Vec::new() };
+        let mut log = Vec::new();
+        let mut size = 0;
+        while log.len() < self.limit
+            && size <= limits::MAX_FOLDER_ANSWER
+            && let Some(revision) = keys.peek().map(|key| key.0).max(rules.last().map(|rule| rule.1.revision))
+        {
+            let rule = rules.pop_if(|(_, change)| change.revision == revision);
+            let stamp = rule.as_ref().map(|(_, change)| &change.stamp).or(versions.stamp(revision));
+            let mut shown = api::ExtendedLogEntry::default();
+            shown.entry = head(revision, stamp.cloned().unwrap_or_default());
+            shown.rule = rule.map(shown_change);
+            size += shown.entry.author.len() + shown.entry.message.len();
+            size += shown.rule.as_ref().map_or(0, |rule| rule.prefix.len());
+            while let Some((_, key)) = keys.next_if(|key| key.0 == revision) {
+                let is = |content| versions.get(key.as_bytes(), revision).is_some_and(|it| it.content == content);
+                let key =
+                    api::LogKey { key: key.to_string(), deleted: is(Content::Deleted), erased: is(Content::Erased) };
+                size += key.key.len() + size_of::<api::LogKey>();
+                shown.entry.keys.push(key);
+            }
+            shown.entry.keys.reverse();
+            log.push(shown);
+        }
+        log
+    }
+
+    /// Oldest first.
+    fn rule_changes<'a>(&'a self, state: &'a State, authorizer: &Authorizer) -> Vec<(Key, &'a RuleChange)> {
+        let mut changes = Vec::from_iter(state.rule_changes(self.folder.as_bytes()));
+        changes.retain(|(prefix, change)| change.revision < self.before && may_read_rule(authorizer, prefix));
+        changes.sort_by_key(|(_, change)| change.revision);
+        changes
+    }
+}
+
+fn head(revision: u64, stamp: Stamp) -> api::LogEntry {
+    let accessor = accessor(&stamp);
+    let Stamp { time, author, message, .. } = stamp;
+    api::LogEntry { revision, time: date(time), author, accessor, message, keys: Vec::new() }
+}
+
+fn shown_change((prefix, change): (Key, &RuleChange)) -> api::RuleChange {
+    let mut shown = api::RuleChange::default();
+    shown.prefix = prefix.to_string();
+    shown.before = change.before.clone();
+    shown.after = change.after.clone();
+    shown
+}
