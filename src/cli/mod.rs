@@ -26,6 +26,7 @@ mod http_flags;
 mod info;
 mod intention;
 mod join;
+mod join_token;
 mod keygen;
 mod keyring;
 mod kv;
@@ -112,6 +113,9 @@ enum Command {
     Intention(Box<intention::Intentions>),
     /// Makes an agent join others
     Join(join::Join),
+    /// Creates and revokes the tokens that add hosts to a cluster
+    #[command(subcommand)]
+    JoinToken(Box<join_token::JoinToken>),
     /// Prints a new key for the agents of a datacenter
     Keygen(keygen::Keygen),
     /// Shows and replaces the key that encrypts the traffic between agents
@@ -273,6 +277,7 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::ForceLeave(command) => join::force_leave(cx, command).await,
         Command::Info(info) => info::run(cx, info).await,
         Command::Join(join) => join::join(cx, join).await,
+        Command::JoinToken(command) => Box::pin(join_token::run(cx, *command)).await,
         Command::Keygen(keygen) => keygen::run(cx, &keygen),
         Command::Keyring(keyring) => keyring::run(cx, keyring).await,
         Command::Kv(kv) => Box::pin(kv::run(cx, *kv)).await,

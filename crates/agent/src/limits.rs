@@ -5,6 +5,9 @@ use std::time::Duration;
 pub use quorate_client::limits::*;
 pub use quorate_cluster::limits::*;
 
+/// The text of a join token. The addresses of [`MAX_SERVERS`] servers fit.
+pub(crate) const MAX_JOIN_TOKEN: usize = 8 * KIB;
+
 // --- Requests --------------------------------------------------------------------------------------------------------
 
 /// Largest value of a key, in bytes. Consul's default. `limits.kv_max_value_size` changes it.

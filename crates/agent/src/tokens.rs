@@ -27,6 +27,8 @@ pub struct Tokens {
 
 #[derive(Default)]
 struct Parts {
+    /// From the enrollment of this host. The others override them.
+    issued: Named,
     configured: Named,
     given: Named,
 }
@@ -58,7 +60,7 @@ impl Tokens {
             })?,
             _ => Given::default(),
         };
-        let parts = Parts { configured, given: given.0 };
+        let parts = Parts { issued: Named::default(), configured, given: given.0 };
         let now = ArcSwap::from_pointee(parts.together());
         Ok(Arc::new(Tokens {
             world: world.clone(),
@@ -103,6 +105,11 @@ impl Tokens {
         self.change(|parts| parts.configured = configured);
     }
 
+    /// Sets the token that the cluster has issued to this host.
+    pub fn set_issued(&self, secret: &Secret) {
+        self.change(|parts| parts.issued = [Purpose::Agent, Purpose::Dns].map(|it| (it, secret.clone())).into());
+    }
+
     /// Sets the token for a purpose. An empty one removes it.
     ///
     /// # Errors
@@ -136,7 +143,8 @@ impl Tokens {
 
 impl Parts {
     fn together(&self) -> Named {
-        let mut together = self.configured.clone();
+        let mut together = self.issued.clone();
+        together.extend(self.configured.clone());
         together.extend(self.given.clone());
         together.retain(|_, secret| !secret.0.is_empty());
         together

@@ -212,6 +212,22 @@ pub(crate) const AGENT_CERTIFICATE_LIFE: Duration = Duration::from_secs(72 * 60 
 /// The shortest and the longest time between two requests for one.
 pub(crate) const ENROLLMENT_RETRY: Duration = Duration::from_millis(250);
 pub(crate) const ENROLLMENT_PAUSE: Duration = Duration::from_secs(15);
+
+/// How long the certificate of a managed host is valid.
+pub(crate) const HOST_CERTIFICATE_LIFE: Duration = Duration::from_secs(90 * 24 * 60 * 60);
+/// It is renewed this long before it expires, which is a month before any warning about that.
+pub(crate) const HOST_RENEWAL: Duration = Duration::from_secs(60 * 24 * 60 * 60);
+/// The longest time between two checks of a host's credentials.
+pub(crate) const RENEWAL_POLL: Duration = Duration::from_secs(5);
+/// The local addresses in the certificate of a server, besides the advertised one.
+pub(crate) const CERTIFIED_INTERFACES: usize = 32;
+/// How long a host that has just joined keeps its name without appearing in gossip.
+pub(crate) const NAME_RESERVATION: Duration = Duration::from_secs(60);
+/// How long `-init` tries one of its writes.
+pub(crate) const INIT_TIMEOUT: Duration = Duration::from_secs(120);
+/// The default and the longest life of a join token.
+pub(crate) const JOIN_TOKEN_TTL: Duration = Duration::from_secs(60 * 60);
+pub(crate) const MAX_JOIN_TOKEN_TTL: Duration = Duration::from_secs(366 * 24 * 60 * 60);
 /// The open requests on one HTTP/2 connection of a client, as in Go. A client then opens another one.
 pub(crate) const HTTP2_STREAMS: u32 = 250;
 /// Bytes of one request that its client may send before the server reads them.

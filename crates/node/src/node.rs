@@ -9,6 +9,7 @@ mod consul;
 mod data;
 mod edges;
 mod enrollment;
+mod managed;
 mod mesh;
 mod protection;
 mod recovery;
@@ -49,6 +50,7 @@ use crate::wan::Wan;
 use crate::world::{Lock, MemoryDisk, Pool, Task, World};
 
 use edges::Joined;
+use managed::Host;
 use protection::Protection;
 use server::Server;
 
@@ -79,6 +81,8 @@ pub struct Node {
     exec: Option<Exec>,
     /// The task of `auto_encrypt`.
     enrollment: Option<Stopping>,
+    /// The task that renews the credentials of a managed host.
+    renewal: Option<Stopping>,
     _mesh: Option<Stopping>,
     _settings: Option<Stopping>,
     /// The task of scheduled backups.
@@ -183,16 +187,19 @@ async fn launch(
             ));
         }
         let (id, lock) = data::open_client(&world, &dir, &config).await?;
+        let host = Host::open(&world, &mut config, id, advertise).await?;
         let (identity, known_as) = (own(&config, id, 0), rpc::Identity::new(id));
         let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, &known_as.guard).await?;
         let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
         let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
         let carrier = Forwarder::new(&workers, &known_as, &identity.name, &gossip);
         let (data, gossip) = (Data::Elsewhere(carrier), Some(gossip));
-        let joined = Joined { machine, identity, data, server: None, gossip, wan: None, ui, audit, protection, lock };
+        let joined =
+            Joined { machine, identity, data, server: None, gossip, wan: None, ui, audit, protection, host, lock };
         return serve_on(&world, workers, config, joined).await;
     }
     let mut data = data::open(&world, &dir, &config).await?;
+    let host = Host::open(&world, &mut config, data.id, advertise).await?;
     let address = SocketAddr::new(advertise, config.ports.server.unwrap_or(0)).to_string();
     let member = Member { name: config.node_name.clone(), address };
     let open_checkpoint = Box::pin(recovery::apply(&world, &config, &dir, member, &mut data, open_checkpoint)).await?;
@@ -212,7 +219,7 @@ async fn launch(
     let data = Data::Here(server.store.clone());
     let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;
     let (server, wan) = (Some(server), Some(wan));
-    let joined = Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, lock };
+    let joined = Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, host, lock };
     serve_on(&world, workers, config, joined).await
 }
 
@@ -445,7 +452,7 @@ impl Node {
 
     /// Hands over the leadership, stops accepting requests, finishes the open ones, and stops.
     pub async fn shutdown(self) {
-        drop((self.watches, self.exec, self.enrollment, self.backups));
+        drop((self.watches, self.exec, self.enrollment, self.renewal, self.backups));
         // This comes first, while clients are still served. Their requests go to the next leader.
         self.agent.shutdown().await;
         if let Some(server) = &self.server {

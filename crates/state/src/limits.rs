@@ -236,6 +236,8 @@ pub(crate) fn state_memory(memory: u64) -> u64 {
 }
 /// Below cluster version 10 a server has a backup this many times: as parts, decoded, and with its new revision.
 pub(crate) const UNPLANNED_RESTORE_COPIES: u64 = 3;
+/// Join tokens that have neither expired nor been used up.
+pub(crate) const MAX_JOIN_TOKENS: usize = 2_000;
 /// Largest of the small files in a backup. The description of `MAX_SERVERS` servers takes some tens of KiB.
 pub const MAX_ARCHIVE_META: u64 = MIB as u64;
 /// The same as a quota counts it. That counts up to three times as much for a small row.

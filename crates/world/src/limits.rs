@@ -23,6 +23,10 @@ pub(crate) const THREAD_STACK: usize = 12 * MIB;
 pub const TCP_KEEPALIVE: Duration = Duration::from_secs(15);
 /// A root certificate is valid from this long before its creation, because clocks differ.
 pub const ROOT_LEEWAY: Duration = Duration::from_secs(60);
+/// How long the CA of `-init` is valid. Nothing rotates it.
+pub(crate) const CLUSTER_CA_LIFE: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
+/// Its certificates are valid from this long before their creation, so that a wrong time zone splits no cluster.
+pub(crate) const CLUSTER_CA_BACKDATE: Duration = Duration::from_secs(24 * 60 * 60);
 
 // --- Between nodes ---------------------------------------------------------------------------------------------------
 

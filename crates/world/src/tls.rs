@@ -8,6 +8,8 @@
 mod acceptor;
 pub mod ca;
 #[doc(hidden)]
+pub mod cluster_ca;
+#[doc(hidden)]
 pub mod constraints;
 mod credential;
 mod curves;

@@ -23,9 +23,11 @@ use crate::world::real::process::{
     LogOutput, discard_unused_signals, notify_ready, own_pid, raise_open_files, reap_orphans,
 };
 use crate::world::real::{Signal, Signals};
-use quorate_agent::config::{Config, Flags};
+use quorate_agent::config::{Config, FlagValue, Flags};
 use quorate_agent::telemetry::log::{self, Logs};
 use quorate_node::node::{self, Ask, Event, Node};
+
+const JOIN_TOKEN: &str = "QUORATE_JOIN_TOKEN";
 
 /// Runs a server, or the agent of a host
 ///
@@ -37,8 +39,8 @@ use quorate_node::node::{self, Ask, Event, Node};
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate agent -dev                                     a server in memory, to try quorate\n  \
-    quorate agent -server -bootstrap -data-dir /var/lib/quorate\n  \
-    quorate agent -data-dir /var/lib/quorate -retry-join 10.0.0.1        the agent of any other host\n  \
+    quorate agent -init -data-dir /var/lib/quorate         the first server of a secure cluster\n  \
+    quorate agent -join-token TOKEN -data-dir /var/lib/quorate        any other host\n  \
     quorate agent -config-dir /etc/quorate.d\n\n\
     Signals: HUP reads the configuration again. INT and TERM stop the agent, and a second one stops it at once.")]
 pub struct Agent {
@@ -48,7 +50,10 @@ pub struct Agent {
 
 pub async fn run(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
     let world = cx.world.clone();
-    let flags = agent.flags.0;
+    let mut flags = agent.flags.0;
+    // In the lowest layer, so that files and flags override it.
+    let variable = |token: String| FlagValue { flag: JOIN_TOKEN, key: "join_token", value: token.into() };
+    flags.lists.extend((cx.var)(JOIN_TOKEN).map(variable));
     let mut signals = Signals::new().context("cannot listen for signals")?;
     discard_unused_signals().context("cannot listen for signals")?;
     reap_orphans().context("cannot listen for signals")?;

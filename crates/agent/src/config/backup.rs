@@ -34,7 +34,9 @@ pub(super) fn read(read: &Read, server: bool, data_dir: Option<&Path>) -> Result
     let Some(data_dir) = data_dir else {
         return Err(read.wrong(DIR, "-dev stores nothing: run -server -bootstrap with a data directory"));
     };
-    if dir.starts_with(data_dir) {
+    // A managed server can count on no other directory. Each one keeps its own backups.
+    let is_default = read.merged.get(DIR).is_some_and(|setting| setting.source == super::managed::SOURCE);
+    if dir.starts_with(data_dir) && !is_default {
         return Err(read.wrong(DIR, "is inside data_dir, and would be lost with it: choose another directory"));
     }
     let interval = read.duration(INTERVAL, limits::BACKUP_INTERVAL)?;

@@ -70,9 +70,13 @@ pub(super) fn auto_encrypt(read: &Read, server: bool) -> Result<Option<AutoEncry
         let why = "this agent could not tell a server from a stranger: set tls.defaults.ca_file, or encrypt";
         return Err(read.wrong("auto_encrypt.tls", why));
     }
+    extra_names(read).map(Some)
+}
+
+pub(super) fn extra_names(read: &Read) -> Result<AutoEncrypt> {
     let address = |text: &String| address::plain(text).map_err(|why| read.wrong("auto_encrypt.ip_san", why));
     let addresses = read.texts("auto_encrypt.ip_san").iter().map(address).collect::<Result<_>>()?;
-    Ok(Some(AutoEncrypt { names: read.texts("auto_encrypt.dns_san"), addresses }))
+    Ok(AutoEncrypt { names: read.texts("auto_encrypt.dns_san"), addresses })
 }
 
 pub(super) fn kind(read: &Read, kind: &str) -> Result<Certificates> {

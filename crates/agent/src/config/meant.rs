@@ -70,6 +70,9 @@ pub struct Config {
     pub allowed_hosts: Vec<String>,
     #[doc(hidden)]
     pub auto_encrypt: Option<super::AutoEncrypt>,
+    /// Set for a host of `init` or `join_token`.
+    #[doc(hidden)]
+    pub managed: Option<Box<super::Managed>>,
     #[doc(hidden)]
     pub telemetry: super::Telemetry,
     #[doc(hidden)]

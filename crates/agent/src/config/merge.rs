@@ -60,6 +60,11 @@ impl Merged {
         }
     }
 
+    /// Replaces the value of one key.
+    pub fn set(&mut self, source: &str, path: &str, value: Value) {
+        self.tree.insert(path.into(), Setting { value, source: source.into(), written: path.into() });
+    }
+
     /// The value of a key, if a layer has one.
     pub fn get(&self, path: &str) -> Option<&Setting> {
         debug_assert!(keys::find(path).is_some(), "{path} is not in the table of keys");

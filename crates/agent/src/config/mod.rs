@@ -19,8 +19,10 @@ mod dns;
 mod etcd;
 mod files;
 mod gossip;
+mod join_token;
 pub mod keys;
 mod listeners;
+mod managed;
 mod meant;
 mod memory;
 mod merge;
@@ -55,6 +57,10 @@ pub use certificates::{Certificates, Tls};
 pub use dns::DnsCache;
 pub use dns::{Dns, RecursorStrategy, Soa};
 pub use etcd::Etcd;
+#[doc(hidden)]
+pub use join_token::JoinToken;
+#[doc(hidden)]
+pub use managed::{HostIdentity, Managed};
 pub use meant::{
     Addresses, Autopilot, CheckRules, Checkpoints, Config, HttpRules, Join, Limits, LogLevel, Performance, Ports,
     Rates, Ui,
@@ -129,7 +135,9 @@ impl Config {
             merged.add(layer);
         }
         warnings.extend(merged.warnings());
+        let managed = Box::pin(managed::expand(world, &mut merged, flags.dev)).await?;
         let mut config = rules::config(&merged, flags.dev, world.net.as_ref(), warnings)?;
+        config.managed = managed.map(Box::new);
         config.dns.recursors = dns::recursors(&rules::Read { merged: &merged, net: &*world.net }, world).await?;
         Ok(config)
     }

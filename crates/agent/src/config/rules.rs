@@ -92,6 +92,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         sockets,
         allowed_hosts: read.texts("http_config.allowed_hosts"),
         auto_encrypt: certificates::auto_encrypt(&read, server)?,
+        managed: None,
         telemetry: telemetry::metrics(&read, &mut warnings),
         log_targets: telemetry::log_targets(&read)?,
         tls: certificates::read(&read, ports.https.is_some())?,

@@ -24,6 +24,8 @@ pub mod folder;
 pub mod glob;
 pub mod host;
 pub mod intention;
+#[doc(hidden)]
+pub mod join_token;
 pub mod json;
 pub mod kv;
 pub mod lock;

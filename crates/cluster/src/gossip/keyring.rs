@@ -104,6 +104,27 @@ impl Keyring {
         write(world, file, &ring).await
     }
 
+    /// The keys and their history, for a host that cannot gossip without them.
+    ///
+    /// # Errors
+    /// They cannot be encoded, which is a bug.
+    pub fn export(&self) -> Result<Vec<u8>> {
+        codec::seal(&*self.ring()).map_err(|error| Error::Bug(error.to_string()))
+    }
+
+    /// Merges what a server has exported, and stores the result.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the keys cannot be read or stored.
+    pub async fn merge(&self, exported: &[u8]) -> Result<()> {
+        let other: Ring = codec::open(exported).map_err(|error| Error::Operator(error.to_string()))?;
+        let join = |ring: &mut Ring| {
+            ring.join(&other);
+            Ok(())
+        };
+        self.change(join).await
+    }
+
     /// The guard for gossip connections.
     pub fn guard(&self) -> Guard {
         self.0.guards.last().cloned().unwrap_or_default()

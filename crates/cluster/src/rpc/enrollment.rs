@@ -4,10 +4,13 @@
 use std::io;
 use std::net::SocketAddr;
 
+use futures_util::future::BoxFuture;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use super::guard::ENROLLMENT;
 use super::{Guard, Service};
 use crate::limits;
+use crate::tls::cluster_ca::{self, Fingerprint};
 use crate::tls::explain;
 use crate::world::{BoxStream, World};
 
@@ -16,8 +19,31 @@ use crate::world::{BoxStream, World};
 /// # Errors
 /// Why there is none.
 pub async fn enroll(world: &World, guard: &Guard, server: SocketAddr, request: &[u8]) -> Result<Vec<u8>, String> {
+    let connect = async { guard.connect_to_enroll(world.net.connect(server).await?).await };
+    exchange(world, Box::pin(connect), request).await
+}
+
+/// [`enroll`] at a server whose certificate has this name, from the CA with this fingerprint. No other gets the request.
+///
+/// # Errors
+/// The same.
+pub async fn enroll_pinned(
+    world: &World,
+    pin: (Fingerprint, &str),
+    server: SocketAddr,
+    request: &[u8],
+) -> Result<Vec<u8>, String> {
+    let connect = async { cluster_ca::connect(world, world.net.connect(server).await?, pin, ENROLLMENT).await };
+    exchange(world, Box::pin(connect), request).await
+}
+
+async fn exchange(
+    world: &World,
+    connect: BoxFuture<'_, io::Result<BoxStream>>,
+    request: &[u8],
+) -> Result<Vec<u8>, String> {
     let exchange = async {
-        let mut stream = guard.connect_to_enroll(world.net.connect(server).await?).await?;
+        let mut stream = connect.await?;
         send(&mut stream, request).await?;
         receive(&mut stream).await
     };
@@ -25,9 +51,9 @@ pub async fn enroll(world: &World, guard: &Guard, server: SocketAddr, request: &
 }
 
 /// The caller limits the time.
-pub(super) async fn serve(service: &dyn Service, mut stream: BoxStream) -> io::Result<()> {
+pub(super) async fn serve(service: &dyn Service, source: SocketAddr, mut stream: BoxStream) -> io::Result<()> {
     let request = receive(&mut stream).await?;
-    send(&mut stream, &service.enroll(&request).await).await?;
+    send(&mut stream, &service.enroll_from(source, &request).await).await?;
     stream.shutdown().await
 }
 

@@ -35,7 +35,7 @@ use crate::world::{BoxStream, World};
 pub(super) const HANDSHAKE: u8 = 22;
 
 /// The protocol of a connection on which an agent asks for a certificate (ALPN).
-const ENROLLMENT: &[u8] = b"quorate-enroll/1";
+pub(super) const ENROLLMENT: &[u8] = b"quorate-enroll/1";
 
 /// The rules for connections between nodes.
 #[derive(Debug, Clone, Default)]

@@ -69,7 +69,7 @@ pub use admission::Admission;
 pub use call::Call;
 pub(crate) use call::CallError;
 pub use client::Client;
-pub use enrollment::enroll;
+pub use enrollment::{enroll, enroll_pinned};
 pub use error::{Refusal, RpcError};
 pub use guard::{Guard, Own, Rules};
 pub(crate) use lineage::successor;

@@ -46,6 +46,11 @@ pub trait Service: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The same, with the address that the request comes from.
+    async fn enroll_from(&self, _source: SocketAddr, request: &[u8]) -> Vec<u8> {
+        self.enroll(request).await
+    }
+
     /// The world for the calls of this kind, if it is not the server's. Their connection moves there, too.
     fn call_world(&self, _kind: u8) -> Option<World> {
         None
@@ -201,7 +206,7 @@ impl Node {
     ) -> Result<Option<(Lane, Arc<Seat>, BoxStream)>, Lost> {
         let Entrance { mut stream, welcome, server, enrolls } = self.identity.guard.accept(&self.world, stream).await?;
         if enrolls {
-            Box::pin(super::enrollment::serve(&*self.service, stream)).await?;
+            Box::pin(super::enrollment::serve(&*self.service, address, stream)).await?;
             return Ok(None);
         }
         let hello = hear(&mut stream).await?;

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::consul;
 use super::protection::KEYRING;
-use crate::config::Config;
+use crate::config::{Config, Managed};
 use crate::error::{Error, Result};
 use crate::raft;
 use crate::storage::{self, CURE, Wal, original};
@@ -32,7 +32,8 @@ const CLIENT_ID: &str = "client-id";
 /// The files that only a client agent writes. A server removes them before it can vote.
 const OF_CLIENTS: [&str; 2] = [CLIENT_ID, "last-cluster-id"];
 /// The names of our files in a data directory.
-const OURS: [&str; 18] = [
+const OURS: &[&str] = &[
+    super::managed::ADMIN_ENV,
     "agent",
     // The usual directory of an audit log.
     "audit",
@@ -40,6 +41,7 @@ const OURS: [&str; 18] = [
     "cluster-id",
     super::enrollment::CERTIFICATE,
     consul::IMPORTED,
+    Managed::CREDENTIALS,
     "gossip",
     "gossip-wan",
     KEYRING,

@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 
 use super::enrollment::{self, Enrollment};
+use super::managed::{Host, Issuer};
 use super::protection::Protection;
 use super::server::{self, Server};
 use super::service::Edges;
@@ -43,16 +44,24 @@ pub(super) struct Joined {
     pub ui: Option<Ui>,
     pub audit: Option<Audit>,
     pub protection: Protection,
+    pub host: Option<Box<Host>>,
     pub lock: Box<dyn Lock>,
 }
 
 /// No connection is accepted until the sender of `opened` is dropped.
 pub(super) async fn start(world: World, config: Config, joined: Joined, opened: watch::Receiver<()>) -> Result<Node> {
-    let Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, lock } = joined;
+    let Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, mut host, lock } = joined;
     let (world, config, store) = (&world, &config, server.as_ref().map(|server| &server.store));
     let spawn = |task: BoxFuture<'static, ()>| Stopping(world.spawn(task));
     let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(TOKENS));
     let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
+    if let Some(host) = &host {
+        tokens.set_issued(&host.agent_token());
+        if let Some((server, gossip)) = server.as_ref().zip(gossip.as_ref()) {
+            Box::pin(host.commit_init(&server.store)).await?;
+            server.service.issuer.get_or_init(|| Issuer::new(host, &server.store, gossip, &protection.keyring));
+        }
+    }
     let access = Arc::new(access_control(config));
     let secondary = config.other_primary.as_ref().map(|_| tokens.clone());
     let follow = |store| settings::follow(store, access.clone(), server::founded(config, world), secondary);
@@ -113,6 +122,10 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     if let Some((server, (store, sync))) = server.as_ref().zip(sync) {
         server.service.open(Edges { context: context.clone(), store, http: http.forwarded(), sync });
     }
+    if let Some(host) = &mut host {
+        Box::pin(host.finish_init(config, http.addrs("http"), http.addrs("https"))).await?;
+    }
+    let renewal = host.zip(gossip.clone()).map(|(host, it)| spawn(host.renew(it, protection.keyring.clone()).boxed()));
     let (inside, own) = http.in_process(world);
     protocols.push(Box::new(http));
     let watches = Watches::through(world, Some((inside.clone(), own.clone())));
@@ -132,6 +145,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         protection,
         exec,
         enrollment,
+        renewal,
         _mesh,
         _settings,
         backups,

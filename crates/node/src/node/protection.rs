@@ -27,6 +27,7 @@ pub(super) struct Protection {
     pub(super) wan: Guard,
     /// The guard of gossip, which has only the keys.
     gossip: Guard,
+    pub(super) keyring: Keyring,
     expiry: Arc<ExpiryMonitor>,
 }
 
@@ -113,7 +114,14 @@ impl Protection {
         let expiry = Arc::<ExpiryMonitor>::default();
         expiry.watch(machine, expiries);
         Ok((
-            Protection { machine: machine.clone(), issued: issued.into(), wan, gossip: keyring.guard(), expiry },
+            Protection {
+                machine: machine.clone(),
+                issued: issued.into(),
+                wan,
+                gossip: keyring.guard(),
+                keyring: keyring.clone(),
+                expiry,
+            },
             keyring,
         ))
     }
@@ -197,7 +205,10 @@ async fn own(machine: &World, config: &Config) -> Result<Option<Own>> {
     let tls = &config.tls;
     let wanted = &tls.internal_rpc;
     let certificates = wanted.files().read(machine).await?;
-    let name = format!("server.{}.{}", config.datacenter, config.dns.domain.trim_end_matches('.'));
+    let name = match config.managed {
+        Some(_) => super::managed::server_name(&config.datacenter),
+        None => format!("server.{}.{}", config.datacenter, config.dns.domain.trim_end_matches('.')),
+    };
     // As in Consul, these settings mean nothing without TLS, and so turn it on.
     let implied = wanted.verify_server_hostname || (config.auto_encrypt.is_some() && config.encrypt.key.is_none());
     let verify_outgoing = wanted.verify_outgoing || (implied && certificates.authorities.is_some());

@@ -1,5 +1,6 @@
 //! Answers other nodes on the port for servers: raft messages, and requests of client agents.
 
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
@@ -8,6 +9,7 @@ use bytes::Bytes;
 use futures_util::future::{Either, ready};
 use http::{HeaderMap, Request};
 
+use super::managed::Issuer;
 use crate::agent::SyncService;
 use crate::context::{Context, remote_rights};
 use crate::dns;
@@ -35,6 +37,8 @@ pub(super) struct Service {
     pub(super) wan: Arc<OnceLock<WeakWan>>,
     /// Set if this server issues certificates.
     pub(super) guard: Arc<OnceLock<rpc::Guard>>,
+    /// Set if this server enrolls managed hosts.
+    pub(super) issuer: Arc<OnceLock<Option<Issuer>>>,
 }
 
 /// What answers client agents.
@@ -59,6 +63,7 @@ impl Service {
             gossip_port,
             wan,
             guard,
+            issuer: Arc::default(),
         }
     }
 
@@ -98,7 +103,12 @@ impl rpc::Service for Service {
         (kind == StreamKind::Http.number()).then(|| self.workers.clone())
     }
 
-    async fn enroll(&self, request: &[u8]) -> Vec<u8> {
+    async fn enroll_from(&self, source: SocketAddr, request: &[u8]) -> Vec<u8> {
+        if let Some(Some(issuer)) = self.issuer.get()
+            && let Some(response) = issuer.respond(source.ip(), request).await
+        {
+            return response;
+        }
         match self.edges.get().zip(self.guard.get()) {
             Some((edges, guard)) => {
                 super::enrollment::answer(edges.store.unchecked(), &edges.context.access, guard, request).await

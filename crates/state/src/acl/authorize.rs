@@ -89,6 +89,7 @@ pub(super) fn on_command(state: &State, rights: &Demands<'_>, command: &Command)
         | Command::SessionExpire { .. }
         | Command::KeepRoot(_)
         | Command::InstallRoot { .. }
+        | Command::Enrollment(_)
         | Command::KeepHistory(_)
         | Command::LockPass => rights.demand(Resource::Acl, "", Write),
     }

@@ -445,7 +445,7 @@ impl Acl {
     }
 
     /// Deletes a token with its extension.
-    fn drop_token(&mut self, accessor: Uuid) -> bool {
+    pub(super) fn drop_token(&mut self, accessor: Uuid) -> bool {
         self.extend(Owner::Token(accessor), Extension::default());
         self.remove_token(accessor)
     }

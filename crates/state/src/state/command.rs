@@ -243,6 +243,8 @@ pub enum Command {
     Annotated(Box<Annotated>),
     /// Changes the nodes or the sessions of ZooKeeper's protocol.
     ZooKeeper(Box<zookeeper::Change>),
+    /// Changes the join tokens or the enrolled hosts.
+    Enrollment(Box<super::enrollment::Change>),
 }
 
 impl From<FolderChange> for Command {
@@ -286,6 +288,7 @@ impl Command {
             | Command::AutopilotSet { .. }
             | Command::Places { .. }
             | Command::SessionCreateWithin { .. } => BASE_VERSION,
+            Command::Enrollment(_) => super::enrollment::VERSION,
             Command::Acl(change) => change.first_version(),
             Command::Cluster(change) => change.first_version(),
             Command::Replica { change, .. } => change.first_version(),

@@ -81,6 +81,7 @@ impl LeaseEnds {
             | Command::KeepRoot(_)
             | Command::InstallRoot { .. }
             | Command::Authority(_)
+            | Command::Enrollment(_)
             | Command::QuerySet { .. }
             | Command::QueryDelete { .. }
             | Command::Acl(_)

@@ -21,6 +21,8 @@ pub mod config;
 mod declared;
 mod delays;
 mod digest;
+#[doc(hidden)]
+pub mod enrollment;
 pub mod etcd;
 mod facts;
 pub mod folder;
@@ -109,6 +111,7 @@ pub struct State {
     catalog: Catalog,
     acl: Acl,
     authority: Authority,
+    enrollment: Arc<enrollment::Tables>,
     queries: QueryTable,
     autopilot: Autopilot,
     config: config::ConfigTable,
@@ -331,6 +334,9 @@ impl State {
             Command::KeepRoot(root) => self.authority.keep(root, step)?,
             Command::InstallRoot { root, key } => self.authority.install(root, key, step)?,
             Command::Authority(change) => self.authority.change(change, step)?,
+            Command::Enrollment(change) => {
+                return self.all_or_nothing(step, |state, step| state.change_enrollment(change, step));
+            }
             Command::Config(change) => {
                 return self.all_or_nothing(step, |state, step| state.config.change(change, step).map(Reply::Done));
             }

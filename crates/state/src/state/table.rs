@@ -99,6 +99,11 @@ pub(super) mod id {
     pub const RESTORE_PLAN: u8 = 60;
     /// One row with the memory of the servers.
     pub const SIZING: u8 = 61;
+    /// One row with the CA that `-init` has created.
+    pub const CLUSTER_CA: u8 = 65;
+    pub const JOIN_TOKENS: u8 = 66;
+    /// The hosts that have joined with them.
+    pub const HOSTS: u8 = 67;
     pub const RULE_CHANGES: u8 = 71;
 }
 

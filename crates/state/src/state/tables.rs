@@ -7,6 +7,7 @@ use super::acl::{Indexed, PolicyRow, RoleRow, TokenRow};
 use super::catalog::{CheckRow, NodeRow, ServiceRow};
 use super::config::ConfigRow;
 use super::declared::{Changes, Declared, Rows};
+use super::enrollment;
 use super::folder::tables as folder;
 use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring};
 use super::zookeeper::tables as zookeeper;
@@ -606,6 +607,9 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &restore::StagedRows,
     &restore::PLAN,
     &sizing::SIZING,
+    &enrollment::CLUSTER_CA,
+    &enrollment::JOIN_TOKENS,
+    &enrollment::HOSTS,
     &folder::RULE_CHANGES,
 ];
 

@@ -65,6 +65,7 @@ impl Estimate<'_> {
             | Command::KeepRoot(_)
             | Command::InstallRoot { .. }
             | Command::Authority(_)
+            | Command::Enrollment(_)
             | Command::QuerySet { .. }
             | Command::QueryDelete { .. }
             | Command::AutopilotSet { .. }

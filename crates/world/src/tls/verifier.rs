@@ -9,6 +9,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
+use sha2::{Digest, Sha256};
 
 use super::mutual::Name;
 use super::normalize::{Place, normalized, with_chain};
@@ -77,6 +78,30 @@ impl ServerCertVerifier for OfServers {
 
     fn root_hint_subjects(&self) -> Option<&[DistinguishedName]> {
         self.hints.as_deref()
+    }
+
+    handshake_signatures!();
+}
+
+/// Trusts the CA with this fingerprint, which the server must send behind its own certificate.
+#[derive(Debug)]
+pub(super) struct Pinned(pub super::cluster_ca::Fingerprint);
+
+impl ServerCertVerifier for Pinned {
+    fn verify_server_cert(
+        &self,
+        server: &CertificateDer<'_>,
+        between: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let foreign = || Error::General("it belongs to another cluster, so it was sent no secret".into());
+        let ca = between.iter().find(|ca| Sha256::digest(ca)[..] == self.0).ok_or_else(foreign)?;
+        let mut roots = RootCertStore::empty();
+        roots.add(ca.clone())?;
+        let verifier = OfServers { roots: roots.into(), hints: None, name: Some(Name::Exact(name.to_owned())) };
+        verifier.verify_server_cert(server, &[], name, ocsp, now)
     }
 
     handshake_signatures!();

@@ -16,6 +16,7 @@ pub(super) mod folder;
 pub(super) mod health;
 pub(super) mod host;
 pub(super) mod intentions;
+pub(super) mod join_token;
 pub(super) mod keyring;
 pub(super) mod kv;
 pub(super) mod leaf;

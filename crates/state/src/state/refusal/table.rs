@@ -243,6 +243,16 @@ refusals! {
     130 ExpiryNotAllowed => "only the write of one key can expire";
     131 InvalidExpiry => "a key expires after more than 0s and at most {}h", MAX_EXPIRY.as_secs() / 3600;
 
+    // Join tokens.
+    204 InvalidJoinToken =>
+        "the join token has expired, is used up, or was revoked: create another with quorate join-token create";
+    205 JoinTokenForClients =>
+        "a join token for client agents can neither add a server nor take the name of one: choose another node_name \
+         (-node), or use quorate join-token create -server";
+    206 HostNameTaken { name: String } =>
+        "a living node is named {name:?}: choose another node_name (-node), or stop that node and wait until it has failed";
+    207 TooManyJoinTokens => "a cluster has at most {} valid join tokens: revoke some", crate::limits::MAX_JOIN_TOKENS;
+
     // etcd's key space. What its clients meet in normal use is an `etcd::Outcome`.
     132 InvalidEtcdTxn { why: Invalid } => "the transaction is invalid: {why:?}";
     133 EtcdUrlTooLong => "a URL has at most {MAX_ETCD_URL} bytes";

@@ -123,6 +123,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     let znodes = zookeeper::Import { zxid: 1, nodes: vec![(format!("/{mark}"), Default::default())] };
     let mut backup = empty();
     must(&mut backup, set(mark, "staged"));
+    let [cluster_ca, join_token, host] = enrollment::tests::commands(mark);
     vec![
         (id::ZOOKEEPER_SESSIONS, Command::ZooKeeper(open.into())),
         (id::ZNODES, Command::ZooKeeper(zookeeper::Change::Import(znodes).into())),
@@ -165,6 +166,9 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         (id::AUTOPILOT, Command::AutopilotSet { config: autopilot, cas: None }),
         (id::QUERIES, Command::QuerySet { id, new, query: query.into() }),
         (id::TOKENS, acl(token(1))),
+        cluster_ca,
+        join_token,
+        host,
         (id::POLICIES, acl(Change::SetPolicy { id, new, policy: Policy { name: name.clone(), ..Policy::default() } })),
         (id::ROLES, acl(Change::SetRole { id, new, role: Role { name: name.clone(), ..Role::default() } })),
         (id::AUTH_METHODS, acl(Change::SetAuthMethod(AuthMethod { name: name.clone(), ..AuthMethod::default() }))),
@@ -359,6 +363,7 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::STAGED, "the memory of the smallest server, or MAX_ARCHIVE_DATA"),
     (id::RESTORE_PLAN, "one row"),
     (id::SIZING, "one row"),
+    (id::JOIN_TOKENS, "MAX_JOIN_TOKENS rows"),
     (id::UPLOADS, "MAX_UPLOADS"),
     (id::REPLICAS, "MAX_REPLICAS rows"),
     (id::LINEAGES, "MAX_LINEAGES rows"),

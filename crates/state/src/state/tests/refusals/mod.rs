@@ -79,6 +79,10 @@ fn from_format_10_on_each_refusal_has_pinned_bytes() {
         "PartlyApplied",
         "SessionEnded",
         "BackupExceedsMemory",
+        "InvalidJoinToken",
+        "JoinTokenForClients",
+        "HostNameTaken",
+        "TooManyJoinTokens",
         "EtcdClaimDelayed",
         "ReservedLock",
     ];

@@ -1,0 +1,48 @@
+//! The text of a join token: where the servers are, how to recognize them, and the secret that admits a host.
+
+use std::str::FromStr;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde::{Deserialize, Serialize};
+
+use crate::codec::{self, stored};
+use crate::limits;
+use crate::secret::Secret;
+use crate::tls::cluster_ca::Fingerprint;
+
+/// Lets people and secret scanners recognize a join token.
+const PREFIX: &str = "quorate-join-";
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinToken {
+    /// Tells the host its role. The servers decide by their own record of the token.
+    pub server: bool,
+    pub datacenter: String,
+    pub fingerprint: Fingerprint,
+    pub secret: Secret,
+    /// `HOST[:PORT]` of the ports for servers.
+    pub addresses: Vec<String>,
+}
+
+stored!(JoinToken, "join token", version 1);
+
+impl JoinToken {
+    /// One word that needs no quotes in a shell. `None` if it would be too long.
+    pub fn encode(&self) -> Option<String> {
+        let text = format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(codec::seal(self).ok()?));
+        (text.len() <= limits::MAX_JOIN_TOKEN).then_some(text)
+    }
+}
+
+impl FromStr for JoinToken {
+    /// It never repeats the text, which is a secret.
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<JoinToken, &'static str> {
+        let encoded = text.trim().strip_prefix(PREFIX).filter(|_| text.trim().len() <= limits::MAX_JOIN_TOKEN);
+        let encoded = encoded.ok_or("is not a join token: quorate join-token create prints one")?;
+        let token = URL_SAFE_NO_PAD.decode(encoded).ok().and_then(|bytes| codec::open(&bytes).ok());
+        token.ok_or("the join token is incomplete or damaged: copy the whole line again")
+    }
+}

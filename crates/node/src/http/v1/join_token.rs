@@ -1,0 +1,142 @@
+//! `/v1/operator/join-token` and `/v1/operator/host`: the tokens that add hosts, and the hosts that they have added.
+
+use axum::body::Body;
+use http::{HeaderMap, Method, StatusCode};
+
+use crate::acl::Authorizer;
+use crate::api::decode::Unknown;
+use crate::api::duration::GoDuration;
+use crate::api::join_token::{CreateJoinTokenRequest, EnrolledHost, JoinTokenInfo};
+use crate::api::json;
+use crate::api::time::date;
+use crate::config::JoinToken;
+use crate::http::parameters::FRESH;
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Outcome, ServerCall, extract};
+use crate::limits;
+use crate::secret::Secret;
+use crate::state::enrollment::{Change, HostRow, JoinTokenRow, SecretHash};
+use crate::state::{Command, Reply, State};
+use crate::store::{ReadOptions, WriteOptions};
+use crate::tls::cluster_ca;
+
+const READ: &[Right] = &[Right::Acl(Access::Read)];
+const WRITE: &[Right] = &[Right::Acl(Access::Write)];
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::PUT,
+        path: "/v1/operator/join-token",
+        docs: "Creates a join token. Only this response has its text.",
+        parameters: &[],
+        body: Content::Json("Server, TTL, Uses and Addresses, all optional."),
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(create(call, body))),
+    },
+    Route::summary("/v1/operator/join-tokens", "Lists the valid join tokens.", &[FRESH], READ, |call, _| {
+        boxed(list_tokens(call))
+    }),
+    Route {
+        method: Method::DELETE,
+        path: "/v1/operator/join-token/{*id}",
+        docs: "Revokes a join token. The hosts that it has added stay.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(revoke(call, "join-token", Change::RevokeToken))),
+    },
+    Route::summary("/v1/operator/hosts", "Lists the enrolled hosts.", &[FRESH], READ, |call, _| {
+        boxed(list_hosts(call))
+    }),
+    Route {
+        method: Method::DELETE,
+        path: "/v1/operator/host/{*node}",
+        docs: "Revokes an enrolled host: deletes its ACL token, and ends its renewals.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(revoke(call, "host", Change::RevokeHost))),
+    },
+];
+
+async fn create(call: ServerCall, body: Body) -> Outcome {
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = call.read_body(body, &limit).await?;
+    let CreateJoinTokenRequest { server, ttl, uses, addresses } =
+        if body.is_empty() { Default::default() } else { body::json(&call, &body, Unknown::Refused)? };
+    let longest = limits::MAX_JOIN_TOKEN_TTL;
+    let ttl = ttl.map_or(Some(limits::JOIN_TOKEN_TTL), |ttl| ttl.to_std());
+    let Some(ttl) = ttl.filter(|ttl| !ttl.is_zero() && *ttl <= longest) else {
+        return Err(Failure::bad_request(format!("TTL must be above 0s, and at most {}", GoDuration::from(longest))));
+    };
+    if uses == Some(0) {
+        return Err(Failure::bad_request("Uses must be at least 1. Leave it out for any number"));
+    }
+    if let Some(invalid) = addresses.iter().find(|text| text.parse::<http::uri::Authority>().is_err()) {
+        return Err(Failure::bad_request(format!("The address {invalid:?} is not like HOST or HOST:8300")));
+    }
+    let ca = |state: &State, _: &Authorizer| Ok(state.cluster_ca().map(|ca| ca.certificate.clone()));
+    let Some(ca) = call.glance(&ReadOptions::default(), ca).await?.value.flatten() else {
+        return Err(Failure::bad_request(
+            "Only a cluster that was created with quorate agent -init has join tokens. Add hosts with -retry-join",
+        ));
+    };
+    let store = call.store.unchecked();
+    let advertised = store.servers(true).await?.into_iter().map(|server| server.member.address);
+    let token = JoinToken {
+        server,
+        datacenter: store.identity().datacenter.clone(),
+        fingerprint: cluster_ca::fingerprint(&ca)?,
+        secret: Secret(call.edge.world.entropy.uuid().simple().to_string()),
+        addresses: if addresses.is_empty() { advertised.collect() } else { addresses },
+    };
+    let text =
+        token.encode().ok_or_else(|| Failure::bad_request("The join token is too long: name fewer addresses"))?;
+    let now = call.edge.access.time();
+    let hash = SecretHash::of(&token.secret);
+    let row = JoinTokenRow { hash, server, expires: now + ttl.as_millis() as u64, uses_left: uses };
+    let created = JoinTokenInfo { token: Some(text), ..describe(&row) };
+    // Without the request id: no server could repeat the first secret, so a retry creates another join token.
+    let command = Command::Enrollment(Change::CreateToken { token: row, now }.into());
+    let written = call.store.write_with_typed(&call.caller, None, command, &WriteOptions::default()).await;
+    written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&created, call.style())))
+}
+
+fn describe(row: &JoinTokenRow) -> JoinTokenInfo {
+    let expiration_time = date(row.expires / 1000);
+    JoinTokenInfo { id: row.hash.id(), server: row.server, expiration_time, uses_left: row.uses_left, token: None }
+}
+
+async fn list_tokens(call: ServerCall) -> Outcome {
+    let now = call.edge.access.time();
+    list(&call, |state| state.join_tokens().filter(|token| now < token.expires).map(describe).collect()).await
+}
+
+async fn list_hosts(call: ServerCall) -> Outcome {
+    let describe = |row: &HostRow| EnrolledHost {
+        node: row.name.clone(),
+        server: row.server,
+        join_time: date(row.joined / 1000),
+        accessor_id: row.accessor,
+    };
+    list(&call, |state| state.enrolled_hosts().map(describe).collect()).await
+}
+
+async fn list<T: serde::Serialize>(call: &ServerCall, rows: impl FnOnce(&State) -> Vec<T>) -> Outcome {
+    let answer = call.glance(&call.query.freshness()?, |state, _| Ok(rows(state))).await?;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&answer.value, call.style())))
+}
+
+async fn revoke(call: ServerCall, kind: &'static str, change: fn(String) -> Change) -> Outcome {
+    let name = extract::rest(&call.head.uri, &format!("/v1/operator/{kind}/"))?;
+    match call.write(Command::Enrollment(change(name).into())).await? {
+        Reply::Done(true) => Ok(reply::done(true)),
+        _ => Err(Failure::new(StatusCode::NOT_FOUND, format!("There is no such {kind}"))),
+    }
+}

@@ -1,0 +1,80 @@
+//! The certificate of a managed host: its names, its files, and when it is due.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::ops::Range;
+
+use super::{Host, write};
+use crate::config::{HostIdentity, Managed};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::storage::small;
+use crate::tls::ca::Description;
+use crate::tls::cluster_ca;
+use crate::tls::issue::{KeyPair, Wanted};
+
+/// The name that only servers have. It ignores `domain`, which hosts need not share.
+pub(in crate::node) fn server_name(datacenter: &str) -> String {
+    format!("server.{datacenter}.consul")
+}
+
+/// What every host gets. A host chooses its node name, so that must yield no name of a server or of a user.
+pub(super) fn common_names(identity: &HostIdentity, domain: &str, address: Option<IpAddr>) -> Wanted {
+    let HostIdentity { name, datacenter, .. } = identity;
+    let names = ["localhost".into(), format!("{name}.node.{domain}"), format!("{name}.node.{datacenter}.{domain}")];
+    let is_allowed =
+        |name: &String| cluster_ca::is_dns_name(name) && !name.eq_ignore_ascii_case(&server_name(datacenter));
+    Wanted {
+        name: format!("quorate node {name:.50}"),
+        names: names.into_iter().filter(is_allowed).collect(),
+        addresses: [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()].into_iter().chain(address).collect(),
+        uri: None,
+        life: limits::HOST_CERTIFICATE_LIFE,
+    }
+}
+
+impl Host {
+    /// Does nothing on a client agent.
+    pub(super) async fn sign_own_certificate(&self) -> Result<()> {
+        let Some(signer) = self.credentials.signer() else { return Ok(()) };
+        let identity = &self.credentials.identity;
+        let net = &self.world.net;
+        let mut wanted = common_names(identity, &self.domain, Some(self.advertise));
+        let aliases = [format!("consul.service.{}", self.domain), net.host_name()];
+        wanted.names.push(server_name(&identity.datacenter));
+        wanted.names.extend(aliases.into_iter().filter(|name| cluster_ca::is_dns_name(name)));
+        wanted.names.extend(self.settings.extra_names.names.iter().cloned());
+        let interfaces = net.interfaces().unwrap_or_default();
+        wanted.addresses.extend(interfaces.iter().take(limits::CERTIFIED_INTERFACES).map(|interface| interface.addr));
+        wanted.addresses.extend(&self.settings.extra_names.addresses);
+        wanted.addresses.sort_unstable();
+        wanted.addresses.dedup();
+        let KeyPair { public, private } = KeyPair::new(&self.world)?;
+        let certificate = cluster_ca::sign(&self.world, signer, &wanted, public)?;
+        self.save_certificate(&certificate, signer.0, &private).await
+    }
+
+    /// The chain has the CA, because a joining host knows only its fingerprint.
+    pub(super) async fn save_certificate(&self, certificate: &str, ca: &str, key: &str) -> Result<()> {
+        let disk = &self.world.disk;
+        let dir = self.path("tls");
+        let failed = |error| Error::io(format!("cannot create {}", dir.display()), &error);
+        disk.create_dir_all(&dir).await.map_err(failed)?;
+        disk.sync_dir(&self.settings.dir).await.map_err(failed)?;
+        write(&self.world, &self.path(Managed::CA), ca.into()).await?;
+        write(&self.world, &self.path(Managed::CERTIFICATE), [certificate, ca, key].concat()).await
+    }
+
+    /// In seconds since 1970. `None` if there is no readable certificate.
+    pub(super) async fn validity(&self) -> Option<Range<u64>> {
+        let bytes = small::read(&self.world, &self.path(Managed::CERTIFICATE)).await.ok()??;
+        let description = Description::of(str::from_utf8(&bytes).ok()?).ok()?;
+        Some(description.not_before..description.not_after)
+    }
+
+    pub(super) async fn is_certificate_due(&self) -> bool {
+        let now = self.world.clock.wall().0 / 1000;
+        let has_moved = !self.credentials.identity.server && self.credentials.address != Some(self.advertise);
+        let is_fresh = |valid: Range<u64>| valid.start <= now && now + limits::HOST_RENEWAL.as_secs() < valid.end;
+        has_moved || !self.validity().await.is_some_and(is_fresh)
+    }
+}

@@ -1,0 +1,60 @@
+//! The file with what a managed host needs to get all else again, however long it was off.
+
+use std::fmt::Display;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::config::{HostIdentity, Managed};
+use crate::error::{Error, Result};
+use crate::secret::Secret;
+use crate::storage::small;
+use crate::world::World;
+
+/// Stored as JSON. The configuration reads `identity` and `ca` too.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Credentials {
+    pub identity: HostIdentity,
+    /// Authenticates this host. It never expires, and the servers store only its hash.
+    pub secret: Secret,
+    /// The CA's certificate. `None` until the host has joined.
+    pub ca: Option<String>,
+    /// Only servers have it. They sign their own certificates, so they need no quorum to form one.
+    pub ca_key: Option<Secret>,
+    /// The accessor id and the secret of the first ACL token, until `-init` has finished.
+    pub admin: Option<(Uuid, Secret)>,
+    /// The other servers, as last seen.
+    pub servers: Vec<SocketAddr>,
+    /// The address for which a client agent has requested its certificate.
+    pub address: Option<IpAddr>,
+}
+
+impl Credentials {
+    pub fn new(world: &World, identity: HostIdentity) -> Credentials {
+        let secret = Secret(world.entropy.uuid().to_string());
+        Credentials { identity, secret, ca: None, ca_key: None, admin: None, servers: Vec::new(), address: None }
+    }
+
+    pub async fn load(world: &World, dir: &Path) -> Result<Option<Credentials>> {
+        let path = dir.join(Managed::CREDENTIALS);
+        let unreadable = |why: &dyn Display| {
+            let cure = "Repair the file, or join again with an empty directory";
+            Error::Operator(format!("cannot read {}: {why}. {cure}", path.display()))
+        };
+        let bytes = small::read(world, &path).await.map_err(|error| unreadable(&error))?;
+        // The parser's message could quote a secret.
+        bytes.map(|bytes| serde_json::from_slice(&bytes).map_err(|_| unreadable(&"it is damaged"))).transpose()
+    }
+
+    pub async fn save(&self, world: &World, dir: &Path) -> Result<()> {
+        let text = serde_json::to_string(self).map_err(|error| Error::Bug(error.to_string()))?;
+        super::write(world, &dir.join(Managed::CREDENTIALS), text).await
+    }
+
+    /// The CA with its key. `None` on a client agent.
+    pub fn signer(&self) -> Option<(&str, &str)> {
+        Some((self.ca.as_ref()?, &self.ca_key.as_ref()?.0))
+    }
+}

@@ -1,0 +1,125 @@
+//! `-init`: creates the CA, the gossip key and the first ACL token of a cluster, and writes `admin.env`.
+//!
+//! Each start repeats these steps until the last one has removed the admin token from the credentials. No later start
+//! bootstraps raft.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+
+use super::credentials::Credentials;
+use super::{Host, messages, write};
+use crate::archive::Purpose;
+use crate::backup::{Decoder, Reader};
+use crate::config::{Config, HostIdentity, Managed};
+use crate::error::{Error, Result};
+use crate::gossip::Keyring;
+use crate::node::protection::KEYRING;
+use crate::secret::Secret;
+use crate::state::enrollment::{CaRow, Change};
+use crate::state::{Command, State};
+use crate::store::Store;
+use crate::tls::cluster_ca::{self, Fingerprint};
+use crate::tls::issue::Issued;
+use crate::world::World;
+use crate::{acl, limits};
+
+pub(in crate::node) const ADMIN_ENV: &str = "admin.env";
+
+pub(super) async fn create_credentials(
+    world: &World,
+    settings: &Managed,
+    identity: impl Fn(Fingerprint) -> HostIdentity,
+) -> Result<Credentials> {
+    let Issued { certificate, key } = match &settings.init_from {
+        None => cluster_ca::create(world)?,
+        Some(backup) => Box::pin(read_ca(world, backup))
+            .await
+            .map_err(|error| Error::Operator(format!("init_from: {}: {error}", backup.display())))?,
+    };
+    let identity = identity(cluster_ca::fingerprint(&certificate)?);
+    Ok(Credentials {
+        ca: Some(certificate),
+        ca_key: Some(Secret(key)),
+        admin: Some((world.entropy.uuid(), Secret(world.entropy.uuid().to_string()))),
+        ..Credentials::new(world, identity)
+    })
+}
+
+async fn read_ca(world: &World, backup: &Path) -> anyhow::Result<Issued> {
+    let mut reader = Reader::open(world, backup).await?;
+    let mut decoder = Decoder::new(world, Purpose::Load);
+    while let Some(piece) = reader.next().await? {
+        decoder.feed(piece).await?;
+    }
+    match decoder.finish().await?.archive.state.cluster_ca() {
+        Some(ca) => Ok(Issued { certificate: ca.certificate.clone(), key: ca.key.0.clone() }),
+        None => anyhow::bail!("its cluster was not created with -init: use -init instead, and then restore it"),
+    }
+}
+
+impl Host {
+    /// No other host can have a gossip key of an earlier attempt, because no client was served.
+    pub(super) async fn prepare_init(&self, config: &mut Config) -> Result<()> {
+        config.bootstrap = true;
+        let mut key = vec![0; 32];
+        self.world.entropy.fill(&mut key);
+        Keyring::import(&self.world, &[key], &config.encrypt, &self.path(KEYRING)).await
+    }
+
+    /// Writes the admin token, the CA and this host to the log. It comes before any client is served, who could
+    /// otherwise take the first token with `acl bootstrap`.
+    pub async fn commit_init(&self, store: &Store) -> Result<()> {
+        let Credentials { identity, secret, ca: Some(ca), ca_key: Some(key), admin: Some(admin), .. } =
+            &self.credentials
+        else {
+            return Ok(());
+        };
+        let world = &self.world;
+        let ca = CaRow { certificate: ca.clone(), key: key.clone(), admin: admin.0 };
+        let host = messages::new_host(world, identity, self.id, secret);
+        commit(store, Command::Acl(acl::founded(Some(admin.clone()), world.clock.wall().0).into())).await?;
+        commit(store, Command::Enrollment(Change::Init(ca, host).into())).await
+    }
+
+    /// Writes `admin.env` once the API listens at these addresses, so that a script can wait for the file.
+    pub async fn finish_init(&mut self, config: &Config, http: &[SocketAddr], https: &[SocketAddr]) -> Result<()> {
+        let Some((_, token)) = &self.credentials.admin else { return Ok(()) };
+        let url = |scheme: &str, address: &SocketAddr| match address.ip().is_unspecified() {
+            true => format!("{scheme}://{}:{}", Ipv4Addr::LOCALHOST, address.port()),
+            false => format!("{scheme}://{address}"),
+        };
+        let sockets = config.sockets.http.iter().map(|path| format!("unix://{}", path.display()));
+        let mut urls =
+            http.iter().map(|it| url("http", it)).chain(sockets).chain(https.iter().map(|it| url("https", it)));
+        let url = urls.next().unwrap_or_default();
+        let ca = self.path(Managed::CA);
+        let ca = self.world.disk.canonicalize(&ca).await.unwrap_or(ca).display().to_string();
+        let exports = [("CONSUL_HTTP_ADDR", &url), ("CONSUL_HTTP_TOKEN", &token.0), ("CONSUL_CACERT", &ca)]
+            .map(|(name, value)| format!("export {name}='{}'\n", value.replace('\'', r"'\''")));
+        let path = self.path(ADMIN_ENV);
+        let comment =
+            "# This token has all permissions, and no other host has this file. Keep a copy in a safe place.\n";
+        write(&self.world, &path, comment.to_owned() + &exports.concat()).await?;
+        self.update(|credentials| credentials.admin = None).await?;
+        tracing::info!("created the cluster. To add hosts, run: . {} && quorate join-token create", path.display());
+        Ok(())
+    }
+}
+
+/// Repeats an idempotent write until this new server leads and has raised the cluster version.
+async fn commit(store: &Store, command: Command) -> Result<()> {
+    let attempts = async {
+        loop {
+            if store.here(State::cluster_version) >= command.first_version() {
+                match store.write_typed(None, &command).await {
+                    Ok(response) => return response.reply.map(drop).map_err(|why| Error::Bug(why.to_string())),
+                    Err(error) if !error.may_pass() => return Err(error),
+                    Err(error) => tracing::debug!(%error, "cannot create the cluster yet"),
+                }
+            }
+            store.world().sleep(limits::ENROLLMENT_RETRY).await;
+        }
+    };
+    let late = || Err(Error::Operator("the new cluster accepts no write: check the disk, and start again".into()));
+    store.world().timeout(limits::INIT_TIMEOUT, Box::pin(attempts)).await.unwrap_or_else(late)
+}

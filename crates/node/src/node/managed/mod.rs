@@ -1,0 +1,139 @@
+//! Hosts of `-init` and `-join-token`: how they get their gossip key, their certificate and their ACL token.
+//!
+//! A host stores each secret before it uses it, and every later step can be repeated. So the same command line continues
+//! after a crash or a lost response. The certificate goes into a file, which the node serves like any other.
+//!
+//! Start with [`Host::open`]. `init.rs` creates a cluster, `join.rs` and `issuer.rs` are the two sides of an enrollment,
+//! and `renewal.rs` keeps a running host's credentials current.
+
+mod certificate;
+mod credentials;
+mod init;
+mod issuer;
+mod join;
+mod messages;
+mod renewal;
+
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use futures_util::future::BoxFuture;
+use uuid::Uuid;
+
+pub(super) use self::certificate::server_name;
+use self::credentials::Credentials;
+pub(super) use self::init::ADMIN_ENV;
+pub(super) use self::issuer::Issuer;
+use super::data;
+use crate::config::{Config, HostIdentity, Managed};
+use crate::error::{Error, Result};
+use crate::secret::Secret;
+use crate::storage::small;
+use crate::world::World;
+
+/// This node as a managed host.
+pub(super) struct Host {
+    world: World,
+    settings: Managed,
+    credentials: Credentials,
+    id: Uuid,
+    advertise: IpAddr,
+    /// That of DNS.
+    domain: String,
+    /// The addresses in the configuration, where servers may be.
+    retry_join: Vec<String>,
+}
+
+impl Host {
+    /// Creates or obtains what is missing in a locked data directory, and tells the configuration where the servers are.
+    /// Only a host without a certificate waits for a server. `None` if the host is not managed.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the directory is another cluster's, or the servers reject this host.
+    pub fn open<'a>(
+        world: &'a World,
+        config: &'a mut Config,
+        id: Uuid,
+        advertise: IpAddr,
+    ) -> BoxFuture<'a, Result<Option<Box<Host>>>> {
+        Box::pin(async move {
+            let Some(settings) = config.managed.as_deref().cloned() else { return Ok(None) };
+            let mut host = Box::new(Host {
+                world: world.clone(),
+                credentials: open_credentials(world, config, &settings).await?,
+                settings,
+                id,
+                advertise,
+                domain: config.dns.domain.trim_end_matches('.').into(),
+                retry_join: [&config.join.retry_join[..], &config.join.start_join].concat(),
+            });
+            if host.credentials.admin.is_some() {
+                host.prepare_init(config).await?;
+            } else if host.credentials.ca.is_none() || (!config.server && host.validity().await.is_none()) {
+                host.join(&config.join).await?;
+            }
+            // Its addresses may have changed. A full disk does not stop a server that has a certificate.
+            if let Err(error) = host.sign_own_certificate().await {
+                host.validity().await.ok_or_else(|| error.clone())?;
+                tracing::warn!(%error, "this server keeps its last certificate");
+            }
+            config.join.retry_join.extend(host.credentials.servers.iter().map(ToString::to_string));
+            Ok(Some(host))
+        })
+    }
+
+    pub fn agent_token(&self) -> Secret {
+        messages::agent_token(&self.credentials.secret)
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.settings.dir.join(name)
+    }
+
+    /// Changes the credentials, first on disk.
+    async fn update(&mut self, change: impl FnOnce(&mut Credentials)) -> Result<()> {
+        let mut changed = self.credentials.clone();
+        change(&mut changed);
+        if changed != self.credentials {
+            changed.save(&self.world, &self.settings.dir).await?;
+            self.credentials = changed;
+        }
+        Ok(())
+    }
+}
+
+async fn open_credentials(world: &World, config: &Config, settings: &Managed) -> Result<Credentials> {
+    let dir = &settings.dir;
+    let identity = |fingerprint| HostIdentity {
+        name: config.node_name.clone(),
+        datacenter: config.datacenter.clone(),
+        server: config.server,
+        fingerprint,
+    };
+    let joining = settings.join_token.as_ref().map(|token| identity(token.fingerprint));
+    let stored = Credentials::load(world, dir).await?;
+    // An unfinished join keeps its secret, which the servers may have recorded. Another cluster never sees that secret.
+    if let Some(stored) = stored.filter(|it| it.ca.is_some() || Some(&it.identity) == joining.as_ref()) {
+        return Ok(stored);
+    }
+    if data::has_met_others(world, dir).await {
+        return Err(Error::Operator(format!(
+            "{} has the data of a cluster, which init and join_token never replace: start without them, or with an empty \
+             directory",
+            dir.display()
+        )));
+    }
+    let credentials = match joining {
+        Some(identity) => Credentials::new(world, identity),
+        None if settings.init && !config.read_replica => init::create_credentials(world, settings, identity).await?,
+        None => return Err(Error::Operator("this host has not joined a cluster yet: give it -join-token".into())),
+    };
+    credentials.save(world, dir).await?;
+    Ok(credentials)
+}
+
+/// Replaces a file that only this user can read.
+async fn write(world: &World, path: &Path, content: String) -> Result<()> {
+    let written = small::replace(world, path, |_| content.into_bytes()).await;
+    written.map_err(|error| Error::io(format!("cannot write {}", path.display()), &error))
+}

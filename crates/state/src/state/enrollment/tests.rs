@@ -1,0 +1,90 @@
+//! Tests the entries that race with each other, which no single server's check can decide, and pins the formats.
+
+use super::*;
+use crate::state::refusal::TypedResponse;
+use crate::state::{Command, Entry, LogTime};
+
+fn hash(secret: &str) -> SecretHash {
+    SecretHash::of(&Secret(secret.into()))
+}
+
+fn host(name: &str, secret: &str, server: bool) -> NewHost {
+    let hash = hash(secret);
+    let accessor = Uuid::from_slice(&hash.0[..16]).unwrap();
+    let row = HostRow { name: name.into(), id: accessor, server, hash, accessor, joined: 5 };
+    NewHost { row, datacenter: "dc1".into(), agent_token: Secret(hash.id()) }
+}
+
+fn create(secret: &str, expires: u64, uses_left: Option<u32>) -> Change {
+    Change::CreateToken { token: JoinTokenRow { hash: hash(secret), server: false, expires, uses_left }, now: 0 }
+}
+
+fn join(token: &str, host: NewHost) -> Change {
+    Change::Join { token: hash(token), host, replaces: None }
+}
+
+/// Commands that fill the tables. The hosts lack the mark, because a restore carries their ACL tokens over.
+pub(in crate::state) fn commands(mark: &str) -> [(u8, Command); 3] {
+    let ca = CaRow { certificate: mark.into(), key: Secret::default(), admin: Uuid::nil() };
+    let marked = SecretHash(mark.repeat(4).as_bytes().try_into().unwrap());
+    let token = JoinTokenRow { hash: marked, server: false, expires: 9, uses_left: None };
+    [
+        (table::id::CLUSTER_CA, Change::Init(ca, host("first", "first", true))),
+        (table::id::JOIN_TOKENS, Change::CreateToken { token, now: 0 }),
+        (table::id::HOSTS, Change::Join { token: marked, host: host(&hash(mark).id(), mark, false), replaces: None }),
+    ]
+    .map(|(table, change)| (table, Command::Enrollment(change.into())))
+}
+
+fn apply(state: &mut State, change: Change) -> Result<Reply> {
+    let entry = Entry { time: LogTime(0), request: None, command: Command::Enrollment(change.into()), rights: None };
+    state.apply_typed(1, &entry, &mut Vec::new()).reply
+}
+
+#[test]
+fn a_name_and_a_use_go_to_one_host_and_a_repetition_is_free() {
+    let state = &mut State::default();
+    state.upgrade(VERSION, true);
+    let done = |changed| Ok(Reply::Done(changed));
+    for (change, expected) in [
+        (create("twice", 6, Some(2)), done(true)),
+        (create("expired", 5, None), done(true)),
+        (join("expired", host("a", "1", false)), Err(Refusal::InvalidJoinToken)),
+        (join("twice", host("a", "1", false)), done(true)),
+        (join("twice", host("a", "1", false)), done(false)),
+        (join("twice", host("a", "1", true)), Err(Refusal::JoinTokenForClients)),
+        (join("twice", host("A", "2", false)), Err(Refusal::HostNameTaken { name: "A".into() })),
+        (join("twice", host("b", "2", false)), done(true)),
+        (join("twice", host("c", "3", false)), Err(Refusal::InvalidJoinToken)),
+        (join("twice", host("b", "2", false)), done(false)),
+    ] {
+        assert_eq!(apply(state, change.clone()), expected, "{change:?}");
+    }
+    assert_eq!(state.acl.all_tokens().count(), 2);
+}
+
+#[test]
+fn expired_join_tokens_make_room() {
+    let state = &mut State::default();
+    let token =
+        |number: usize| JoinTokenRow { hash: hash(&number.to_string()), server: false, expires: 9, uses_left: None };
+    for token in (1..=MAX_JOIN_TOKENS).map(token) {
+        tables(state).tokens.insert(Key::from(&*token.hash.id()), token);
+    }
+    assert_eq!(apply(state, Change::CreateToken { token: token(0), now: 8 }), Err(Refusal::TooManyJoinTokens));
+    apply(state, Change::CreateToken { token: token(0), now: 9 }).unwrap();
+    assert_eq!(state.join_tokens().count(), 1);
+}
+
+#[test]
+fn commands_rows_and_refusals_keep_their_bytes() {
+    let mut bytes = Sha256::new();
+    for (_, command) in commands("12345678") {
+        bytes.update(codec::seal(&Entry { time: LogTime(0), request: None, command, rights: None }).unwrap());
+    }
+    let taken = Refusal::HostNameTaken { name: "a".into() };
+    for refusal in [Refusal::InvalidJoinToken, Refusal::JoinTokenForClients, taken, Refusal::TooManyJoinTokens] {
+        bytes.update(codec::seal(&TypedResponse { revision: 1, reply: Err(refusal) }.encode(VERSION)).unwrap());
+    }
+    assert_eq!(codec::hex(&bytes.finalize()[..8]), "PIN");
+}

@@ -1,0 +1,134 @@
+//! `quorate join-token`: the tokens that add hosts to a cluster of `quorate agent -init`.
+
+use std::process::ExitCode;
+
+use clap::{Args, Subcommand};
+use hyper::Method;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::de::DeserializeOwned;
+
+use super::context::Context;
+use super::http_flags::HttpFlags;
+use super::table::columns;
+use crate::api::duration::GoDuration;
+use crate::client::http::Request;
+use quorate_api::api::join_token::{CreateJoinTokenRequest, EnrolledHost, JoinTokenInfo};
+
+#[derive(Subcommand)]
+#[command(after_help = "Examples:\n  \
+    quorate join-token create -server\n  \
+    quorate agent -join-token TOKEN -data-dir /var/lib/quorate        on the new host")]
+pub enum JoinToken {
+    /// Prints a new join token, for quorate agent -join-token
+    Create(Create),
+    /// Lists the hosts that have joined
+    #[command(after_help = "Examples:\n  quorate join-token hosts")]
+    Hosts(HttpFlags),
+    /// Lists the valid join tokens, without their secrets
+    #[command(after_help = "Examples:\n  quorate join-token list")]
+    List(HttpFlags),
+    /// Revokes a join token, or a host that has joined
+    Revoke(Revoke),
+}
+
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate join-token create                       for any number of client agents, within an hour\n  \
+    quorate join-token create -server -uses=2\n  \
+    quorate join-token create -ttl=720h -address=servers.example.com")]
+pub struct Create {
+    /// Add servers instead of client agents. Whoever has such a token can read and change everything
+    #[arg(long)]
+    server: bool,
+    /// How long hosts can join with it [default: 1h]
+    #[arg(long, value_name = "DURATION")]
+    ttl: Option<GoDuration>,
+    /// How many hosts can join with it [default: any number]
+    #[arg(long, value_name = "NUMBER")]
+    uses: Option<u32>,
+    /// Where new hosts reach a server; can be repeated [default: the addresses of the current servers]
+    #[arg(long, value_name = "HOST[:PORT]")]
+    address: Vec<String>,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate join-token revoke 5d41402abc4b2a76      the hosts that it has added stay\n  \
+    quorate join-token revoke -host web7            deletes its ACL token, and ends its renewals")]
+pub struct Revoke {
+    /// Revoke the host with this node name
+    #[arg(long, value_name = "NAME", conflicts_with = "id")]
+    host: Option<String>,
+    /// The ID from join-token list, or the join token itself
+    #[arg(required_unless_present = "host")]
+    id: Option<String>,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCode> {
+    let role = |server| if server { "server" } else { "client" }.to_owned();
+    let output = match command {
+        JoinToken::Create(Create { server, ttl, uses, address, http }) => {
+            let body = serde_json::to_vec(&CreateJoinTokenRequest { server, ttl, uses, addresses: address })?;
+            let created: JoinTokenInfo = send(cx, &http, Method::PUT, "join-token", body).await?;
+            created.token.unwrap_or_default() + "\n"
+        }
+        JoinToken::List(http) => {
+            let tokens: Vec<JoinTokenInfo> = send(cx, &http, Method::GET, "join-tokens", Vec::new()).await?;
+            let uses = |left: Option<u32>| left.map_or("unlimited".into(), |left| left.to_string());
+            let rows = tokens.into_iter().map(|it| [it.id, role(it.server), it.expiration_time, uses(it.uses_left)]);
+            table(["ID", "Role", "Expires", "Uses left"], rows)
+        }
+        JoinToken::Hosts(http) => {
+            let hosts: Vec<EnrolledHost> = send(cx, &http, Method::GET, "hosts", Vec::new()).await?;
+            let rows = hosts.into_iter().map(|it| [it.node, role(it.server), it.join_time, it.accessor_id.to_string()]);
+            table(["Node", "Role", "Joined", "AccessorID"], rows)
+        }
+        JoinToken::Revoke(Revoke { host, id, http }) => {
+            let (kind, name) = match host {
+                Some(name) => ("host", name),
+                None => ("join-token", public_id(id.unwrap_or_default())?),
+            };
+            let path = format!("{kind}/{}", utf8_percent_encode(&name, NON_ALPHANUMERIC));
+            send::<bool>(cx, &http, Method::DELETE, &path, Vec::new()).await?;
+            format!("Revoked {name}\n")
+        }
+    };
+    write!(cx.out, "{output}")?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// A URL can reach logs, so it never gets the secret.
+fn public_id(text: String) -> anyhow::Result<String> {
+    if text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Ok(text);
+    }
+    let token = text.parse::<quorate_agent::config::JoinToken>();
+    let token =
+        token.map_err(|_| anyhow::anyhow!("this is neither a whole join token nor an ID of join-token list"))?;
+    Ok(quorate_state::state::enrollment::SecretHash::of(&token.secret).id())
+}
+
+fn table(header: [&str; 4], rows: impl Iterator<Item = [String; 4]>) -> String {
+    columns(&Vec::from_iter([header.map(String::from)].into_iter().chain(rows).map(Vec::from)))
+}
+
+async fn send<T: DeserializeOwned>(
+    cx: &Context,
+    flags: &HttpFlags,
+    method: Method,
+    path: &str,
+    body: Vec<u8>,
+) -> anyhow::Result<T> {
+    let client = flags.client(cx).await?;
+    let query = if flags.stale && method == Method::GET { "?stale" } else { "" };
+    let request = Request { body: body.into(), ..Request::new(method, format!("/v1/operator/{path}{query}")) };
+    let reply = client.send(request).await?;
+    if !reply.status.is_success() {
+        return Err(reply.error(client.address()).into());
+    }
+    Ok(serde_json::from_slice(&reply.body)?)
+}
