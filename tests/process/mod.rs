@@ -26,6 +26,7 @@ mod https;
 mod lifecycle;
 mod listeners;
 mod login;
+mod managed;
 mod mesh;
 mod migration;
 mod orphans;

@@ -145,10 +145,15 @@ impl Testbed {
     pub fn mount_disks(&self, names: &[&'static str]) -> BTreeMap<&'static str, SimDisk> {
         let mount = |&name| {
             let disk = SimDisk::new(Rng::new(self.world.entropy.u64()));
-            self.change_world(name, |world| world.disk = Arc::new(disk.mount(Arc::new(DiskTime(self.world.clone())))));
+            self.mount(name, &disk);
             (name, disk)
         };
         names.iter().map(mount).collect()
+    }
+
+    /// Gives the next process of a machine this disk.
+    pub fn mount(&self, name: &'static str, disk: &SimDisk) {
+        self.change_world(name, |world| world.disk = Arc::new(disk.mount(Arc::new(DiskTime(self.world.clone())))));
     }
 
     /// Starts or restarts a node. These settings come behind those that it has had.
@@ -253,8 +258,12 @@ impl Testbed {
     }
 
     pub async fn write_file(&self, name: &'static str, path: &str, text: String) {
+        self.write_bytes(name, path, text.into()).await;
+    }
+
+    pub async fn write_bytes(&self, name: &'static str, path: &str, bytes: Vec<u8>) {
         let file = self.host(name).world.disk.open(&Path::new("/data").join(path), OpenMode::Create).await;
-        file.unwrap().write_at(0, text.into()).await.unwrap();
+        file.unwrap().write_at(0, bytes).await.unwrap();
     }
 
     pub async fn damage_file(&self, name: &'static str, path: &Path, offset: u64) {

@@ -1,0 +1,17 @@
+//! Join tokens: any text, and any content with the right checksum.
+
+#![no_main]
+
+use libfuzzer_sys::fuzz_target;
+use quorate::codec;
+use quorate::config::JoinToken;
+
+fuzz_target!(|bytes: &[u8]| {
+    let _bound = quorate_fuzz::Bound::EXPANDING.enforce(bytes.len());
+    let _ = format!("quorate-join-{}", String::from_utf8_lossy(bytes)).parse::<JoinToken>();
+    if let Ok(token) = codec::open::<JoinToken>(&quorate_fuzz::sealed(1, bytes))
+        && let Some(text) = token.encode()
+    {
+        assert_eq!(text.parse(), Ok(token));
+    }
+});

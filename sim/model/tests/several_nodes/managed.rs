@@ -1,0 +1,281 @@
+//! Clusters of `init` and join tokens: who may join, crashes in the middle, and what hosts survive.
+
+use std::time::Duration;
+
+use quorate_model::{status, text};
+use quorate_node::config::JoinToken;
+use quorate_node::error::Error;
+use quorate_node::rpc;
+use quorate_node::tls::{self, Certificates, Credential};
+use serde_json::{Value, json};
+
+use crate::client::Client;
+use crate::testbed::{Testbed, ip};
+use crate::{Checked, ensure};
+
+const INIT: &str = "init = true";
+const READ: &str = "GET /v1/catalog/services?consistent";
+const DAY: u64 = 24 * 60 * 60;
+
+struct Cluster<'a> {
+    t: &'a Testbed,
+    admin: String,
+}
+
+impl<'a> Cluster<'a> {
+    async fn init(t: &'a Testbed, setting: &str) -> Checked<Cluster<'a>> {
+        t.start("s1", &[setting]).await?;
+        let file = t.read_file("s1", "admin.env").await;
+        let admin = file.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN=")).ok_or("no token")?;
+        Ok(Cluster { t, admin: admin.trim_matches('\'').into() })
+    }
+
+    fn at(&self, node: &'static str) -> Client<'a> {
+        self.t.at(node).with(&self.admin)
+    }
+
+    async fn token(&self, request: Value) -> Checked<JoinToken> {
+        Ok(text(&self.at("s1").put("/v1/operator/join-token", request).await?["Token"]).parse()?)
+    }
+
+    async fn add(&self, node: &'static str) -> Checked {
+        let token = self.token(json!({"Server": node.starts_with('s'), "Uses": 1})).await?;
+        self.t.join(node, &[&setting(&token)]).await
+    }
+
+    /// The host forwards a read, and its own token writes a new check of its node.
+    async fn works(&self, node: &'static str) -> Checked {
+        self.at(node).soon(60.0, READ, status(200)).await?;
+        let name = self.t.world.entropy.uuid().to_string();
+        let agent = self.at(node).with(&self.agent_token(node).await?);
+        agent
+            .put("/v1/catalog/register", json!({"Node": node, "SkipNodeUpdate": true, "Check": {"Name": name}}))
+            .await?;
+        agent.expect("PUT /v1/catalog/register", json!({"Node": "other", "Address": "a"}), status(403)).await?;
+        agent.expect("PUT /v1/kv/k", Value::Null, status(403)).await?;
+        // The agent removes the check that it does not have, which needs its token too.
+        for _ in 0..200 {
+            if !self.at(node).get(&format!("/v1/health/node/{node}")).await?.to_string().contains(&name) {
+                return Ok(());
+            }
+            self.t.sleep(0.5).await;
+        }
+        Err(format!("{node} does not sync its node"))
+    }
+
+    async fn agent_token(&self, node: &'static str) -> Checked<String> {
+        self.t.sleep(10.0).await;
+        let hosts = self.at(node).get("/v1/operator/hosts").await?;
+        let host = hosts.as_array().unwrap().iter().find(|host| host["Node"] == node);
+        let accessor = text(&host.ok_or(format!("{node} is not in {hosts}"))?["AccessorID"]);
+        Ok(text(&self.at(node).get(&format!("/v1/acl/token/{accessor}")).await?["SecretID"]).into())
+    }
+}
+
+fn setting(token: &JoinToken) -> String {
+    format!("join_token = {:?}", token.encode().unwrap())
+}
+
+async fn fails(t: &Testbed, node: &'static str, settings: &[&str], words: &str) -> Checked {
+    let outcome = t.start(node, settings).await;
+    t.destroy(node).await;
+    ensure!(outcome.as_ref().is_err_and(|why| why.contains(words)), "{outcome:?}, not {words:?}")
+}
+
+pub async fn join_tokens_that_admit_nobody(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, INIT).await?;
+    let server = cluster.at("s1");
+    server.with("").expect("PUT /v1/acl/bootstrap", Value::Null, status(403)).await?;
+    let revoked = server.put("/v1/operator/join-token", json!({})).await?;
+    server.delete(&format!("/v1/operator/join-token/{}", text(&revoked["ID"]))).await?;
+    let expired = cluster.token(json!({"TTL": "1s"})).await?;
+    let used = cluster.token(json!({"Uses": 1})).await?;
+    let valid = cluster.token(json!({})).await?;
+    t.join("a1", &[&setting(&used)]).await?;
+    t.sleep(10.0).await;
+
+    let entries = async || server.get("/v1/agent/self").await.map(|own| own["Stats"]["state"]["entries"].clone());
+    let before = entries().await?;
+    for token in [text(&revoked["Token"]).parse()?, expired, used] {
+        fails(t, "a2", &[&setting(&token)], "has expired, is used up, or was revoked").await?;
+    }
+    fails(t, "s2", &[&setting(&valid)], "makes this false").await?;
+    fails(t, "s2", &[&setting(&JoinToken { server: true, ..valid.clone() })], "neither add a server").await?;
+    fails(t, "a2", &[&setting(&valid), "node_name = \"s1\""], "nor take the name").await?;
+    fails(t, "a2", &[&setting(&valid), "node_name = \"A1\""], "a living node is named").await?;
+    let foreign = setting(&JoinToken { fingerprint: [7; 32], ..valid.clone() });
+    fails(t, "a2", &[&foreign, "retry_max = 1"], "sent no secret").await?;
+    ensure!(entries().await? == before, "a rejected host has written to the log")?;
+
+    let old = cluster.agent_token("a1").await?;
+    fails(t, "a1", &[&foreign], "belongs to another cluster").await?;
+    t.sleep(30.0).await;
+    cluster.add("a1").await?;
+    server.with(&old).expect(READ, Value::Null, status(403)).await?;
+    cluster.works("a1").await
+}
+
+pub async fn certificate_of_a_client_agent(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, INIT).await?;
+    let token = setting(&cluster.token(json!({})).await?);
+    t.start("a1", &[&token, "node_name = \"server\"", &format!("advertise_addr = \"{}\"", ip("s2"))]).await?;
+    for (holder, is_server) in [("a1", false), ("s1", true)] {
+        let pem = t.read_file(holder, "tls/node.pem").await;
+        let credential = Credential::of_pem(&pem, &pem).unwrap();
+        ensure!(!tls::mutual::is_named(credential.certificate(), &ip("s2").into()), "it has chosen its address")?;
+        let authorities = Some(tls::authorities_in(&t.read_file(holder, "tls/ca.pem").await)?.into());
+        let certificates = Certificates { authorities, credential: Some(credential) };
+        let own = rpc::Own {
+            certificates,
+            verify_incoming: true,
+            verify_outgoing: true,
+            server_name: None,
+            keyed_clients: false,
+        };
+        let identity = rpc::Identity::new(t.world.entropy.uuid());
+        identity.guard.change(&t.world, |rules| rules.own = Some(own)).unwrap();
+        let client = rpc::Client::new(&t.world, &identity, (ip("s1"), 8300).into(), None);
+        let response = client.call(rpc::CallKind::Vote.number(), Default::default(), Duration::from_secs(3)).await;
+        let why = Error::from(response.unwrap_err()).to_string();
+        ensure!(why.contains("the certificate of a server") != is_server, "{holder}: {why}")?;
+        let has_ca_key = t.read_file(holder, "credentials").await.contains("PRIVATE KEY");
+        ensure!(has_ca_key == is_server, "{holder} has the CA's key: {has_ca_key}")?;
+    }
+    Ok(())
+}
+
+pub async fn init_replaces_no_cluster(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    t.at("s1").put("/v1/kv/k", "v".into()).await?;
+    t.at("s1").refuses("PUT /v1/operator/join-token", json!({}), "created with quorate agent -init").await?;
+    let refused = t.start("s1", &["init = true\nbootstrap_expect = 0"]).await;
+    ensure!(refused.as_ref().is_err_and(|why| why.contains("never replace")), "{refused:?}")?;
+    t.start_without("s1", INIT).await?;
+    t.at("s1").soon(20.0, "GET /v1/kv/k", status(200)).await.map(drop)
+}
+
+/// Starts a new machine that loses power after so many calls to its disk. Returns whether the start was over by then.
+async fn start_and_lose_power(t: &Testbed, node: &'static str, settings: &[&str], calls: u64) -> bool {
+    t.destroy(node).await;
+    let disk = t.mount_disks(&[node]).remove(node).unwrap();
+    disk.prepare("/data".as_ref());
+    disk.set_faults(|faults| faults.stop_in = Some(calls));
+    let outcome = t.world.timeout(Duration::from_secs(5), Box::pin(t.start(node, settings))).await;
+    t.kill(node).await;
+    disk.lose_power();
+    disk.set_faults(|faults| faults.stop_in = None);
+    t.mount(node, &disk);
+    outcome == Some(Ok(()))
+}
+
+pub async fn power_loss_during_init(t: &Testbed) -> Checked {
+    // Writing one file takes more calls than a step skips.
+    for calls in (t.world.entropy.below(4)..).step_by(4) {
+        let was_over = start_and_lose_power(t, "s1", &[INIT], calls).await;
+        let cluster = Cluster::init(t, INIT).await.map_err(|why| format!("after {calls} calls: {why}"))?;
+        let tokens = cluster.at("s1").soon(20.0, "GET /v1/acl/tokens", status(200)).await?;
+        ensure!(tokens.as_array().unwrap().len() == 3, "after {calls} calls: {tokens}")?;
+        t.start("a1", &[&setting(&cluster.token(json!({})).await?)]).await?;
+        t.destroy("a1").await;
+        if was_over {
+            return ensure!(calls > 40, "a start has only {calls} calls");
+        }
+    }
+    Ok(())
+}
+
+/// To the servers, a host that crashes before it has stored their response is one that has not received it.
+pub async fn power_loss_during_a_join(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, INIT).await?;
+    for node in ["a1", "s2"] {
+        let mut lost_responses = 0;
+        for calls in (t.world.entropy.below(4)..).step_by(4) {
+            let token = setting(&cluster.token(json!({"Server": node == "s2", "Uses": 1})).await?);
+            start_and_lose_power(t, node, &[&token, &format!("node_name = \"{node}-{calls}\"")], calls).await;
+            let has_joined = t.read_file(node, "credentials").await.contains("CERTIFICATE");
+            let is_used = cluster.at("s1").get("/v1/operator/join-tokens").await? == json!([]);
+            lost_responses += u32::from(is_used && !has_joined);
+            t.start(node, &[]).await.map_err(|why| format!("after {calls} calls: {why}"))?;
+            cluster.at(node).soon(30.0, READ, status(200)).await?;
+            t.leave(node).await?;
+            if has_joined {
+                break;
+            }
+        }
+        ensure!(lost_responses > 0, "{node} has lost no response")?;
+    }
+    Ok(())
+}
+
+pub async fn certificates_renew_themselves(t: &Testbed) -> Checked {
+    const HOSTS: [&str; 3] = ["s1", "s2", "a1"];
+    let cluster = Cluster::init(t, INIT).await?;
+    cluster.add("s2").await?;
+    cluster.add("a1").await?;
+    for days in [50, 100] {
+        HOSTS.iter().for_each(|host| t.set_clock_offset(host, days * DAY));
+        t.sleep(40.0).await;
+    }
+    // The first certificates have expired, and a restart makes all hosts show theirs.
+    t.start("s2", &[]).await?;
+    cluster.works("s2").await?;
+    t.start("s1", &[]).await?;
+    t.start("s2", &[]).await?;
+    cluster.works("a1").await?;
+
+    for host in HOSTS {
+        t.kill(host).await;
+        t.set_clock_offset(host, 500 * DAY);
+    }
+    for host in HOSTS.into_iter().rev() {
+        t.start(host, &[]).await?;
+    }
+    cluster.works("a1").await
+}
+
+pub async fn host_that_missed_a_new_key_and_the_first_server(t: &Testbed) -> Checked {
+    const KEYRING: &str = "/v1/operator/keyring";
+    let cluster = Cluster::init(t, INIT).await?;
+    for host in ["a1", "s2", "s3"] {
+        cluster.add(host).await?;
+    }
+    t.sleep(30.0).await;
+    t.leave("a1").await?;
+    let server = cluster.at("s2");
+    let rings = server.get(KEYRING).await?;
+    let old = rings[0]["Keys"].as_object().unwrap().keys().next().unwrap();
+    let new = "AAECAwQFBgcICQoLDA0ODw==";
+    for (method, key) in [("POST", new), ("PUT", new), ("DELETE", old)] {
+        server.expect(&format!("{method} {KEYRING}"), json!({"Key": key}), status(200)).await?;
+    }
+    t.destroy("s1").await;
+    t.start_without("a1", "join_token").await?;
+    cluster.works("a1").await
+}
+
+pub async fn hosts_after_a_restore_and_a_rebuild(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, INIT).await?;
+    cluster.add("a1").await?;
+    let backup = cluster.at("s1").backup().await?;
+    cluster.add("a2").await?;
+    cluster.at("s1").restore(&backup).await?;
+    cluster.works("a1").await?;
+    cluster.works("a2").await?;
+
+    t.destroy("s1").await;
+    t.write_bytes("s1", "old.snap", backup.to_vec()).await;
+    let rebuilt = Cluster::init(t, "init_from = \"/data/old.snap\"").await?;
+    rebuilt.at("s1").restore(&backup).await?;
+    rebuilt.works("a1").await?;
+    // The backup lacks this host, which needs a new join token.
+    rebuilt.add("a2").await?;
+    rebuilt.works("a2").await?;
+
+    let revoked = rebuilt.agent_token("a1").await?;
+    rebuilt.at("s1").delete("/v1/operator/host/a1").await?;
+    rebuilt.at("s1").with(&revoked).expect(READ, Value::Null, status(403)).await?;
+    let certificate = t.read_file("a1", "tls/node.pem").await;
+    t.set_clock_offset("a1", 50 * DAY);
+    t.sleep(20.0).await;
+    ensure!(t.read_file("a1", "tls/node.pem").await == certificate, "a revoked host has renewed its certificate")
+}

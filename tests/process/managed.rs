@@ -1,0 +1,54 @@
+//! The settings that `init` and `join_token` imply or refuse. `tests/readme/run` runs a cluster with them.
+
+use quorate::config::{Config, Flags};
+use quorate::world::real;
+
+fn load(settings: &str) -> Result<Config, String> {
+    let dir = tempfile::tempdir().unwrap();
+    let data_dir = format!("data_dir = {}", serde_json::json!(dir.path()));
+    let flags = Flags { hcl: vec![data_dir, settings.into()], ..Flags::default() };
+    real::block_on(async |world| Config::load(&world, &flags).await).unwrap().map_err(|error| error.to_string())
+}
+
+#[test]
+fn plain_http_stays_on_loopback() {
+    for (setting, expected) in [
+        ("", "[127.0.0.1:8500] [127.0.0.1:8600] [0.0.0.0:8501]"),
+        ("client_addr = \"0.0.0.0\"", "[127.0.0.1:8500] [0.0.0.0:8600] [0.0.0.0:8501]"),
+        ("client_addr = \"127.0.0.2\"", "[127.0.0.2:8500] [127.0.0.2:8600] [127.0.0.2:8501]"),
+        ("bind_addr = \"192.0.2.1\"", "[127.0.0.1:8500] [127.0.0.1:8600] [127.0.0.1:8501, 192.0.2.1:8501]"),
+    ] {
+        let config = load(&format!("init = true\n{setting}")).unwrap();
+        assert_eq!(format!("{:?} {:?} {:?}", config.http_addrs(), config.dns_addrs(), config.https_addrs()), expected);
+        assert!(config.etcd.unwrap().tls.is_some() && config.zookeeper.unwrap().tls.is_some());
+        assert_eq!(config.warnings, [""; 0]);
+    }
+}
+
+#[test]
+fn defaults_can_be_turned_off() {
+    let config = load("init = true\nports { etcd = -1, zookeeper = -1 }\nbackup { dir = \"\" }").unwrap();
+    assert!(config.etcd.is_none() && config.zookeeper.is_none() && config.backup.is_none());
+    assert_eq!(config.warnings, [""; 0]);
+}
+
+#[test]
+fn a_conflict_names_its_key_and_no_secret() {
+    for (settings, words) in [
+        ("init = true\nbootstrap_expect = 3", "bootstrap_expect: init or the join token makes this 0"),
+        (
+            "init = true\nverify_server_hostname = false",
+            "verify_server_hostname: init or the join token makes this true",
+        ),
+        ("init = true\nacl { enabled = false }", "acl.enabled: "),
+        ("init = true\nca_path = \"/etc/ssl\"", "nodes trust only the cluster's CA"),
+        ("init = true\nencrypt = \"SECRET\"", "the cluster provides the gossip key"),
+        ("init = true\njoin_token = \"SECRET\"", "cannot be set together with init"),
+        ("join_token = \"SECRET\"", "is not a join token"),
+        ("join_token = \"quorate-join-SECRET\"", "incomplete or damaged"),
+        ("join_token_file = \"/missing\"", "cannot read /missing"),
+    ] {
+        let message = load(settings).unwrap_err();
+        assert!(message.contains(words) && !message.contains("SECRET"), "{message}");
+    }
+}
