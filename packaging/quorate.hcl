@@ -11,50 +11,41 @@ ui_config {
   enabled = true
 }
 
-# Choose one of three roles, and remove the "#" from its lines. Without a role the agent has no data_dir, and does not
-# start. So it never runs in a role that nobody chose.
+# Choose one role, and remove the "#" from its lines. Without a role the agent has no data_dir, and does not start. So it
+# never runs in a role that nobody chose. The first three give a cluster with TLS and access control.
 
-# Role: the only server, for this host alone.
+# Role: the first server. It writes the administrator's token to /var/lib/quorate/admin.env.
+#data_dir = "/var/lib/quorate"
+#init     = true
+#backup { dir = "/var/backups/quorate" }
+
+# Role: a further server, with the output of `quorate join-token create -server`.
+#data_dir   = "/var/lib/quorate"
+#join_token = "SERVER_TOKEN"
+#backup { dir = "/var/backups/quorate" }
+
+# Role: the agent of any other host, with the output of `quorate join-token create`.
+#data_dir   = "/var/lib/quorate"
+#join_token = "CLIENT_TOKEN"
+
+# Role: the only server, for this host alone. Every user of the host can read and change everything.
 #data_dir         = "/var/lib/quorate"
 #server           = true
 #bootstrap_expect = 1
 #bind_addr        = "127.0.0.1"
+#backup { dir = "/var/backups/quorate" }
 
-# Role: one of three servers. All agents need the same key, from `quorate keygen`.
-#data_dir         = "/var/lib/quorate"
-#server           = true
-#bootstrap_expect = 3
-#bind_addr        = "10.0.0.1"
-#retry_join       = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
-#encrypt          = "KEY"
+# Option: the address for other agents, if this host has several.
+#bind_addr = "10.0.0.1"
 
-# Role: the agent of any other host.
-#data_dir   = "/var/lib/quorate"
-#bind_addr  = "10.0.0.4"
-#retry_join = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
-#encrypt    = "KEY"
+# Option: DNS for other hosts. Each of them can look up every node and service.
+#addresses { dns = "0.0.0.0" }
 
-# Option for servers: a verified backup every hour. The last 30 stay.
-#backup {
-#  dir      = "/var/backups/quorate"
-#  interval = "1h"
-#  retain   = 30
-#}
-
-# Option: access control. `quorate acl bootstrap` then creates the first token.
-#acl {
-#  enabled                  = true
-#  default_policy           = "deny"
-#  enable_token_persistence = true
-#}
-
-# Option: HTTP and DNS for other hosts. Without access control, each of them can read and change everything.
-#client_addr = "0.0.0.0"
-
-# Option: a service of this host, with a health check.
+# Option: a service of this host, with a health check. Its token is from `quorate acl token create -service-identity=web`.
 #service {
-#  name = "web"
-#  port = 80
+#  name  = "web"
+#  port  = 80
+#  token = "SECRET"
 #  check {
 #    http     = "http://127.0.0.1:80/"
 #    interval = "10s"

@@ -103,15 +103,28 @@ def check_archive():
     verify("/usr/local/lib/systemd/system/quorate.service")
     tour_with_new_server("/usr/local/bin/quorate")
 
-    text = Path("/usr/local/share/quorate/quorate.hcl").read_text().replace("KEY", run("quorate", "keygen").strip())
+    run("sh", "-c", "rm -r /usr/local/bin/quorate /usr/local/lib/systemd/system/quorate.service /usr/local/share/man/man1/quorate*")
+    print("archive: the tour works")
+
+
+def check_roles(unit: Path) -> None:
+    """The first server runs within the limits of the unit, and each example is valid with its join tokens."""
+    original = CONFIG.read_text()
+    CONFIG.write_text(choose(original, "# Role: the first server") + 'bind_addr = "127.0.0.1"\n')
+    service = Service(unit)
+    text = original
+    for placeholder, flag in (("SERVER_TOKEN", "-server"), ("CLIENT_TOKEN", "")):
+        token = run("sh", "-c", f". {DATA}/admin.env && quorate join-token create {flag}")
+        text = text.replace(placeholder, token.strip())
+    wait_until("a backup", lambda: list(BACKUPS.glob("*.snap")))
+    service.stop()
+    run("find", DATA, BACKUPS, "-mindepth", "1", "-delete")
+    CONFIG.write_text(original)
     titles = re.findall(r"^# (?:Role|Option).*", text, re.MULTILINE)
     assert len(titles) == 7, titles
     for title in titles:
-        (FILES / "example.hcl").write_text(choose(text, *([title] if "Role" in title else ["# Role: one of three", title])))
-        validated = run("quorate", "validate", FILES / "example.hcl", check=False)
-        assert validated.returncode == 0, (title, validated)
-    run("sh", "-c", "rm -r /usr/local/bin/quorate /usr/local/lib/systemd/system/quorate.service /usr/local/share/man/man1/quorate*")
-    print("archive: the tour works; each example of the configuration is valid")
+        (FILES / "example.hcl").write_text(choose(text, *([title] if "Role" in title else ["# Role: the first", title])))
+        run("quorate", "validate", FILES / "example.hcl")
 
 
 def check_package(ending, install, remove, unit, stop):
@@ -122,7 +135,8 @@ def check_package(ending, install, remove, unit, stop):
     assert run(*NOBODY, "cat", CONFIG, check=False).returncode != 0, "others can read the configuration"
     early = run(*as_user("quorate"), "quorate", "agent", f"-config-dir={CONFIG.parent}", check=False)
     assert early.returncode == 1 and not any(DATA.iterdir()), f"a start without a role must leave nothing: {early}"
-    CONFIG.write_text(mine := choose(CONFIG.read_text(), "# Role: the only server", "# Option for servers"))
+    check_roles(unit)
+    CONFIG.write_text(mine := choose(CONFIG.read_text(), "# Role: the only server"))
     CONFIG.with_name("ports.hcl").write_text(PORTS)
     service = Service(unit)
     tour("/usr/bin/quorate")
