@@ -4,6 +4,7 @@ mod grpc;
 mod lists;
 mod locks;
 mod maintenance;
+mod users;
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};

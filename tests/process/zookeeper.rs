@@ -1,5 +1,7 @@
 //! ZooKeeper's protocol on a real agent. `tests/programs/run zookeeper` compares it with a real ZooKeeper.
 
+mod users;
+
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 

@@ -97,7 +97,6 @@ def inspect(servers):
     assert not host.run("etcdctl alarm list")
     host.run("etcdctl defrag")
     refused(host, "etcdctl member remove 1", "Unimplemented", "quorate operator raft remove-peer")
-    refused(host, "etcdctl user add somebody:secret", "Unimplemented", "quorate acl")
     host.run("etcdctl alarm disarm")
     revision = min(Gateway(server).revision() for server in servers)
     hashes = json.loads(host.run(f"etcdctl endpoint hashkv --rev={revision} -w json"))

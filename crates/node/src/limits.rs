@@ -383,3 +383,10 @@ pub(crate) const LOGIN_BURST: u32 = 10;
 pub(crate) const LOGIN_INTERVAL: Duration = Duration::from_secs(1);
 /// The pairs of address and user whose logins a port remembers.
 pub(crate) const LOGIN_CLIENTS: usize = 16_384;
+/// How long a login of etcd's API waits for its attempt, and then for a thread.
+pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The passwords that are hashed at once. The other cores stay free for requests.
+pub(crate) const PASSWORD_THREADS: usize = 2;
+/// The cost of bcrypt, as in etcd, and the costs of hashes that clients may bring. Each step doubles the time.
+pub(crate) const PASSWORD_COST: u32 = 10;
+pub(crate) const PASSWORD_COSTS: std::ops::RangeInclusive<u32> = 4..=14;

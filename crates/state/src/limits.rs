@@ -75,6 +75,9 @@ pub const MAX_SESSION_CHECKS: usize = 64;
 pub const DUE_TOKENS: usize = 256;
 /// Policies, roles or identities of one token or role.
 pub const MAX_ACL_LINKS: usize = 256;
+/// The permissions of one of etcd's roles, and the bytes of their keys. Each request of its users goes through them.
+pub(crate) const MAX_ROLE_PERMISSIONS: usize = 4_096;
+pub(crate) const MAX_ROLE_BYTES: usize = 512 * KIB;
 /// Longest description of a token, policy, role, auth method or binding rule, in bytes. Consul has no limit. Before
 /// cluster version 9 it is [`MAX_NAME`].
 pub(crate) const MAX_DESCRIPTION: usize = 16 * KIB;

@@ -43,7 +43,7 @@ impl Context {
     pub fn audit(self: &Arc<Self>, caller: &Caller, method: &str, path: impl FnOnce() -> String) -> Option<Audited> {
         let audit = self.audit.clone()?;
         // The request can delete its own token.
-        let accessor = self.accessor(caller.token());
+        let accessor = self.user_name(caller).or_else(|| self.accessor(caller.token()));
         let unresolved = accessor.is_none().then(|| Secret(caller.token().into()));
         let record = Record {
             time: String::new(),
@@ -70,6 +70,12 @@ impl Context {
             _ => matches!(id, "" | "self" | "anonymous"),
         };
         format!("{TOKEN_ROUTE}{}{action}{query}", if is_public { id } else { "<hidden>" })
+    }
+
+    /// What stands in place of an accessor id for one of etcd's users.
+    fn user_name(&self, caller: &Caller) -> Option<String> {
+        let Backend::Server(store) = &self.backend else { return None };
+        store.unchecked().here(|state| Some(format!("user:{}", state.users().by_id(store.user(caller, state)?.id)?.0)))
     }
 
     /// The accessor id of a token, as far as this node knows it.

@@ -16,7 +16,7 @@ use crate::telemetry::metrics::{Metric, Registry, process};
 #[derive(Default)]
 pub(super) struct Counters {
     /// For each route: the calls that have failed, and those that have not.
-    calls: [[AtomicU64; 2]; ROUTES.len()],
+    calls: ByRoute<[AtomicU64; 2]>,
     events: AtomicU64,
     /// The term of the last leader that this server has seen, and how many it has seen.
     term: AtomicU64,
@@ -25,12 +25,21 @@ pub(super) struct Counters {
     watches: Arc<()>,
 }
 
+/// Arrays of this length have no default.
+struct ByRoute<T>([T; ROUTES.len()]);
+
+impl<T: Default> Default for ByRoute<T> {
+    fn default() -> Self {
+        ByRoute(std::array::from_fn(|_| T::default()))
+    }
+}
+
 /// A watch counts as open until this is dropped.
 pub(super) type OpenWatch = Arc<()>;
 
 impl Counters {
     pub fn count(&self, route: usize, is_ok: bool) {
-        self.calls[route][usize::from(is_ok)].fetch_add(1, Relaxed);
+        self.calls.0[route][usize::from(is_ok)].fetch_add(1, Relaxed);
     }
 
     pub fn sent(&self, events: usize) {
@@ -49,7 +58,7 @@ impl Counters {
 
 pub(super) fn collect(service: &Service) -> Vec<Metric> {
     let (keys, counters) = (service.store().here(|state| state.etcd().clone()), &service.counters);
-    let calls = ROUTES.iter().zip(&counters.calls).flat_map(|(route, counts)| {
+    let calls = ROUTES.iter().zip(&counters.calls.0).flat_map(|(route, counts)| {
         let labels = |result: &str| Labels::from([("call", route.name.into()), ("result", result.into())]);
         ["error", "ok"]
             .into_iter()

@@ -5,6 +5,7 @@
 //! Start with the table of calls in `router.rs`. `requests.rs` and `transport.rs` have what differs between gRPC and JSON.
 //! The handlers are in one file for each service, such as `kv.rs`.
 
+mod auth;
 mod chunked;
 pub mod client;
 mod cluster;
@@ -49,7 +50,8 @@ use crate::opaque::Opaque;
 use crate::secret::Secret;
 use crate::serve::backups::Permits;
 use crate::serve::{
-    self, Acceptor, Capacity, CertificateTokens, ImplicitToken, Port, Ports, Protocol, Reload, Tls, certificates,
+    self, Acceptor, Capacity, CertificateTokens, ImplicitToken, Logins, Passwords, Port, Ports, Protocol, Reload, Tls,
+    certificates,
 };
 use crate::store::etcd::EtcdStore;
 use crate::store::{Caller, Confirm, Store};
@@ -73,6 +75,8 @@ struct Service {
     keys: EtcdStore,
     context: Arc<Context>,
     certificate_tokens: CertificateTokens,
+    logins: Logins,
+    passwords: Passwords,
     allowed_hosts: Vec<String>,
     /// Why streams must end, if they must.
     health: channel::Sender<Health>,
@@ -124,6 +128,8 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
         keys: EtcdStore::new(store.clone()).with_max_operations(max_operations),
         context: context.clone(),
         certificate_tokens: ArcSwap::from_pointee(certificate_tokens(config)),
+        logins: Logins::new(world, NAME),
+        passwords: Passwords::new(world),
         allowed_hosts: config.allowed_hosts.clone(),
         health: channel::Sender::new(Health::Serving),
         renewals: Arc::new(Semaphore::new(limits::ETCD_PIPELINED_RENEWALS)),
@@ -158,7 +164,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
     for (addr, listener) in listeners {
         let is_loopback = addr.ip().to_canonical().is_loopback();
         if is_open && !is_loopback {
-            let cure = "set tls.etcd.verify_incoming, or acl.enabled";
+            let cure = "unless etcdctl auth enable was run, set tls.etcd.verify_incoming or acl.enabled";
             tracing::warn!(%addr, "whoever reaches the port of etcd's API can read and change its keys: {cure}");
         }
         let tls = acceptor.clone().map(|acceptor| Tls { acceptor, patience: config.limits.https_handshake_timeout });
@@ -216,15 +222,19 @@ impl Call {
         let Service { context, certificate_tokens, keys, .. } = &*self.service;
         let Some(implicit) = &self.implicit_token else { return Ok(()) };
         let Some(caller) = implicit.replacement(context, certificate_tokens, &self.caller) else { return Ok(()) };
+        let caller = caller.with_users(implicit.user_name(certificate_tokens));
         // A server that is behind would take a new token for an unknown one.
         Box::pin(keys.authorized().knows_token(&caller)).await?;
         self.caller = caller;
         Ok(())
     }
 
-    /// Refuses a client that may not even read one key, in the words of any other refusal.
+    /// Refuses a client that may neither read nor write any key, in the words of any other refusal.
     async fn demand_any_right(&self) -> Result<(), Status> {
-        let may = |authorizer: &Authorizer| authorizer.rights().demand_any(Resource::EtcdKey, Access::Read);
+        let may = |authorizer: &Authorizer| {
+            let any = |wanted| authorizer.rights().demand_any(Resource::EtcdKey, wanted);
+            any(Access::Read).or_else(|_| any(Access::Write))
+        };
         let caller = self.caller.clone().confirming(Confirm::IfPossible);
         Ok(self.service.keys.authorized().authorize(&caller, &may).await.map(drop)?)
     }

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::requests::{self, DecodedSize, Requests};
 use super::status::{self, Code, Status};
 use super::transport::{Format, GRPC};
-use super::{Call, Service, chunked, cluster, election, health, kv, lease, lock, maintenance, metrics, watch};
+use super::{Call, Service, auth, chunked, cluster, election, health, kv, lease, lock, maintenance, metrics, watch};
 use crate::acl::{Access, Right};
 use crate::api::metrics::PROMETHEUS;
 use crate::budget::Resource;
@@ -95,7 +95,7 @@ macro_rules! streamed {
     };
 }
 
-pub(super) static ROUTES: [Route; 30] = [
+pub(super) static ROUTES: [Route; 45] = [
     Route {
         name: "KV/Range",
         gateway: &["kv/range"],
@@ -132,8 +132,23 @@ pub(super) static ROUTES: [Route; 30] = [
     unary!("Maintenance/Hash", ["maintenance/hash"], maintenance::hash),
     unary!("Maintenance/HashKV", ["maintenance/hashkv"], maintenance::hash),
     streamed!("Maintenance/Snapshot", ["maintenance/snapshot"], maintenance::snapshot),
-    unary!("Auth/Authenticate", ["auth/authenticate"], cluster::authenticate),
-    unary!("Auth/AuthStatus", ["auth/status"], cluster::auth_status),
+    unary!("Auth/Authenticate", ["auth/authenticate"], auth::authenticate),
+    unary!("Auth/AuthStatus", ["auth/status"], auth::status),
+    unary!("Auth/AuthEnable", ["auth/enable"], auth::enable),
+    unary!("Auth/AuthDisable", ["auth/disable"], auth::disable),
+    unary!("Auth/UserAdd", ["auth/user/add"], auth::add_user),
+    unary!("Auth/UserGet", ["auth/user/get"], auth::get_user),
+    unary!("Auth/UserList", ["auth/user/list"], auth::list_users),
+    unary!("Auth/UserDelete", ["auth/user/delete"], auth::delete_user),
+    unary!("Auth/UserChangePassword", ["auth/user/changepw"], auth::change_password),
+    unary!("Auth/UserGrantRole", ["auth/user/grant"], auth::grant_role),
+    unary!("Auth/UserRevokeRole", ["auth/user/revoke"], auth::revoke_role),
+    unary!("Auth/RoleAdd", ["auth/role/add"], auth::add_role),
+    unary!("Auth/RoleGet", ["auth/role/get"], auth::get_role),
+    unary!("Auth/RoleList", ["auth/role/list"], auth::list_roles),
+    unary!("Auth/RoleDelete", ["auth/role/delete"], auth::delete_role),
+    unary!("Auth/RoleGrantPermission", ["auth/role/grant"], auth::grant_permission),
+    unary!("Auth/RoleRevokePermission", ["auth/role/revoke"], auth::revoke_permission),
     unary!("Lock/Lock", ["lock/lock"], lock::lock),
     unary!("Lock/Unlock", ["lock/unlock"], lock::unlock),
     unary!("Election/Campaign", ["election/campaign"], election::campaign),
@@ -146,11 +161,8 @@ pub(super) static ROUTES: [Route; 30] = [
 ];
 
 /// What to use in place of the calls that are missing, by a part of their paths in lower case.
-const INSTEAD: [(&str, &str); 3] = [
-    ("member", "use quorate join, and quorate operator raft remove-peer"),
-    ("auth", "use quorate acl, with the rules etcd_key and etcd_key_prefix"),
-    ("/v2/", "use the v3 API"),
-];
+const INSTEAD: [(&str, &str); 2] =
+    [("member", "use quorate join, and quorate operator raft remove-peer"), ("/v2/", "use the v3 API")];
 
 fn unimplemented(path: &str) -> Status {
     let lower = path.to_ascii_lowercase();
@@ -252,7 +264,8 @@ impl Router {
         Router { service, implicit_token: ImplicitToken::default() }
     }
 
-    /// The token is the one that the client sends, else that of its certificate, else the agent's default.
+    /// The token is the one that the client sends, else that of its certificate, else the agent's default. A user with
+    /// the name of the certificate comes before that default.
     fn call(&self, head: &Parts, client: Client) -> Call {
         let service = self.service.clone();
         let metadata = |name: &str| head.headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()));
@@ -262,7 +275,8 @@ impl Router {
         let token = sent.unwrap_or_else(|| self.implicit_token.current(&service.context, &service.certificate_tokens));
         let requires_leader = metadata("hasleader").or_else(|| metadata("grpc-metadata-hasleader"));
         let requires_leader = requires_leader.is_some_and(|value| value == "true");
-        let caller = service.context.caller(token, Some(client.address));
+        let user = implicit_token.as_ref().and_then(|implicit| implicit.user_name(&service.certificate_tokens));
+        let caller = service.context.caller(token, Some(client.address)).with_users(user);
         let account = client.connection.account(service.context.client(&caller));
         Call { caller, implicit_token, account, service, requires_leader, awaits_changes: false, deadline: None }
     }

@@ -7,7 +7,7 @@ use http::StatusCode;
 use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::{Invalid, Refusal};
-use crate::state::refusal;
+use crate::state::{refusal, users};
 use crate::store::etcd::EtcdError;
 use crate::store::{AccessError, WriteError};
 
@@ -51,12 +51,23 @@ known! {
     INVALID_SORT InvalidArgument "invalid sort option",
     NO_TOKEN InvalidArgument "user name is empty",
     WRONG_PASSWORD InvalidArgument "authentication failed, invalid user ID or password",
+    EMPTY_ROLE InvalidArgument "role name is empty",
+    NO_PERMISSION InvalidArgument "permission not given",
+    INVALID_AUTH_MANAGEMENT InvalidArgument "invalid auth management",
     LEASE_NOT_FOUND NotFound "requested lease not found",
     PERMISSION_DENIED PermissionDenied "permission denied",
     NO_SPACE ResourceExhausted "mvcc: database space exceeded",
     TOO_MANY_REQUESTS ResourceExhausted "too many requests",
     LEASE_EXISTS FailedPrecondition "lease already exists",
     NO_AUTHENTICATION FailedPrecondition "authentication is not enabled",
+    USER_EXISTS FailedPrecondition "user name already exists",
+    USER_NOT_FOUND FailedPrecondition "user name not found",
+    ROLE_EXISTS FailedPrecondition "role name already exists",
+    ROLE_NOT_FOUND FailedPrecondition "role name not found",
+    ROLE_NOT_GRANTED FailedPrecondition "role is not granted to the user",
+    PERMISSION_NOT_GRANTED FailedPrecondition "permission is not granted to the role",
+    NO_ROOT_USER FailedPrecondition "root user does not exist",
+    NO_ROOT_ROLE FailedPrecondition "root user does not have root role",
     BAD_TRANSFEREE FailedPrecondition "bad leader transferee",
     COMPACTED OutOfRange "mvcc: required revision has been compacted",
     FUTURE_REVISION OutOfRange "mvcc: required revision is a future revision",
@@ -144,6 +155,7 @@ impl From<WriteError<EtcdError>> for Status {
         tracing::debug!(%refusal, "a call of etcd's API is refused");
         match refusal {
             refusal::Refusal::QuotaExceeded { .. } => NO_SPACE,
+            refusal::Refusal::InvalidUserChange { why } => why.into(),
             refusal::Refusal::PartlyApplied => TIMED_OUT,
             refusal::Refusal::EtcdClaimDelayed => LOCK_DELAYED,
             _ => Status::new(Code::FailedPrecondition, refusal.to_string()),
@@ -168,6 +180,24 @@ impl From<EtcdError> for Status {
                 Status::new(Code::InvalidArgument, format!("a key has at most {} bytes", limits::MAX_ETCD_KEY))
             }
             EtcdError::Invalid(Invalid::Malformed) => Status::new(Code::Internal, "the transaction is no tree"),
+        }
+    }
+}
+
+impl From<users::Invalid> for Status {
+    fn from(why: users::Invalid) -> Status {
+        match why {
+            users::Invalid::EmptyUserName => NO_TOKEN,
+            users::Invalid::UserExists => USER_EXISTS,
+            users::Invalid::UserNotFound => USER_NOT_FOUND,
+            users::Invalid::EmptyRoleName => EMPTY_ROLE,
+            users::Invalid::RoleExists => ROLE_EXISTS,
+            users::Invalid::RoleNotFound => ROLE_NOT_FOUND,
+            users::Invalid::RoleNotGranted => ROLE_NOT_GRANTED,
+            users::Invalid::PermissionNotGranted => PERMISSION_NOT_GRANTED,
+            users::Invalid::NoRootUser => NO_ROOT_USER,
+            users::Invalid::NoRootRole => NO_ROOT_ROLE,
+            _ => INVALID_AUTH_MANAGEMENT,
         }
     }
 }

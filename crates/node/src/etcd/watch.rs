@@ -52,7 +52,7 @@ pub(super) fn serve(call: &Call, requests: Requests) -> Response<Body> {
         tick,
         owes_progress: false,
         queued: Permit::default(),
-        is_unchecked: format == Format::Grpc && call.service.keys.authorized().access().may_be_on(),
+        is_unchecked: format == Format::Grpc && call.service.keys.authorized().may_enforce(&call.caller),
         end: None,
     };
     let responses = stream::unfold(Box::new(watches), |mut watches| async { Some((watches.next().await, watches)) });

@@ -30,6 +30,11 @@ impl ImplicitToken {
         own.unwrap_or_else(|| Secret(context.tokens.get(Purpose::Default)))
     }
 
+    /// The common name, unless it has a token. It can then name a user.
+    pub fn user_name(&self, tokens: &CertificateTokens) -> Option<Arc<str>> {
+        self.common_name.clone().filter(|name| !tokens.load().contains_key(&**name))
+    }
+
     /// The same caller with the current token, if that is another one.
     pub fn replacement(&self, context: &Context, tokens: &CertificateTokens, caller: &Caller) -> Option<Caller> {
         let token = self.current(context, tokens);

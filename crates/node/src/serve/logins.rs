@@ -110,3 +110,30 @@ fn after_failure(bucket: Instant, now: Instant) -> Instant {
 fn delay(bucket: Instant, now: Instant) -> Duration {
     after_failure(bucket, now).since(now).saturating_sub(limits::LOGIN_INTERVAL * limits::LOGIN_BURST)
 }
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+    use crate::serve::testing::test_world;
+
+    #[tokio::test]
+    async fn failures_delay_only_their_own_address_and_user() {
+        let (world, clock) = test_world();
+        let logins = Logins::new(&world, "test");
+        let admit = |host: u8, user| {
+            logins.admit(Some([127, 0, 0, host].into()), Some(user), limits::LOGIN_TIMEOUT).map(Result::unwrap)
+        };
+        for _ in 0..limits::LOGIN_BURST {
+            admit(1, "a").now_or_never().unwrap().end(true);
+            admit(1, "a").now_or_never().unwrap().end(false);
+        }
+        let mut delayed = Box::pin(admit(1, "a"));
+        assert!(delayed.as_mut().now_or_never().is_none());
+        assert!(admit(2, "a").now_or_never().is_some() && admit(1, "b").now_or_never().is_some());
+        clock.advance(limits::LOGIN_INTERVAL);
+        assert!(delayed.now_or_never().is_some());
+        assert!(admit(1, "a").now_or_never().is_none(), "an abandoned attempt counts too");
+    }
+}

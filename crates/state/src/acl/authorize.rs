@@ -77,6 +77,7 @@ pub(super) fn on_command(state: &State, rights: &Demands<'_>, command: &Command)
             rights.demand(Resource::Operator, "", Write)
         }
         Command::Config(change) => rights.demand(guarding(change.target().0), change.target().1, Write),
+        Command::Users(_) => rights.exercise(|rights| super::permit_users(state, rights, Write)),
         Command::Etcd(change) => super::etcd::permit(state.etcd(), rights, change),
         Command::Folder(change) => on_folder(state, rights, change),
         // A backup contains tokens, and imported znodes ignore all access lists. Only servers propose the others.

@@ -36,9 +36,16 @@ pub fn permit_txn(keys: &KeySpace, rights: &Rights, txn: &Txn) -> Result<(), Den
     let mut checked = BTreeSet::from([0]);
     txn.operations().try_for_each(|operation| match operation {
         Op::Range(query) => rights.demand_range(&query.range, Read),
+        // A user's permission to write does not include reading.
+        Op::Delete { range, returns_old: true } => {
+            rights.demand_range(range, Write).and(rights.demand_range(range, Read))
+        }
         Op::Delete { range, .. } => rights.demand_range(range, Write),
         Op::Put(put) => {
             rights.demand(Resource::EtcdKey, put.key.as_bytes(), Write)?;
+            if put.returns_old {
+                rights.demand(Resource::EtcdKey, put.key.as_bytes(), Read)?;
+            }
             // With a key on somebody else's lease, a client could keep that one from renewing it.
             put.lease
                 .filter(|lease| checked.insert(*lease))

@@ -21,6 +21,7 @@ mod stored;
 pub mod templates;
 #[cfg(test)]
 mod tests;
+mod users;
 mod visibility;
 
 pub use authorize::{PROXY, guarding, permit, permit_on_node, refused_parts, reserved_for};
@@ -31,4 +32,5 @@ pub use purpose::{Named, Purpose};
 pub use rights::{Access, Bearer, Denied, Resource, Rights};
 pub use rules::Rules;
 pub use secondary::{Primary, Resolution, TokenResolver};
+pub use users::permit_users;
 pub use visibility::Visibility;

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Rules;
+use super::users::Ranges;
 use super::visibility::Readable;
 use crate::state::etcd::{End, KeyRange};
 
@@ -134,6 +135,9 @@ struct Held {
     bearer: Bearer,
     rules: Arc<Rules>,
     otherwise: Access,
+    /// Those of a user, in place of rules about etcd's keys. They never leave their server.
+    #[serde(skip)]
+    ranges: Option<Ranges>,
 }
 
 impl Rights {
@@ -143,7 +147,15 @@ impl Rights {
     }
 
     pub(super) fn sharing(bearer: Bearer, rules: Arc<Rules>, otherwise: Access) -> Rights {
-        Rights(Arc::new(Held { bearer, rules, otherwise }))
+        Rights(Arc::new(Held { bearer, rules, otherwise, ranges: None }))
+    }
+
+    pub(super) fn with_ranges(bearer: Bearer, rules: Rules, ranges: Ranges) -> Rights {
+        Rights(Arc::new(Held { bearer, rules: rules.into(), otherwise: Access::Deny, ranges: Some(ranges) }))
+    }
+
+    fn ranges(&self, resource: Resource) -> Option<&Ranges> {
+        self.0.ranges.as_ref().filter(|_| resource == Resource::EtcdKey)
     }
 
     /// The same rules with another default.
@@ -195,12 +207,18 @@ impl Rights {
 
     /// Whether this access is allowed.
     pub fn allows(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> bool {
-        self.access(resource, name) >= wanted
+        match self.ranges(resource) {
+            Some(ranges) => ranges.cover(&KeyRange::new(name.as_ref(), b""), wanted),
+            None => self.access(resource, name) >= wanted,
+        }
     }
 
     /// Whether this access is allowed for all possible names with a prefix.
     pub fn allows_all(&self, resource: Resource, beginning: impl AsRef<[u8]>, wanted: Access) -> bool {
-        self.0.rules.least_below(resource, beginning.as_ref(), self.otherwise(resource)) >= wanted
+        match self.ranges(resource) {
+            Some(ranges) => ranges.cover(&KeyRange::prefix(beginning.as_ref()), wanted),
+            None => self.0.rules.least_below(resource, beginning.as_ref(), self.otherwise(resource)) >= wanted,
+        }
     }
 
     /// Whether this access is allowed for at least one possible name with a prefix.
@@ -244,6 +262,10 @@ impl Rights {
         if range.end == End::Single {
             return Ok(());
         }
+        if let Some(ranges) = &self.0.ranges {
+            let denied = || self.denied(Resource::EtcdKey, range.from.as_bytes(), wanted);
+            return ranges.cover(range, wanted).then_some(()).ok_or_else(denied);
+        }
         let mut inside = self.0.rules.boundaries(Resource::EtcdKey).filter(|key| range.contains(key));
         inside.try_for_each(|key| self.demand(Resource::EtcdKey, key, wanted))
     }
@@ -253,7 +275,7 @@ impl Rights {
     /// # Errors
     /// There is no such name.
     pub fn demand_any(&self, resource: Resource, wanted: Access) -> Result<(), Denied> {
-        let is_allowed = self.0.rules.boundaries(resource).any(|name| self.allows(resource, name, wanted));
+        let is_allowed = self.boundaries(resource).any(|name| self.allows(resource, name, wanted));
         if is_allowed { Ok(()) } else { self.demand(resource, "", wanted) }
     }
 
@@ -264,7 +286,7 @@ impl Rights {
 
     /// See [`Rules::boundaries`].
     pub(super) fn boundaries(&self, resource: Resource) -> impl Iterator<Item = Vec<u8>> {
-        self.0.rules.boundaries(resource)
+        self.0.rules.boundaries(resource).chain(self.ranges(resource).into_iter().flat_map(Ranges::boundaries))
     }
 
     fn denied(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Denied {

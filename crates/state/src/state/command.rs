@@ -245,6 +245,8 @@ pub enum Command {
     ZooKeeper(Box<zookeeper::Change>),
     /// Changes the join tokens or the enrolled hosts.
     Enrollment(Box<super::enrollment::Change>),
+    /// Changes the users or the roles of etcd's API.
+    Users(Box<super::users::Change>),
 }
 
 impl From<FolderChange> for Command {
@@ -289,6 +291,7 @@ impl Command {
             | Command::Places { .. }
             | Command::SessionCreateWithin { .. } => BASE_VERSION,
             Command::Enrollment(_) => super::enrollment::VERSION,
+            Command::Users(_) => super::ISOLATION_VERSION,
             Command::Acl(change) => change.first_version(),
             Command::Cluster(change) => change.first_version(),
             Command::Replica { change, .. } => change.first_version(),

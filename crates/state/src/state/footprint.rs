@@ -12,16 +12,17 @@ use super::config::StoredEntry;
 use super::declared::Declared;
 use super::table::id;
 use super::tables::TABLES;
-use super::{Session, State, zookeeper};
+use super::{Session, State, users, zookeeper};
 
 /// What each row of a table takes beside the bytes of its key and its fields.
 pub(super) const fn row_overhead(table: u8) -> u64 {
     match table {
         id::PLACES | id::ETCD_LEASES => 100,
+        id::USER_ROLES => 130,
         id::ETCD_KEYS | id::DRAFT_KEYS => 170,
         id::KV => 180,
         id::RULES | id::VERSIONS => 240,
-        id::QUERIES | id::AUTH_METHODS => 280,
+        id::QUERIES | id::AUTH_METHODS | id::USERS => 280,
         id::POLICIES | id::ROLES | id::BINDING_RULES | id::DRAFTS => 350,
         id::SESSIONS | id::TOKENS => 440,
         id::NODES | id::CONFIG_ENTRIES => 520,
@@ -97,6 +98,18 @@ impl Collections for StoredEntry {
         const ELEMENT: usize = 150;
         let count = |text: &str| self.fields.matches(text).count();
         (2 * self.fields.len() + count("{\"") * OBJECT + count("[") * LIST + count(",") * ELEMENT) as u64
+    }
+}
+
+impl Collections for users::User {
+    fn overhead(&self) -> u64 {
+        self.roles.len() as u64 * (TEXT + LINK)
+    }
+}
+
+impl Collections for users::Role {
+    fn overhead(&self) -> u64 {
+        self.permissions.len() as u64 * 2 * TEXT
     }
 }
 

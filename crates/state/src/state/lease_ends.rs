@@ -85,6 +85,7 @@ impl LeaseEnds {
             | Command::QuerySet { .. }
             | Command::QueryDelete { .. }
             | Command::Acl(_)
+            | Command::Users(_)
             | Command::AutopilotSet { .. }
             | Command::Places(_)
             | Command::Replica { .. }

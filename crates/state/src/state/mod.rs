@@ -55,6 +55,7 @@ mod tables;
 mod tombstones;
 mod tree;
 pub mod txn;
+pub mod users;
 mod work;
 pub mod zookeeper;
 
@@ -117,6 +118,7 @@ pub struct State {
     config: config::ConfigTable,
     replicas: replica::Replicas,
     etcd: etcd::KeySpace,
+    users: Arc<users::Users>,
     indexes: Indexes,
     requests: Requests,
     revocations: table::Table<revocations::Revocation>,
@@ -340,6 +342,7 @@ impl State {
             Command::Config(change) => {
                 return self.all_or_nothing(step, |state, step| state.config.change(change, step).map(Reply::Done));
             }
+            Command::Users(change) => return self.change_users(change, step),
             Command::Etcd(change) => return self.change_etcd(change, step),
             Command::ZooKeeper(change) => return self.change_zookeeper(change, step),
             Command::Folder(change) => return self.change_folder(change, step),

@@ -10,6 +10,7 @@ use super::declared::{Changes, Declared, Rows};
 use super::enrollment;
 use super::folder::tables as folder;
 use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring};
+use super::users::tables as users;
 use super::zookeeper::tables as zookeeper;
 use super::{AuthorityRow, AutopilotRow, KvRow, QueryRow, RootRow, State, restore, sizing};
 
@@ -611,6 +612,9 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &enrollment::JOIN_TOKENS,
     &enrollment::HOSTS,
     &folder::RULE_CHANGES,
+    &users::USERS,
+    &users::ROLES,
+    &users::AUTHENTICATION,
 ];
 
 /// The tables of the catalog share their indexes.

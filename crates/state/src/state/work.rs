@@ -53,6 +53,9 @@ impl Estimate<'_> {
             Command::Etcd(change) => self.etcd(change),
             Command::ZooKeeper(change) => self.zookeeper(change),
             Command::Folder(change) if matches!(**change, FolderChange::Report { .. }) => 1,
+            Command::Users(change) => {
+                change.changed_role().map_or(1, |role| self.sum(self.state.users.members(role).map(|_| 1).chain([1])))
+            }
             Command::Acl(change) => self.acl(change),
             Command::Folder(_)
             | Command::KeepHistory(_)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::acl::{Filtered, Right};
 use crate::secret::Secret;
+use crate::state::State;
 
 /// The sender of one request. A clone stands for the same request.
 #[derive(Debug, Clone)]
@@ -14,6 +15,8 @@ pub struct Caller {
     agent: Arc<str>,
     datacenter: Arc<str>,
     is_agent: bool,
+    pub(super) may_be_user: bool,
+    pub(super) common_name: Option<Arc<str>>,
     pub(super) needs: &'static [Right],
     pub(super) confirm: Confirm,
     filtered: Filtered,
@@ -35,7 +38,18 @@ impl Caller {
     /// A client of this agent in this datacenter. An empty token is the anonymous one.
     pub fn client(token: Secret, address: Option<IpAddr>, agent: Arc<str>, datacenter: Arc<str>) -> Caller {
         let (confirm, filtered) = (Confirm::Always, Filtered::default());
-        Caller { token, address, agent, datacenter, is_agent: false, needs: &[], confirm, filtered }
+        Caller {
+            token,
+            address,
+            agent,
+            datacenter,
+            is_agent: false,
+            may_be_user: false,
+            common_name: None,
+            needs: &[],
+            confirm,
+            filtered,
+        }
     }
 
     /// An agent that syncs its own node. It can have more rights than its token, so only a request that has come from
@@ -48,6 +62,17 @@ impl Caller {
     /// state than the one that admitted it.
     pub fn needing(self, needs: &'static [Right]) -> Caller {
         Caller { needs, ..self }
+    }
+
+    /// A client of etcd's port, where users count. It is the user with the common name of its certificate, if one is given,
+    /// or else the user whose token it has.
+    pub fn with_users(self, common_name: Option<Arc<str>>) -> Caller {
+        Caller { may_be_user: true, common_name, ..self }
+    }
+
+    /// Whether `auth enable` applies to it.
+    pub(super) fn must_authenticate(&self, state: &State) -> bool {
+        self.may_be_user && state.users().is_enabled()
     }
 
     /// Replaces [`Confirm::Always`].

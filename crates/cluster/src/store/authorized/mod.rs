@@ -18,6 +18,7 @@ mod subscriptions;
 #[cfg(test)]
 mod tests;
 mod turns;
+mod users;
 mod validate;
 mod write;
 
@@ -120,10 +121,15 @@ impl AuthorizedStore {
     /// Who is charged for the caller's requests, according to this server's state.
     pub fn client(&self, caller: &Caller) -> Client {
         let host = || Host::new(caller.address(), caller.agent());
-        if !self.0.access.is_on() || caller.is_agent() {
+        let is_on =
+            self.0.access.is_on() || (caller.may_be_user && self.0.store.here(|state| caller.must_authenticate(state)));
+        if !is_on || caller.is_agent() {
             return Client::Host(host());
         }
         let accessor = |state: &State| {
+            if let Some(user) = self.user(caller, state) {
+                return Some(user.id);
+            }
             let (accessor, row) = state.acl().borne(caller.token())?;
             (accessor != ANONYMOUS && !row.has_expired(state, || self.0.access.time())).then_some(accessor)
         };
@@ -150,8 +156,8 @@ impl AuthorizedStore {
 
     /// What the caller may see according to this state.
     pub(super) fn authorizer(&self, caller: &Caller, state: &State) -> Result<Authorizer, AccessError> {
-        let (access, filtered) = (&self.0.access, caller.filtered());
-        let is_on = access.is_on_in(state);
+        let filtered = caller.filtered();
+        let is_on = self.enforces(caller, state);
         let authorizer = if is_on && self.is_exempt(caller, state) {
             Authorizer::new(anti_entropy::exempt_rights(caller.agent()), filtered.clone())
         } else if is_on && self.has_recovery_token(caller) {

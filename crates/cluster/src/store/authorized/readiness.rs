@@ -14,7 +14,11 @@ impl AuthorizedStore {
     /// What the caller's token allows. In a state that cannot tell yet, that is [`Error::Retry`] and no refusal.
     pub(super) fn token_authorizer(&self, caller: &Caller, state: &State) -> Result<Authorizer, AccessError> {
         let access = &self.0.access;
-        match access.authorizer(state, caller.token(), caller.filtered()) {
+        let found = match self.rights_by_users(caller, state) {
+            Some(rights) => rights.map(|rights| Authorizer::new(rights, caller.filtered().clone())),
+            None => access.authorizer(state, caller.token(), caller.filtered()),
+        };
+        match found {
             Err(UnknownToken) if self.lacks_token_in(caller, state) => Err(self.not_ready().into()),
             Ok(found) if found.rights().is_unconfirmed() && access.awaits_confirmation() => {
                 Err(self.not_ready().into())
@@ -90,6 +94,10 @@ impl AuthorizedStore {
     /// # Errors
     /// As [`AuthorizedStore::wait_for_acl`].
     pub async fn wait_for_token(&self, caller: &Caller) -> Result<(), Error> {
+        // Each datacenter has its own users.
+        if caller.may_be_user && self.0.store.here(|state| self.user(caller, state).is_some()) {
+            return Ok(());
+        }
         let waited = if self.lacks_acl_state(caller) { self.wait_for_acl().await } else { Ok(()) };
         // Also a first copy counts only when the primary datacenter has confirmed it.
         if self.needs_primary(caller.token()) {

@@ -111,11 +111,15 @@ impl AuthorizedStore {
         command: &Command,
         newest: bool,
     ) -> Result<Permitted, AccessError> {
-        if !self.0.access.may_be_on() {
-            return Ok(Permitted::default());
+        // With this index, the state refuses a write that has missed `auth enable`.
+        let by_users = |state: &State| (caller.must_authenticate(state), Some(state.index_of(Subject::Revoked)));
+        let (must_authenticate, rights) = if caller.may_be_user { self.0.store.here(by_users) } else { (false, None) };
+        if !(must_authenticate || self.0.access.may_be_on()) {
+            return Ok(Permitted { rights, ..Permitted::default() });
         }
+        let is_on = must_authenticate || self.0.access.is_on();
         // The log does not check again what these commands replace or delete, so this server must not be behind.
-        let newest = newest || !self.0.access.is_on() || self.0.store.here(|state| needs_newest(state, command));
+        let newest = newest || !is_on || self.0.store.here(|state| needs_newest(state, command));
         let changes_catalog = changes_catalog(command);
         let permitted = |state: &State, authorizer: &Authorizer| {
             let Permission { may_propose, restricted, .. } = Permission::of(state, authorizer.rights(), command)?;

@@ -22,7 +22,7 @@ use crate::limits;
 use crate::state::etcd::{
     Change, End, Executed, Invalid, KeyRange, KeySpace, Op, OpResult, Query, Refusal, Scan, Snapshot, Txn,
 };
-use crate::state::{Command, Reply};
+use crate::state::{Command, Reply, users};
 use crate::store::WriteError;
 
 pub use election::{Leader, Observer};
@@ -189,6 +189,18 @@ impl EtcdStore {
         }
     }
 
+    /// Changes the users or the roles.
+    ///
+    /// # Errors
+    /// As [`EtcdStore::write_typed`].
+    pub async fn change_users(&self, caller: &Caller, change: users::Change) -> Result<(), WriteError<EtcdError>> {
+        let written = self.authorized.write_typed(caller, None, Command::Users(change.into())).await;
+        match written.map_err(WriteError::widen::<EtcdError>)? {
+            Reply::Done(true) => Ok(()),
+            other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}")).into()),
+        }
+    }
+
     /// Hashes the keys of this server at a revision, or else at its newest one. It asks no other server.
     ///
     /// # Errors
@@ -293,7 +305,7 @@ impl EtcdStore {
         state: &crate::state::State,
         may: impl FnOnce(&acl::Rights) -> Result<(), Denied>,
     ) -> Result<(), AccessError> {
-        if self.authorized.access().is_on_in(state) {
+        if self.authorized.enforces(caller, state) {
             may(self.authorized.authorizer(caller, state)?.rights())?;
         }
         Ok(())

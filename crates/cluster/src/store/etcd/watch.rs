@@ -44,7 +44,7 @@ impl EtcdStore {
     /// The caller may not read the whole range, or too many reads are waiting.
     pub async fn watch(&self, caller: &Caller, range: KeyRange, start: Option<u64>) -> Result<(Watch, u64), EtcdError> {
         let may = |authorizer: &Authorizer| authorizer.rights().demand_range(&range, Access::Read);
-        if self.authorized.access().may_be_on() {
+        if self.authorized.may_enforce(caller) {
             self.authorized.authorize(&caller.clone().confirming(Confirm::IfPossible), &may).await?;
         }
         let scope = match range.end {

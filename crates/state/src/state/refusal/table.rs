@@ -14,10 +14,10 @@ use crate::limits::{
     DRAFTS_PER_CLIENT, FILTER_TEXT, MAX_ACL_LINKS, MAX_CHECK_OUTPUT, MAX_CONFIG_ENTRY, MAX_DRAFTS, MAX_ETCD_TTL,
     MAX_ETCD_URL, MAX_EXPIRY, MAX_IMPORTED_ZXID, MAX_KEY, MAX_LOCK_DELAY, MAX_LOCK_WAIT, MAX_MESH, MAX_MESSAGE,
     MAX_META_KEY, MAX_META_VALUE, MAX_NAME, MAX_PAIRS, MAX_PREPARED_QUERY, MAX_RECOVERY_DELAY, MAX_REPLICAS,
-    MAX_REPORT_ERROR, MAX_REPORTS, MAX_RESTORE, MAX_RETIRED_ROOTS, MAX_REVISION, MAX_ROOT, MAX_RULES, MAX_SCHEMA,
-    MAX_SECRET, MAX_SESSION_CHECKS, MAX_SESSION_TTL, MAX_TAG_BYTES, MAX_TAGS, MAX_TXN_OPERATIONS, MAX_TXN_RESULTS,
-    MAX_VALUE_CEILING, MAX_VERSIONS, MAX_WAITERS, MAX_ZOOKEEPER_TIMEOUT, OPEN_REQUESTS, REPORTS_PER_CLIENT,
-    VERSIONS_AT_ONCE,
+    MAX_REPORT_ERROR, MAX_REPORTS, MAX_RESTORE, MAX_RETIRED_ROOTS, MAX_REVISION, MAX_ROLE_BYTES, MAX_ROLE_PERMISSIONS,
+    MAX_ROOT, MAX_RULES, MAX_SCHEMA, MAX_SECRET, MAX_SESSION_CHECKS, MAX_SESSION_TTL, MAX_TAG_BYTES, MAX_TAGS,
+    MAX_TXN_OPERATIONS, MAX_TXN_RESULTS, MAX_VALUE_CEILING, MAX_VERSIONS, MAX_WAITERS, MAX_ZOOKEEPER_TIMEOUT,
+    OPEN_REQUESTS, REPORTS_PER_CLIENT, VERSIONS_AT_ONCE,
 };
 use crate::state::etcd::Invalid;
 use crate::state::folder::{INVALID_VALUE, REVIEW_REQUIRED};
@@ -261,6 +261,15 @@ refusals! {
     136 EtcdImport { key: Key, why: InvalidEtcdKey } => "cannot import the key {key:?}: {why}";
     170 EtcdClaimDelayed => "the lock is delayed after a restore or a recovery: try again later";
     179 ReservedLock => "a key that begins with %00etcd%00 cannot be locked: choose another key";
+
+    // etcd's users and roles.
+    242 InvalidUserChange { why: crate::state::users::Invalid } => "cannot change the users or roles: {why:?}";
+    243 UserTooLarge => "a user has a name of at most {MAX_NAME} bytes, and at most {MAX_ACL_LINKS} roles";
+    244 RoleTooLarge =>
+        "a role has a name of at most {MAX_NAME} bytes, and at most {MAX_ROLE_PERMISSIONS} permissions with \
+         {MAX_ROLE_BYTES} bytes of keys: grant prefixes, or split the role";
+    245 AuthenticationRequired =>
+        "authentication stays enabled, because acl.default_policy is \"deny\": to open etcd's keys, change that policy";
 
     // ZooKeeper's key space. What its clients meet in normal use is a `zookeeper::Code`.
     137 InvalidHandshake => "a session needs an id, and a timeout of up to {MAX_ZOOKEEPER_TIMEOUT:?}";

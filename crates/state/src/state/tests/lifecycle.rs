@@ -121,6 +121,10 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     let handshake = zookeeper::Handshake { session: 1, password: [0; 32], timeout: Duration::from_secs(9), zxid: 0 };
     let open = zookeeper::Change::Open(handshake, Quota { client: name.clone(), sessions: 1 });
     let znodes = zookeeper::Import { zxid: 1, nodes: vec![(format!("/{mark}"), Default::default())] };
+    let users = |change: users::Change| Command::Users(change.into());
+    let add_user = |user: &str, number| {
+        users(users::Change::AddUser { user: user.into(), id: uuid(mark, number), password: None })
+    };
     let mut backup = empty();
     must(&mut backup, set(mark, "staged"));
     let [cluster_ca, join_token, host] = enrollment::tests::commands(mark);
@@ -185,6 +189,11 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
             acl(token(2).extended(Extension { auth_method: Some(name.clone()), templates: Vec::new() })),
         ),
         (id::CONFIG_ENTRIES, Command::Config(ConfigChange::Set { entry: defaults, cas: None }.into())),
+        (id::USERS, add_user(mark, 4)),
+        (id::USERS, add_user(users::ROOT, 5)),
+        (id::USERS, users(users::Change::GrantRole { user: users::ROOT.into(), role: users::ROOT.into() })),
+        (id::USER_ROLES, users(users::Change::AddRole { role: name.clone() })),
+        (id::AUTHENTICATION, users(users::Change::Enable)),
         (id::ETCD_KEYS, etcd(etcd::Change::Txn(etcd::Txn::of(put)))),
         (id::ETCD_LEASES, etcd(etcd::Change::Grant { lease: i64::from_be_bytes(bytes), ttl: 9 })),
         (id::ETCD_ENDPOINTS, etcd(etcd::Change::Advertise { server: id, url: Some(name) })),
@@ -225,7 +234,7 @@ fn marks(state: &State, table: &dyn Declared) -> Vec<&'static str> {
     [OWN, SAVED].into_iter().filter(|mark| bytes.windows(8).any(|window| window == mark.as_bytes())).collect()
 }
 
-fn restored(mut state: State, backup: &State) -> State {
+pub(super) fn restored(mut state: State, backup: &State) -> State {
     let (id, mut parts) = (Uuid::max(), Vec::new());
     backup.backup().pack(&mut |part| parts.push(part));
     let seal = Stage::Seal { parts: parts.len() as u32 };

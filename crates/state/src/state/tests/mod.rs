@@ -19,6 +19,7 @@ mod restored;
 mod script;
 mod sizing;
 mod tree;
+mod users;
 
 use super::*;
 use crate::error::{Error, Result};

@@ -67,6 +67,9 @@ pub async fn create(t: &Testbed, zookeeper: &mut Session<'_>, name: &str) -> Che
         ("/v1/acl/login", json!({"AuthMethod": name, "BearerToken": JWT})),
         ("/v1/connect/intentions", json!({"SourceName": name, "DestinationName": name, "Action": "allow"})),
         ("/v1/query", json!({"Name": name, "Session": sessions[1], "Service": {"Service": name}})),
+        ("/v3/auth/user/add", json!({"name": name})),
+        ("/v3/auth/role/add", json!({"name": name})),
+        ("/v3/auth/user/grant", json!({"user": name, "role": name})),
         ("/v3/lease/grant", json!({"TTL": 3600})),
         ("/v3/kv/put", json!({"key": base64(&format!("{name}/key")), "lease": FULL_LEASE})),
     ] {

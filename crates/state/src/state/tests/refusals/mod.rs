@@ -85,6 +85,10 @@ fn from_format_10_on_each_refusal_has_pinned_bytes() {
         "TooManyJoinTokens",
         "EtcdClaimDelayed",
         "ReservedLock",
+        "InvalidUserChange",
+        "UserTooLarge",
+        "RoleTooLarge",
+        "AuthenticationRequired",
     ];
     assert_eq!(without_case, later);
 }

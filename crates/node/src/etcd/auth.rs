@@ -1,0 +1,214 @@
+//! The service Auth: logging in, users and roles. Start with [`authenticate`].
+
+mod messages;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+
+use self::messages::{
+    ChangePasswordRequest, GrantPermissionRequest, GrantRoleRequest, NameRequest, Permission, PermissionsResponse,
+    RevokePermissionRequest, RevokeRoleRequest, RoleRequest, RolesResponse, UserAddRequest, UsersResponse,
+};
+use super::Call;
+use super::messages::{AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty, HeaderOnly};
+use super::status::{self, Code, Status};
+use crate::limits;
+use crate::secret::Secret;
+use crate::serve::Passwords;
+use crate::state::etcd::{End, KeyRange};
+use crate::state::refusal::Refusal;
+use crate::state::users::{self, Change, Invalid, Password, ROOT, User, Users};
+use crate::state::{AclMode, State, Subject};
+use crate::store::etcd::EtcdError;
+use crate::store::{ReadOptions, WriteError};
+
+/// Whether each type of permission reads and writes.
+const PERMISSION_TYPES: [(bool, bool); 3] = [(true, false), (false, true), (true, true)];
+
+/// Whether a client must log in.
+pub(super) async fn status(call: &Call, _: Empty) -> Result<AuthStatusResponse, Status> {
+    let enabled = is_enabled(call).await;
+    let auth_revision = call.service.store().here(|state| state.index_of(Subject::Acl));
+    Ok(AuthStatusResponse { header: call.service.current_header(), enabled, auth_revision })
+}
+
+async fn is_enabled(call: &Call) -> bool {
+    let authorized = call.service.keys.authorized();
+    if !authorized.access().is_on() {
+        authorized.catch_up().await;
+    }
+    call.service.store().here(|state| authorized.enforces(&call.caller, state))
+}
+
+/// The password is that of a user, or with any name the secret of a token. The client gets a token that exists already,
+/// so a login writes nothing, and works on every server.
+pub(super) async fn authenticate(call: &Call, request: AuthenticateRequest) -> Result<AuthenticateResponse, Status> {
+    let AuthenticateRequest { name, password } = request;
+    let service = &call.service;
+    if !is_enabled(call).await {
+        return Err(status::NO_AUTHENTICATION);
+    }
+    if service.context.diversion().is_some() {
+        return Err(status::LAGGING);
+    }
+    let find = |state: &State| (state.users().user(&name).cloned(), state.acl().borne(&password).is_some());
+    let (user, is_stored) = service.store().glance(&ReadOptions::default(), find).await?.value.unwrap_or_default();
+    // Another datacenter is not asked about the password of a user.
+    let token = if (user.is_none() || is_stored) && is_token(call, &password).await? {
+        password
+    } else {
+        log_in(call, &name, user.as_deref(), password).await?.0
+    };
+    Ok(AuthenticateResponse { header: service.current_header(), token })
+}
+
+async fn is_token(call: &Call, secret: &str) -> Result<bool, Status> {
+    let authorized = call.service.keys.authorized();
+    let caller = call.service.context.caller(Secret(secret.into()), call.caller.address());
+    Ok(authorized.access().is_on() && !secret.is_empty() && Box::pin(authorized.knows_token(&caller)).await?)
+}
+
+async fn log_in(call: &Call, name: &str, user: Option<&User>, password: String) -> Result<Secret, Status> {
+    let address = call.caller.address();
+    let attempt = call.service.logins.admit(address, user.map(|_| name), limits::LOGIN_TIMEOUT).await?;
+    let is_right = match user.and_then(|user| user.password.as_ref()) {
+        Some(stored) => call.service.passwords.verify(address, password, &stored.hash).await?,
+        None => false,
+    };
+    attempt.end(is_right);
+    user.and_then(User::token).filter(|_| is_right).ok_or(status::WRONG_PASSWORD)
+}
+
+pub(super) async fn enable(call: &Call, _: Empty) -> Result<HeaderOnly, Status> {
+    let response = write(call, Change::Enable).await?;
+    if call.service.context.access.mode() != AclMode::Deny {
+        tracing::warn!(
+            "auth enable protects only ports.etcd, and the HTTP API still reaches etcd's keys: set acl.enabled and \
+             acl.default_policy = \"deny\""
+        );
+    }
+    Ok(response)
+}
+
+pub(super) async fn disable(call: &Call, _: Empty) -> Result<HeaderOnly, Status> {
+    // The state refuses it too, but may not have the default policy of this server yet.
+    if call.service.context.access.mode() == AclMode::Deny {
+        read(call).await?;
+        return Err(WriteError::<EtcdError>::Refused(Refusal::AuthenticationRequired).into());
+    }
+    write(call, Change::Disable).await
+}
+
+pub(super) async fn add_user(call: &Call, request: UserAddRequest) -> Result<HeaderOnly, Status> {
+    let password = match request.options {
+        Some(options) if options.no_password => None,
+        _ => stored_password(call, request.password, &request.hashed_password).await?,
+    };
+    write(call, Change::AddUser { user: request.name, id: call.service.world.entropy.uuid(), password }).await
+}
+
+pub(super) async fn change_password(call: &Call, request: ChangePasswordRequest) -> Result<HeaderOnly, Status> {
+    let password = stored_password(call, request.password, &request.hashed_password).await?;
+    write(call, Change::SetPassword { user: request.name, password }).await
+}
+
+/// `None` for an empty password, with which nobody can log in.
+async fn stored_password(call: &Call, password: String, hashed: &str) -> Result<Option<Password>, Status> {
+    let hash = if !password.is_empty() {
+        // A stranger gets no hash computed.
+        read(call).await?;
+        call.service.passwords.hash(call.caller.address(), password).await?
+    } else if !hashed.is_empty() {
+        let text = STANDARD.decode(hashed).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+        text.filter(|text| Passwords::accepts(text)).map(Secret).ok_or_else(|| {
+            let most = limits::PASSWORD_COSTS.end();
+            let why = format!("hashedPassword must be a hash of bcrypt in base64, with a cost of at most {most}");
+            Status::new(Code::InvalidArgument, why)
+        })?
+    } else {
+        return Ok(None);
+    };
+    Ok(Some(Password { hash, secret: Secret(call.service.world.entropy.uuid().simple().to_string()) }))
+}
+
+pub(super) async fn delete_user(call: &Call, request: NameRequest) -> Result<HeaderOnly, Status> {
+    write(call, Change::DeleteUser { user: request.name }).await
+}
+
+pub(super) async fn grant_role(call: &Call, request: GrantRoleRequest) -> Result<HeaderOnly, Status> {
+    write(call, Change::GrantRole { user: request.user, role: request.role }).await
+}
+
+pub(super) async fn revoke_role(call: &Call, request: RevokeRoleRequest) -> Result<HeaderOnly, Status> {
+    write(call, Change::RevokeRole { user: request.name, role: request.role }).await
+}
+
+pub(super) async fn add_role(call: &Call, request: NameRequest) -> Result<HeaderOnly, Status> {
+    write(call, Change::AddRole { role: request.name }).await
+}
+
+pub(super) async fn delete_role(call: &Call, request: RoleRequest) -> Result<HeaderOnly, Status> {
+    write(call, Change::DeleteRole { role: request.role }).await
+}
+
+pub(super) async fn grant_permission(call: &Call, request: GrantPermissionRequest) -> Result<HeaderOnly, Status> {
+    let Permission { perm_type, key, range_end } = request.perm.ok_or(status::NO_PERMISSION)?;
+    let kind = usize::try_from(perm_type).ok().and_then(|number| PERMISSION_TYPES.get(number));
+    let (reads, writes) = *kind.ok_or(status::INVALID_AUTH_MANAGEMENT)?;
+    let permission = users::Permission { range: KeyRange::new(&key, &range_end), reads, writes };
+    write(call, Change::GrantPermission { role: request.name, permission }).await
+}
+
+pub(super) async fn revoke_permission(call: &Call, request: RevokePermissionRequest) -> Result<HeaderOnly, Status> {
+    let range = KeyRange::new(&request.key, &request.range_end);
+    write(call, Change::RevokePermission { role: request.role, range }).await
+}
+
+pub(super) async fn list_users(call: &Call, _: Empty) -> Result<UsersResponse, Status> {
+    let users = read(call).await?.user_names().map(String::from).collect();
+    Ok(UsersResponse { header: call.service.current_header(), users })
+}
+
+pub(super) async fn list_roles(call: &Call, _: Empty) -> Result<RolesResponse, Status> {
+    let roles = read(call).await?.role_names().map(String::from).collect();
+    Ok(RolesResponse { header: call.service.current_header(), roles })
+}
+
+pub(super) async fn get_user(call: &Call, NameRequest { name }: NameRequest) -> Result<RolesResponse, Status> {
+    let is_own = |users: &Users, own: &User| users.user(&name).is_some_and(|user| user.id == own.id);
+    let users = call.service.keys.authorized().read_users(&call.caller, &is_own).await?;
+    let roles = users.user(&name).ok_or(Invalid::UserNotFound)?.roles.clone();
+    Ok(RolesResponse { header: call.service.current_header(), roles })
+}
+
+pub(super) async fn get_role(call: &Call, RoleRequest { role }: RoleRequest) -> Result<PermissionsResponse, Status> {
+    let users = call.service.keys.authorized().read_users(&call.caller, &|_, own| own.has_role(&role)).await?;
+    let granted = &users.role(&role).ok_or(Invalid::RoleNotFound)?.permissions[..];
+    let everything = [users::Permission { range: KeyRange::prefix(b""), reads: true, writes: true }];
+    let permissions = if role == ROOT { &everything[..] } else { granted };
+    Ok(PermissionsResponse { header: call.service.current_header(), perm: permissions.iter().map(encode).collect() })
+}
+
+fn encode(users::Permission { range, reads, writes }: &users::Permission) -> Permission {
+    let end: &[u8] = match &range.end {
+        End::Single => &[],
+        End::Before(end) => end.as_bytes(),
+        End::Open => &[0],
+    };
+    Permission {
+        perm_type: PERMISSION_TYPES.iter().position(|kind| *kind == (*reads, *writes)).unwrap_or(0) as i32,
+        key: Bytes::copy_from_slice(range.from.as_bytes()),
+        range_end: Bytes::copy_from_slice(end),
+    }
+}
+
+/// All users and roles, for a caller who may see them.
+async fn read(call: &Call) -> Result<Users, Status> {
+    Ok(call.service.keys.authorized().read_users(&call.caller, &|_, _| false).await?)
+}
+
+async fn write(call: &Call, change: Change) -> Result<HeaderOnly, Status> {
+    Box::pin(call.service.keys.change_users(&call.caller, change)).await?;
+    Ok(HeaderOnly { header: call.service.current_header() })
+}

@@ -1,0 +1,131 @@
+//! The rights of etcd's users, and of the other clients of that port after `auth enable`.
+//!
+//! They are [`Rights`] like those of a token, so the same code authorizes both. Start with [`AccessControl::user_rights`].
+
+use std::sync::Arc;
+
+use super::{Access, AccessControl, Bearer, Denied, Resource, Rights, Rules, UnknownToken};
+use crate::state::etcd::{End, KeyRange};
+use crate::state::users::{ROOT, Role, User};
+use crate::state::{Key, State};
+
+/// The ranges of etcd's keys that the roles of a user permit. Rules cannot express them: they have any two ends, they
+/// add up, and writing does not include reading.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Ranges(Vec<Arc<Role>>);
+
+impl Ranges {
+    /// Whether the permissions together leave no gap in a range.
+    pub fn cover(&self, range: &KeyRange, wanted: Access) -> bool {
+        // No key is empty, so etcd's clients begin the range of all keys with a zero byte.
+        let mut next = range.from.clone().max("\0".into());
+        if range.end == End::Single {
+            return self.permitted(wanted).any(|own| own.contains(next.as_bytes()));
+        }
+        let overlaps = |own: &&KeyRange| own.contains(next.as_bytes()) || range.contains(own.from.as_bytes());
+        let mut overlapping = Vec::from_iter(self.permitted(wanted).filter(overlaps));
+        overlapping.sort_by(|one, other| one.from.cmp(&other.from));
+        for own in overlapping {
+            if own.contains(next.as_bytes()) {
+                let Some(end) = key_after(own).filter(|end| range.contains(end.as_bytes())) else { return true };
+                next = end;
+            }
+        }
+        false
+    }
+
+    /// As [`Rules::boundaries`].
+    pub fn boundaries(&self) -> impl Iterator<Item = Vec<u8>> {
+        let ranges = self.0.iter().flat_map(|role| &role.permissions).map(|permission| &permission.range);
+        ranges.flat_map(|own| [Some(own.from.clone()), key_after(own)]).flatten().map(|key| key.as_bytes().into())
+    }
+
+    fn permitted(&self, wanted: Access) -> impl Iterator<Item = &KeyRange> {
+        let permissions = self.0.iter().flat_map(|role| &role.permissions);
+        permissions.filter(move |it| if wanted == Access::Write { it.writes } else { it.reads }).map(|it| &it.range)
+    }
+}
+
+fn key_after(range: &KeyRange) -> Option<Key> {
+    match &range.end {
+        End::Single => Some(Key::from(&[range.from.as_bytes(), &[0]].concat()[..])),
+        End::Before(end) => Some(end.clone()),
+        End::Open => None,
+    }
+}
+
+impl AccessControl {
+    pub fn user_rights(&self, state: &State, user: &User) -> Rights {
+        let bearer = Bearer::Token(user.id);
+        let mut rules = self.public_rules(state);
+        if !user.has_role(ROOT) {
+            let roles = user.roles.iter().filter_map(|name| state.users().role(name).cloned());
+            return Rights::with_ranges(bearer, rules, Ranges(roles.collect()));
+        }
+        rules.join(&Rules::beginning(Resource::EtcdKey, "", Access::Write));
+        rules.join(&Rules::beginning(Resource::Agent, "", Access::Read));
+        rules.join(&Rules::one(Resource::Operator, "", Access::Write));
+        // This permits a backup, which would show the secrets of tokens.
+        if !self.is_on_in(state) {
+            rules.join(&Rules::one(Resource::Acl, "", Access::Write));
+        }
+        Rights::new(bearer, rules, Access::Deny)
+    }
+
+    /// The rights of a client that is no user, after `auth enable`: the rules of its token, with default deny.
+    ///
+    /// # Errors
+    /// As [`AccessControl::rights`]. Without access control, every token is unknown.
+    pub fn rights_beside_users(&self, state: &State, secret: &str) -> Result<Rights, UnknownToken> {
+        match secret {
+            _ if self.is_on_in(state) => Ok(self.rights(state, secret)?.with_default(Access::Deny)),
+            "" => Ok(Rights::new(Bearer::Anonymous, self.public_rules(state), Access::Deny)),
+            _ => Err(UnknownToken),
+        }
+    }
+
+    /// As in etcd, `auth enable` alone does not hide the metrics.
+    fn public_rules(&self, state: &State) -> Rules {
+        if self.is_on_in(state) { Rules::default() } else { Rules::beginning(Resource::Agent, "", Access::Read) }
+    }
+}
+
+/// Checks the right to read or to change users and roles. A user needs the role `root`, and a token the rule `acl`.
+///
+/// # Errors
+/// The right is missing.
+pub fn permit_users(state: &State, rights: &Rights, wanted: Access) -> Result<(), Denied> {
+    match rights.bearer() {
+        Bearer::Token(id) if state.users().by_id(*id).is_some_and(|(_, user)| user.has_role(ROOT)) => Ok(()),
+        _ => rights.demand(Resource::Acl, "", wanted),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use proptest::sample::select;
+
+    use super::*;
+    use crate::state::users::Permission;
+
+    const KEYS: &[&str] = &["", "\0", "a", "a\0", "ab", "b", "c"];
+
+    fn range() -> impl Strategy<Value = KeyRange> {
+        let any = (select(&KEYS[1..]), select(KEYS)).prop_map(|(from, end)| KeyRange::new(from.as_ref(), end.as_ref()));
+        any.prop_filter("empty", |range| range.contains(range.from.as_bytes()))
+    }
+
+    proptest! {
+        #[test]
+        fn a_range_is_covered_if_each_of_its_keys_is(granted in vec((range(), any::<bool>()), 0..8), wanted in range()) {
+            let role = |(range, reads)| Arc::new(Role { permissions: vec![Permission { range, reads, writes: true }] });
+            let ranges = Ranges(granted.iter().cloned().map(role).collect());
+            let keys = KEYS.iter().flat_map(|key| [key.to_string(), format!("{key}\0")]);
+            let mut inside = keys.filter(|key| wanted.contains(key.as_bytes()));
+            let expected = inside.all(|key| granted.iter().any(|(own, reads)| *reads && own.contains(key.as_bytes())));
+            prop_assert_eq!(ranges.cover(&wanted, Access::Read), expected);
+        }
+    }
+}

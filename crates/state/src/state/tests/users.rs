@@ -1,0 +1,89 @@
+//! What etcd's users need of the log and of restores. `tests/programs/run logins` compares their behaviour with etcd.
+
+use super::lifecycle::{empty, must, restored};
+use super::*;
+use crate::codec;
+use crate::limits::{MAX_NAME, MAX_ROLE_BYTES};
+use crate::secret::Secret;
+use crate::state::etcd::KeyRange;
+use crate::state::users::{Change, Password, Permission, ROOT};
+
+const SHOP: Uuid = Uuid::from_u128(10);
+const ADMIN: Uuid = Uuid::from_u128(11);
+
+fn changed(mut state: State, changes: impl IntoIterator<Item = Change>) -> State {
+    changes.into_iter().for_each(|change| must(&mut state, Command::Users(change.into())));
+    state
+}
+
+fn grant(role: &str, prefix: &[u8]) -> Change {
+    let permission = Permission { range: KeyRange::prefix(prefix), reads: false, writes: true };
+    Change::GrantPermission { role: role.into(), permission }
+}
+
+/// Adds a user with a role of the same name.
+fn add(name: &str, id: Uuid) -> [Change; 4] {
+    let password = Some(Password { hash: Secret("h".into()), secret: Secret("s".into()) });
+    [
+        Change::AddUser { user: name.into(), id, password },
+        Change::AddRole { role: name.into() },
+        Change::GrantRole { user: name.into(), role: name.into() },
+        grant(name, b"k"),
+    ]
+}
+
+fn revocations(name: &str) -> [Change; 5] {
+    [
+        Change::SetPassword { user: name.into(), password: None },
+        Change::DeleteUser { user: name.into() },
+        Change::RevokeRole { user: name.into(), role: name.into() },
+        Change::DeleteRole { role: name.into() },
+        Change::RevokePermission { role: name.into(), range: KeyRange::prefix(b"k") },
+    ]
+}
+
+#[test]
+fn a_change_refuses_the_writes_under_way_of_the_users_that_it_concerns() {
+    let state = changed(empty(), [add("shop", SHOP), add(ROOT, ADMIN)].concat());
+    let write = Entry { rights: Some(state.index_of(Subject::Revoked)), ..entry(set("k", "")) };
+    let is_outdated = |change: &Change, token| {
+        let mut state = changed(state.clone(), [change.clone()]);
+        assert!(state == load(rows(&state)).unwrap(), "{change:?}");
+        let guard = Some(Guard { token, fingerprint: None });
+        state.apply_guarded(1, &write, guard, &mut Vec::new()).reply == Ok(Reply::RightsChanged)
+    };
+    for change in revocations("shop") {
+        assert!(is_outdated(&change, Some(SHOP)) && !is_outdated(&change, Some(ADMIN)), "{change:?}");
+    }
+    assert!(is_outdated(&Change::Enable, None));
+}
+
+#[test]
+fn a_restore_neither_disables_authentication_nor_leaves_it_without_root() {
+    let own = changed(changed(empty(), add(ROOT, ADMIN)), [Change::Enable]);
+    let state = restored(own.clone(), &changed(empty(), add("shop", SHOP)));
+    assert_eq!(state.users(), own.users());
+}
+
+#[test]
+fn changes_rows_and_refusals_keep_their_format() {
+    let mut state = changed(changed(empty(), add(ROOT, ADMIN)), [Change::Enable]);
+    must(&mut state, Command::Cluster(ClusterChange::RaiseAcl(AclMode::Deny)));
+    let changes = add("a", SHOP).into_iter().chain(revocations("a")).chain([Change::Enable, Change::Disable]);
+    let entries = changes.map(|change| codec::seal(&entry(Command::Users(change.into()))).unwrap());
+    let is_own = |row: &StoredRow| (table::id::USERS..=table::id::AUTHENTICATION).contains(&row.table);
+    let stored = rows(&state).into_iter().filter(is_own).map(|row| row.row.unwrap());
+    let refused = [
+        Change::DeleteUser { user: ROOT.into() },
+        Change::AddUser { user: "u".repeat(MAX_NAME + 1), id: SHOP, password: None },
+        grant(ROOT, &vec![1; MAX_ROLE_BYTES]),
+        Change::Disable,
+    ];
+    let refusals = refused.map(|change| {
+        let response = state.apply_typed(1, &entry(Command::Users(change.into())), &mut Vec::new());
+        assert!(response.reply.is_err());
+        codec::seal(&response.encode(ISOLATION_VERSION)).unwrap()
+    });
+    let lines = String::from_iter(entries.chain(stored).chain(refusals).map(|bytes| codec::hex(&bytes) + "\n"));
+    assert_eq!(lines, std::fs::read_to_string("src/state/tests/users.txt").unwrap());
+}

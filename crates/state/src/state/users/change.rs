@@ -1,0 +1,186 @@
+//! The changes of users and roles. Each names the users whose permissions it concerns, so their writes under way are
+//! authorized again (A1).
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{Enabled, Password, Permission, ROOT, Role, User, Users};
+use crate::limits::{MAX_ACL_LINKS, MAX_NAME, MAX_ROLE_BYTES, MAX_ROLE_PERMISSIONS};
+use crate::state::etcd::{End, KeyRange};
+use crate::state::refusal::Refusal;
+use crate::state::session::key_of;
+use crate::state::{AclMode, Key, Reply, State, Step, Subject};
+
+/// Add new changes at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Change {
+    Enable,
+    Disable,
+    AddUser { user: String, id: Uuid, password: Option<Password> },
+    SetPassword { user: String, password: Option<Password> },
+    DeleteUser { user: String },
+    GrantRole { user: String, role: String },
+    RevokeRole { user: String, role: String },
+    AddRole { role: String },
+    DeleteRole { role: String },
+    GrantPermission { role: String, permission: Permission },
+    RevokePermission { role: String, range: KeyRange },
+}
+
+/// Why a [`Change`] is refused. Add new reasons at the end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Invalid {
+    EmptyUserName,
+    UserExists,
+    UserNotFound,
+    EmptyRoleName,
+    RoleExists,
+    RoleNotFound,
+    RoleNotGranted,
+    PermissionNotGranted,
+    EmptyRange,
+    NoRootUser,
+    NoRootRole,
+    /// It would take the user or the role `root` away while authentication is enabled.
+    RootRequired,
+}
+
+impl From<Invalid> for Refusal {
+    fn from(why: Invalid) -> Refusal {
+        Refusal::InvalidUserChange { why }
+    }
+}
+
+impl Change {
+    /// The role whose members it concerns.
+    pub(in crate::state) fn changed_role(&self) -> Option<&str> {
+        match self {
+            Change::DeleteRole { role }
+            | Change::GrantPermission { role, .. }
+            | Change::RevokePermission { role, .. } => Some(role),
+            _ => None,
+        }
+    }
+
+    fn removes_root(&self) -> bool {
+        match self {
+            Change::DeleteUser { user: name } | Change::DeleteRole { role: name } => name == ROOT,
+            Change::RevokeRole { user, role } => user == ROOT && role == ROOT,
+            _ => false,
+        }
+    }
+}
+
+impl State {
+    pub(in crate::state) fn change_users(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply, Refusal> {
+        require(*change != Change::Disable || self.acl_mode() != AclMode::Deny, Refusal::AuthenticationRequired)?;
+        require(!(change.removes_root() && self.users.is_enabled()), Invalid::RootRequired)?;
+        self.users_mut().change(change, step)?;
+        step.touch(Subject::Acl, key_of(Uuid::nil()));
+        Ok(Reply::Done(true))
+    }
+}
+
+impl Users {
+    /// A refusal comes before the first write.
+    fn change(&mut self, change: &Change, step: &mut Step<'_>) -> Result<(), Refusal> {
+        match change {
+            Change::Enable => {
+                require(self.user(ROOT).ok_or(Invalid::NoRootUser)?.has_role(ROOT), Invalid::NoRootRole)?;
+                self.enabled.insert(Key::default(), Enabled);
+                step.touch(Subject::Revoked, Key::default());
+            }
+            Change::Disable => drop(self.enabled.remove(b"")),
+            Change::AddUser { user, id, password } => {
+                require(!user.is_empty(), Invalid::EmptyUserName)?;
+                require(self.user(user).is_none() && self.by_id(*id).is_none(), Invalid::UserExists)?;
+                self.put_user(user, User { id: *id, password: password.clone(), roles: Vec::new() }, step)?;
+            }
+            Change::SetPassword { user, password } => {
+                self.put_user(user, User { password: password.clone(), ..self.existing_user(user)? }, step)?;
+            }
+            Change::DeleteUser { user } => {
+                let old = self.remove_user(&user.as_str().into()).ok_or(Invalid::UserNotFound)?;
+                step.touch(Subject::Revoked, key_of(old.id));
+            }
+            Change::GrantRole { user, role } => {
+                let mut row = self.existing_user(user)?;
+                require(role == ROOT || self.role(role).is_some(), Invalid::RoleNotFound)?;
+                if let Err(position) = row.roles.binary_search(role) {
+                    row.roles.insert(position, role.clone());
+                }
+                self.put_user(user, row, step)?;
+            }
+            Change::RevokeRole { user, role } => self.revoke_role(user, role, step)?,
+            Change::AddRole { role } => {
+                require(!role.is_empty(), Invalid::EmptyRoleName)?;
+                require(self.role(role).is_none(), Invalid::RoleExists)?;
+                self.put_role(role, Role::default(), step)?;
+            }
+            Change::DeleteRole { role } => {
+                self.roles.remove(role.as_bytes()).ok_or(Invalid::RoleNotFound)?;
+                self.clone().members(role).try_for_each(|user| self.revoke_role(user, role, step))?;
+            }
+            Change::GrantPermission { role, permission } => {
+                let range = &permission.range;
+                require(range.contains(range.from.as_bytes()), Invalid::EmptyRange)?;
+                let mut row = self.existing_role(role)?;
+                row.permissions.retain(|old| old.range != *range);
+                let position = row.permissions.partition_point(|old| old.range.from <= range.from);
+                row.permissions.insert(position, permission.clone());
+                self.put_role(role, row, step)?;
+            }
+            Change::RevokePermission { role, range } => {
+                let mut row = self.existing_role(role)?;
+                let position = row.permissions.iter().position(|old| old.range == *range);
+                row.permissions.remove(position.ok_or(Invalid::PermissionNotGranted)?);
+                self.put_role(role, row, step)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn revoke_role(&mut self, user: &str, role: &str, step: &mut Step<'_>) -> Result<(), Refusal> {
+        let mut row = self.existing_user(user)?;
+        require(row.has_role(role), Invalid::RoleNotGranted)?;
+        row.roles.retain(|own| own != role);
+        self.put_user(user, row, step)
+    }
+
+    fn existing_user(&self, name: &str) -> Result<User, Invalid> {
+        self.user(name).map(|row| User::clone(row)).ok_or(Invalid::UserNotFound)
+    }
+
+    fn existing_role(&self, name: &str) -> Result<Role, Invalid> {
+        self.role(name).map(|row| Role::clone(row)).ok_or(Invalid::RoleNotFound)
+    }
+
+    fn put_user(&mut self, name: &str, user: User, step: &mut Step<'_>) -> Result<(), Refusal> {
+        let password = user.password.as_ref().map_or(0, |it| it.hash.0.len() + it.secret.0.len());
+        require(name.len().max(password) <= MAX_NAME && user.roles.len() <= MAX_ACL_LINKS, Refusal::UserTooLarge)?;
+        step.touch(Subject::Revoked, key_of(user.id));
+        self.load_user(name.into(), user);
+        Ok(())
+    }
+
+    fn put_role(&mut self, name: &str, role: Role, step: &mut Step<'_>) -> Result<(), Refusal> {
+        let bytes = |Permission { range, .. }: &Permission| {
+            range.from.as_bytes().len() + if let End::Before(end) = &range.end { end.as_bytes().len() } else { 0 }
+        };
+        let fits = name.len() <= MAX_NAME
+            && role.permissions.len() <= MAX_ROLE_PERMISSIONS
+            && role.permissions.iter().map(bytes).sum::<usize>() <= MAX_ROLE_BYTES;
+        require(fits, Refusal::RoleTooLarge)?;
+        for user in self.members(name).filter_map(|user| self.user(user)) {
+            step.touch(Subject::Revoked, key_of(user.id));
+        }
+        self.roles.insert(name.into(), role);
+        Ok(())
+    }
+}
+
+fn require(condition: bool, refusal: impl Into<Refusal>) -> Result<(), Refusal> {
+    if condition { Ok(()) } else { Err(refusal.into()) }
+}

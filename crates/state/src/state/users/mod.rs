@@ -1,0 +1,158 @@
+//! The users and roles of etcd's API, and whether its clients must log in.
+//!
+//! The state never sees a password. A server hashes it before it proposes a change, and verifies a login by itself. The
+//! login returns the user's [token](User::token), which `crate::acl` resolves like any other, so it needs no entry.
+//!
+//! Start at [`Change`].
+
+mod change;
+pub(super) mod tables;
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+pub use self::change::{Change, Invalid};
+use super::etcd::KeyRange;
+use super::index::{OrdMap, OrdSet};
+use super::table::Table;
+use super::{Key, State};
+use crate::secret::Secret;
+
+/// The name of the role that may do everything, and of a user who has it while authentication is enabled.
+pub const ROOT: &str = "root";
+
+/// Its key is the name.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct User {
+    /// Stands where a token has its accessor id.
+    pub id: Uuid,
+    /// `None` for a user who has only a certificate.
+    pub password: Option<Password>,
+    /// Their names, sorted.
+    pub roles: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Password {
+    pub hash: Secret,
+    /// Drawn anew with each password, so a change ends all logins.
+    pub secret: Secret,
+}
+
+/// Its key is the name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Role {
+    /// Sorted by their first keys. No two have the same range.
+    pub permissions: Vec<Permission>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Permission {
+    pub range: KeyRange,
+    pub reads: bool,
+    /// Unlike a rule of a policy, this does not include reading.
+    pub writes: bool,
+}
+
+/// The row that exists while authentication is enabled.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Enabled;
+
+/// Cloning is O(1).
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Users {
+    users: Table<User>,
+    roles: Table<Role>,
+    enabled: Table<Enabled>,
+    // Derived from the rows, not stored.
+    names: OrdMap<Uuid, Key>,
+    /// Pairs of role and user.
+    members: OrdSet<(Key, Key)>,
+}
+
+impl User {
+    /// What a client sends after its login.
+    pub fn token(&self) -> Option<Secret> {
+        Some(Secret(format!("{}.{}", self.id.simple(), self.password.as_ref()?.secret.0)))
+    }
+
+    pub fn has_role(&self, name: &str) -> bool {
+        self.roles.iter().any(|role| role == name)
+    }
+}
+
+impl Users {
+    pub fn is_enabled(&self) -> bool {
+        self.enabled.len() > 0
+    }
+
+    pub fn user(&self, name: &str) -> Option<&Arc<User>> {
+        self.users.get(name.as_bytes())
+    }
+
+    pub fn role(&self, name: &str) -> Option<&Arc<Role>> {
+        self.roles.get(name.as_bytes())
+    }
+
+    pub fn user_names(&self) -> impl Iterator<Item = &str> {
+        self.users.prefix(b"", None).map(|(key, _)| name_of(key))
+    }
+
+    pub fn role_names(&self) -> impl Iterator<Item = &str> {
+        self.roles.prefix(b"", None).map(|(key, _)| name_of(key))
+    }
+
+    /// The user with this id, and the name.
+    pub fn by_id(&self, id: Uuid) -> Option<(&str, &Arc<User>)> {
+        let name = name_of(self.names.get(&id)?);
+        Some((name, self.user(name)?))
+    }
+
+    pub fn by_token(&self, token: &str) -> Option<&Arc<User>> {
+        let (id, secret) = token.split_once('.')?;
+        let (_, user) = self.by_id(Uuid::try_parse(id).ok()?)?;
+        (user.password.as_ref()?.secret.0 == secret).then_some(user)
+    }
+
+    /// The names of the users who have a role.
+    pub(super) fn members(&self, role: &str) -> impl Iterator<Item = &str> {
+        self.members.group(role.into()).map(name_of)
+    }
+
+    fn load_user(&mut self, name: Key, user: User) {
+        self.remove_user(&name);
+        self.names.insert(user.id, name.clone());
+        for role in &user.roles {
+            self.members.insert((role.as_str().into(), name.clone()));
+        }
+        self.users.insert(name, user);
+    }
+
+    fn remove_user(&mut self, name: &Key) -> Option<Arc<User>> {
+        let old = self.users.remove(name.as_bytes())?;
+        self.names.remove(&old.id);
+        for role in &old.roles {
+            self.members.remove(&(Key::from(role.as_str()), name.clone()));
+        }
+        Some(old)
+    }
+}
+
+fn name_of(key: &Key) -> &str {
+    str::from_utf8(key.as_bytes()).unwrap_or_default()
+}
+
+impl State {
+    /// The users and roles of etcd's API.
+    pub fn users(&self) -> &Users {
+        &self.users
+    }
+
+    fn users_mut(&mut self) -> &mut Users {
+        Arc::make_mut(&mut self.users)
+    }
+}

@@ -1,0 +1,84 @@
+//! The declarations of the tables of users, for the list in `state/tables.rs`.
+
+use super::{Enabled, Role, User};
+use crate::codec::stored;
+use crate::state::declared::Rows;
+use crate::state::footprint::Collections;
+use crate::state::lifecycle::{
+    AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring,
+};
+use crate::state::table::{Row, id};
+use crate::state::{ISOLATION_VERSION, Key};
+
+stored!(User, "user", version ISOLATION_VERSION);
+
+stored!(Role, "role of users", version ISOLATION_VERSION);
+
+stored!(Enabled, "enabled authentication", version ISOLATION_VERSION);
+
+impl Row for User {
+    const TABLE: u8 = id::USERS;
+
+    fn overhead(&self) -> u64 {
+        Collections::overhead(self)
+    }
+}
+
+impl Row for Role {
+    const TABLE: u8 = id::USER_ROLES;
+
+    fn overhead(&self) -> u64 {
+        Collections::overhead(self)
+    }
+}
+
+impl Row for Enabled {
+    const TABLE: u8 = id::AUTHENTICATION;
+}
+
+const fn lifecycle<R>(restore: Restore<R>) -> Lifecycle<R> {
+    Lifecycle {
+        backup: Backup::Saved,
+        restore,
+        rebuild: Rebuild::Nobody,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Accepted,
+    }
+}
+
+pub(in crate::state) static USERS: Rows<User> = Rows {
+    name: "etcd's users",
+    kind: "EtcdUser",
+    of: |state| &state.users.users,
+    load: |state, key, row| state.users_mut().load_user(key, row),
+    lifecycle: lifecycle(Restore::ReplaceUnless(keeps_users, |row, _| Some(row.clone()))),
+};
+
+pub(in crate::state) static ROLES: Rows<Role> = Rows {
+    name: "etcd's roles",
+    kind: "EtcdRole",
+    of: |state| &state.users.roles,
+    load: |state, key, row| drop(state.users_mut().roles.insert(key, row)),
+    lifecycle: lifecycle(Restore::ReplaceUnless(keeps_users, |row, _| Some(row.clone()))),
+};
+
+/// No restore disables it.
+pub(in crate::state) static AUTHENTICATION: Rows<Enabled> = Rows {
+    name: "etcd's `auth enable`",
+    kind: "EtcdAuth",
+    of: |state| &state.users.enabled,
+    load: |state, key, row| drop(state.users_mut().enabled.insert(key, row)),
+    lifecycle: lifecycle(Restore::Merge(|state, at| {
+        if at.own.users.is_enabled() || at.backup.users.is_enabled() {
+            state.users_mut().enabled.insert(Key::default(), Enabled);
+        }
+    })),
+};
+
+/// A backup from before the users, or from before they had to include `root`, must not shut everybody out.
+fn keeps_users(at: &Restoring<'_>) -> bool {
+    let saved = &at.backup.users;
+    saved.users.len() + saved.roles.len() == 0 || (at.own.users.is_enabled() && !saved.is_enabled())
+}
