@@ -583,6 +583,8 @@ pub(crate) const PROFILE_WAIT: Duration = Duration::from_secs(2);
 pub(crate) const PROFILE_TTL: Duration = Duration::from_secs(60);
 /// The most bytes of a server's settings. Each replicated prefix can be as long as a key.
 pub(crate) const PROFILE_BYTES: usize = MIB;
+/// Between two checks whether the cluster still waits for a restore.
+pub(crate) const RESTORE_WAIT_POLL: Duration = Duration::from_secs(1);
 /// Clocks that differ by less agree. An answer can be as old as [`PROFILE_WAIT`] when it arrives.
 pub(crate) const CLOCK_TOLERANCE: Duration = Duration::from_secs(3);
 /// A clock that differs by more is reported.

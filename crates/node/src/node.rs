@@ -206,6 +206,7 @@ async fn launch(
     recovery::rejoin(&world, &mut config, &dir, &data).await?;
     let data::Data { id, wal, copied, lock } = data;
     let cluster = Cluster::open(&world, &dir, id).await?.supporting(config.supported_version);
+    let cluster = cluster.expecting_restore(config.await_restore || consul::has_run_in(&world, &dir).await);
     let guard = &cluster.identity().guard;
     let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, guard).await?;
     let bound = server::bind(&world, &workers, &config, cluster).await?;

@@ -37,6 +37,7 @@ static TABLE: &[Flag] = &[
     flag("-advertise-wan", "advertise_addr_wan", "The address for other datacenters [default: that of -advertise]"),
     flag("-allow-write-http-from", "http_config.allow_write_http_from", "A network whose clients may write by HTTP; can be repeated [default: all]"),
     flag("-alt-domain", "alt_domain", "A second domain for DNS names"),
+    flag("-await-restore", "await_restore", "In a new cluster, serve no client until a backup is restored"),
     flag("-bind", "bind_addr", "The address to listen on for other nodes"),
     flag("-bootstrap", "bootstrap", "Start a cluster of one server, if there is no data"),
     flag("-bootstrap-expect", "bootstrap_expect", "Start a cluster when there are this many servers, if there is no data"),

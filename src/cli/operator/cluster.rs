@@ -33,11 +33,12 @@ pub struct Status {
 
 /// Changes settings. Settings without a flag keep their values
 #[derive(Args)]
-#[group(id = "settings", required = true, args = ["enforce_agent_tokens", "lock_delay", "quota_bytes", "acl"])]
+#[group(id = "settings", required = true, args = ["enforce_agent_tokens", "lock_delay", "quota_bytes", "acl", "await_restore"])]
 #[command(after_help = "Examples:\n  \
     quorate operator cluster set -enforce-agent-tokens=true    after all agents have tokens\n  \
     quorate operator cluster set -quota-bytes=4000000000       if the servers have the memory for it\n  \
     quorate operator cluster set -lock-delay=0s                after a recovery, if all old holders have stopped\n  \
+    quorate operator cluster set -await-restore=false          to begin empty, without a backup\n  \
     quorate operator cluster set -acl=off                      after all servers have lost acl.enabled")]
 pub struct Set {
     /// Agents need tokens to register their node, services and checks
@@ -53,6 +54,9 @@ pub struct Set {
     /// Weaken access control to what the files of all servers say
     #[arg(long, value_name = "off|allow", conflicts_with_all = ["enforce_agent_tokens", "lock_delay", "quota_bytes"])]
     acl: Option<String>,
+    /// End the wait of a new cluster for its data, without a backup
+    #[arg(long, value_name = "false", require_equals = true, value_parser = truth)]
+    await_restore: Option<bool>,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -60,9 +64,12 @@ pub struct Set {
 pub async fn run(cx: &mut Context, cluster: Cluster) -> anyhow::Result<ExitCode> {
     match cluster {
         Cluster::Status(Status { http }) => {
-            let WithAgreement { base: status, acl, setting_conflicts, .. } =
+            let WithAgreement { base: status, acl, setting_conflicts, await_restore, .. } =
                 http.client(cx).await?.cluster_agreement(http.stale).await?;
             writeln!(cx.out, "Version = {}", status.version)?;
+            if await_restore {
+                writeln!(cx.out, "AwaitRestore = true")?;
+            }
             acl.iter().try_for_each(|acl| writeln!(cx.out, "ACL = {acl}"))?;
             writeln!(cx.out, "EnforceAgentTokens = {}", status.enforce_agent_tokens)?;
             writeln!(cx.out, "LockDelay = {}", status.lock_delay)?;
@@ -77,10 +84,11 @@ pub async fn run(cx: &mut Context, cluster: Cluster) -> anyhow::Result<ExitCode>
                 writeln!(cx.out, "\nThe servers differ in {conflict}")?;
             }
         }
-        Cluster::Set(Set { enforce_agent_tokens, lock_delay, quota_bytes, acl, http }) => {
+        Cluster::Set(Set { enforce_agent_tokens, lock_delay, quota_bytes, acl, await_restore, http }) => {
             let mut update = ClusterUpdate::default();
             (update.enforce_agent_tokens, update.lock_delay) = (enforce_agent_tokens, lock_delay);
             (update.quota_bytes, update.acl) = (quota_bytes, acl);
+            update.await_restore = await_restore;
             http.client(cx).await?.update_cluster(&update).await?;
             writeln!(cx.out, "Settings updated")?;
         }

@@ -151,7 +151,7 @@ impl SyncService {
             Command::Deregister { .. } => "/v1/catalog/deregister",
             _ => "/v1/catalog/register",
         };
-        let (size, caller) = (encoded_size(&request), self.caller(request.sender)?);
+        let (size, caller) = (encoded_size(&request), self.admit(request.sender).await?);
         let writing = async {
             if size > self.max_request {
                 return Err(self.too_large(size).into());
@@ -173,7 +173,7 @@ impl SyncService {
 
     async fn place(&self, request: UpdateCoordinateRequest) -> Result<(), SyncError> {
         let UpdateCoordinateRequest { sender, node, coordinate } = request;
-        let caller = self.caller(sender)?;
+        let caller = self.admit(sender).await?;
         let updating = async {
             if !self.coordinates {
                 return Err(Failure::refused(401, "Coordinates are turned off on this server (disable_coordinates)"));
@@ -218,7 +218,7 @@ impl SyncService {
             true => (Consistency::Stale, Confirm::IfPossible, "?stale"),
             false => (Consistency::Default, Confirm::Always, ""),
         };
-        let caller = self.caller(sender)?.confirming(confirm);
+        let caller = self.admit(sender).await?.confirming(confirm);
         let reading = async {
             self.store.wait_for_token(&caller).await?;
             self.store.warn_if_read_is_exempt(&caller, node);
@@ -239,10 +239,11 @@ impl SyncService {
     }
 
     /// The name gets into logs, so it must be one that a header could carry.
-    fn caller(&self, Sender { agent, token }: Sender) -> Result<Caller, SyncError> {
+    async fn admit(&self, Sender { agent, token }: Sender) -> Result<Caller, SyncError> {
         if agent.len() > limits::MAX_NAME || agent.chars().any(char::is_control) {
             return Err(SyncError::Refused("the name of the agent is too long, or has a control character".into()));
         }
+        self.store.unchecked().require_data().await?;
         Ok(Caller::syncing_agent(token, agent.into(), self.store.unchecked().identity().datacenter.as_str().into()))
     }
 

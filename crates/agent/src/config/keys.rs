@@ -215,6 +215,7 @@ static TABLE: &[Key] = &[
     key("autopilot.redundancy_zone_tag", Text, Idle("redundancy zones belong to Consul Enterprise")),
     key("autopilot.server_stabilization_time", Duration, Used),
     key("autopilot.upgrade_version_tag", Text, Idle(NO_MIGRATION)),
+    key("await_restore", Bool, Used),
     key("backup", Section, Used),
     key("backup.dir", Text, Used),
     key("backup.interval", Duration, Used),

@@ -136,6 +136,8 @@ pub struct Config {
     /// `performance.worker_threads`. `None` follows the machine.
     #[doc(hidden)]
     pub worker_threads: Option<usize>,
+    /// Whether a cluster that this server helps to found serves no client until a backup is restored.
+    pub await_restore: bool,
     /// `performance.lease_reads`
     #[doc(hidden)]
     pub lease_reads: bool,

@@ -2,9 +2,10 @@
 
 use super::rules::Read;
 
-const KEYS: [&str; 11] = [
+const KEYS: [&str; 12] = [
     "acl.enable_key_list_policy",
     "audit",
+    "await_restore",
     "default_query_time",
     "history.bytes",
     "history.revisions",

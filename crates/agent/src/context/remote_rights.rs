@@ -124,12 +124,20 @@ async fn call(forwarder: &Forwarder, request: ResolveTokenRequest) -> Result<Res
     forwarder.request::<ResolveToken>(&request, limits::TOKEN_CALL_TIMEOUT, Retry::EachServerOnce).await
 }
 
+/// An agent or another datacenter would cache that a token is unknown, although the awaited backup may have it.
+async fn require_restored_token(store: &AuthorizedStore, secret: &str) -> Result<()> {
+    let is_unknown = store.unchecked().awaits_restore()
+        && store.unchecked().here(|state| store.access().rights(state, secret).is_err());
+    if is_unknown { store.unchecked().require_data().await } else { Ok(()) }
+}
+
 /// Answers [`CALL`].
 pub async fn answer(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
     let Question(Secret(secret)) = RightsCall::decode_request(question)?;
     store.wait_for_acl().await?;
     // Agents of earlier releases use this call.
     let rights = |state: &State| store.access().rights(state, &secret).ok().map(|rights| rights.without_mesh());
+    require_restored_token(store, &secret).await?;
     let rights = store.unchecked().glance(&ReadOptions::default(), rights).await?;
     RightsCall::encode_response(&Answer(rights.value.flatten()))
 }
@@ -153,6 +161,7 @@ pub async fn resolve_here(store: &AuthorizedStore, request: &[u8]) -> Result<Byt
     if !store.resolve_in_primary(&secret).await? {
         store.require_acl_state()?;
     }
+    require_restored_token(store, &secret).await?;
     // It would give everybody all rights.
     if access.may_be_on() && !access.is_on() && stale {
         return Err(Error::Retry("This server does not know yet whether its cluster has access control".into()));

@@ -94,6 +94,7 @@ impl Source {
 
     /// A state that has all acknowledged writes, if the subscriber may read it.
     async fn newest(&self, subscription: &Subscription) -> Result<Box<State>> {
+        self.store.require_data().await?;
         let state = self.store.glance(&ReadOptions::default(), |state| Box::new(state.clone())).await?.value;
         let state = state.ok_or_else(|| Error::Bug("a state is always there".into()))?;
         self.authorize(subscription, &state).map(|()| state)

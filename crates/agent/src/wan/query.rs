@@ -128,6 +128,7 @@ pub async fn fail_over(
 
 /// Answers [`CallKind::ExecuteQuery`].
 pub async fn answer(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
+    store.unchecked().require_data().await?;
     let ExecuteQueryRequest { query, token, limit, stale, max_stale } = ExecuteQuery::decode_request(request)?;
     let query: Query =
         serde_json::from_str(&query).map_err(|error| Error::Request(format!("invalid query: {error}")))?;

@@ -54,6 +54,9 @@ pub struct ClusterUpdate {
     /// `off` or `allow`. Only the configuration of a server makes it stricter.
     #[serde(rename = "ACL", skip_serializing_if = "Option::is_none")]
     pub acl: Option<String>,
+    /// Only `false`, which ends the wait for a restore without a backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub await_restore: Option<bool>,
 }
 
 /// A body about the cluster, with what its servers should agree on.
@@ -68,11 +71,14 @@ pub struct WithAgreement<T> {
     pub acl: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setting_conflicts: Vec<SettingConflict>,
+    /// Whether the cluster serves no client until a backup is restored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub await_restore: bool,
 }
 
 impl<T> WithAgreement<T> {
     pub fn new(base: T, acl: Option<String>, setting_conflicts: Vec<SettingConflict>) -> Self {
-        WithAgreement { base, acl, setting_conflicts }
+        WithAgreement { base, acl, setting_conflicts, await_restore: false }
     }
 }
 

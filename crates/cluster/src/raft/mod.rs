@@ -584,7 +584,7 @@ async fn first_leader(raft: &OpenRaft, options: &Options, wal: &Wal) -> Result<(
     let initialized = raft.is_initialized().await.map_err(|fatal| stopped(wal, &fatal))?;
     let id = options.cluster.identity().node;
     if !initialized && options.bootstrap {
-        options.cluster.found(options.cluster.supported_version()).await?;
+        options.cluster.found(options.cluster.supported_version(), options.cluster.is_for_restore()).await?;
         let members = BTreeMap::from([(id, options.member.clone())]);
         match raft.initialize(members).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
@@ -594,7 +594,7 @@ async fn first_leader(raft: &OpenRaft, options: &Options, wal: &Wal) -> Result<(
     let voters: Vec<Uuid> = raft.voter_ids().collect();
     if initialized && voters == [id] {
         // Old clusters of one server have no id yet.
-        options.cluster.found(BASE_VERSION).await?;
+        options.cluster.found(BASE_VERSION, false).await?;
         raft.trigger().elect(false).await.map_err(|fatal| stopped(wal, &fatal))?;
     }
     Ok(())

@@ -12,13 +12,17 @@ use futures_util::future::join_all;
 use uuid::Uuid;
 
 use super::message::{Profile, Version, VersionRequest, call};
-use super::{Raft, Server};
+use super::{Member, Raft, Server};
+use crate::error::Result;
 use crate::limits;
 use crate::state::AclMode;
 use crate::world::{Clock, Instant, Sleep, WallTime, World};
 
 /// The values of settings, by their keys in the configuration.
 pub type SharedSettings = BTreeMap<String, String>;
+
+/// Only a server that expects a restore has this setting, so servers never differ in it.
+const AWAIT_RESTORE: &str = "await_restore";
 
 /// A server without access control names no default policy.
 pub(crate) fn acl_mode(settings: &SharedSettings) -> Option<AclMode> {
@@ -75,8 +79,28 @@ impl Raft {
     }
 
     pub(super) fn profile(&self) -> Profile {
-        let settings = self.inner.profiles.own.get().cloned().unwrap_or_default();
+        let mut settings = self.inner.profiles.own.get().cloned().unwrap_or_default();
+        settings.extend(self.is_for_restore().then(|| (AWAIT_RESTORE.into(), true.to_string())));
         Profile { time: self.inner.world.clock.wall().0, settings }
+    }
+
+    /// See [`Cluster::is_for_restore`](super::Cluster::is_for_restore).
+    pub(crate) fn is_for_restore(&self) -> bool {
+        self.inner.links.cluster.is_for_restore()
+    }
+
+    /// Whether one of the founders of a cluster expects a restore. The others may be new hosts.
+    pub(super) async fn any_expects_restore(&self, founders: &BTreeMap<Uuid, Member>) -> Result<bool> {
+        let request = VersionRequest { profile: true };
+        let mut expects = self.is_for_restore();
+        for (id, member) in founders {
+            if !expects && *id != self.inner.joining.id {
+                let response = self.inner.links.ask::<call::Version>((*id, member), &request, limits::GREETING_WAIT);
+                let Version { profile, .. } = response.await.map_err(|failed| failed.error)?;
+                expects = profile.is_some_and(|profile| profile.settings.contains_key(AWAIT_RESTORE));
+            }
+        }
+        Ok(expects)
     }
 
     /// This server, and those that have answered lately.

@@ -7,6 +7,7 @@
 //! checks no rights: the request of a client goes through [`AuthorizedStore`].
 
 mod authorized;
+mod await_restore;
 mod cluster;
 pub mod etcd;
 mod lock;

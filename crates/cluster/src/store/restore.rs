@@ -31,6 +31,8 @@ impl Store {
     /// # Errors
     /// As [`Store::read`].
     pub async fn backup(&self, options: &ReadOptions) -> Result<Answer<Backup>> {
+        // An empty backup would look like the newest one.
+        self.require_data().await?;
         let look = self.look(options).await?;
         let view = &look.view;
         let raft = &self.inner.raft;

@@ -59,6 +59,7 @@ impl<'a> Resolver<'a> {
         {
             return Box::pin(self.ask(wan, &link, request)).await;
         }
+        self.store.require_data().await?;
         let (node, translate) = if is_from_here { (node, false) } else { ("", settings.translate) };
         let access = self.access;
         let token = |state: &State| match query {

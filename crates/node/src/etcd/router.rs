@@ -37,6 +37,11 @@ impl Route {
         matches!(self.name, "Watch/Watch" | "Lock/Lock" | "Election/Campaign" | "Election/Observe")
     }
 
+    /// Whether it is refused while the cluster waits for a restore.
+    fn needs_data(&self) -> bool {
+        !matches!(self.name, "Health/Check" | "Health/Watch" | "Maintenance/Status" | "Cluster/MemberList")
+    }
+
     fn package(&self) -> &'static str {
         match self.name.split_once('/') {
             Some(("Lock", _)) => "v3lockpb",
@@ -309,6 +314,9 @@ fn charged_refusal(call: &Call, response: Response<Body>) -> Response<Body> {
 async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Response<Body>, Status> {
     if call.requires_leader && !call.service.store().knows_leader() {
         return Err(status::NO_LEADER);
+    }
+    if route.needs_data() {
+        call.service.store().require_data().await.map_err(|why| Status::new(Code::Unavailable, why.to_string()))?;
     }
     // A call keeps its token.
     let open = call.account.acquire_now(Resource::Streams, 1 + call.caller.token().len() / limits::UNCOUNTED_BYTES)?;

@@ -7,8 +7,13 @@ use crate::context::{Backend, remote_rights};
 use crate::secret::Secret;
 
 impl Call {
-    /// Checks the rights that the route declares, unless they depend on a key, a node or a service.
+    /// Checks that the cluster has its data, and the rights that the route declares, unless they depend on a key, a node or
+    /// a service.
     pub async fn admit(&self) -> Result<(), Failure> {
+        if let Some(store) = self.edge.backend.store().filter(|store| store.awaits_restore() && self.route.needs_data())
+        {
+            store.require_data().await.map_err(Failure::unavailable)?;
+        }
         if self.edge.enforces_tokens() == Some(false) {
             return Ok(());
         }

@@ -72,6 +72,11 @@ pub(super) async fn is_pending(world: &World, dir: &Path, server: bool) -> Resul
     }
 }
 
+/// Whether the directory was Consul's. A cluster that is founded in it lacks the data that its clients expect.
+pub(super) async fn has_run_in(world: &World, dir: &Path) -> bool {
+    world.disk.list(dir).await.is_ok_and(|names| names.iter().any(|name| name == IMPORTED || name == "raft.consul"))
+}
+
 /// Renames what an earlier move has left. A server must do this before it has a log, which would end [`is_pending`].
 ///
 /// # Errors

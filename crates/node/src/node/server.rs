@@ -39,6 +39,7 @@ pub(super) struct Server {
     _quota: Stopping,
     pub(super) store: Store,
     pub(super) service: Service,
+    _restore_wait: Stopping,
     pub(super) checkpoint: Arc<dyn CheckpointStore>,
     rpc: Option<rpc::Server>,
 }
@@ -139,7 +140,8 @@ impl Bound {
         );
         let store = Store::new(world, identity.clone(), settings, (raft.clone(), leader.clone()), watch);
         let _quota = Stopping(world.spawn(warn_about_quota(store.clone())));
-        Ok(Server { raft, leader, store, _quota, checkpoint, service: self.service, rpc: self.rpc })
+        let _restore_wait = Stopping(world.spawn(store.clone().report_restore_wait()));
+        Ok(Server { raft, leader, store, _restore_wait, _quota, checkpoint, service: self.service, rpc: self.rpc })
     }
 }
 

@@ -62,6 +62,7 @@ async fn run(
     if !service.store().knows_leader() {
         return Err(Closed::NoLeader);
     }
+    service.store().require_data().await?;
     let budget = service.context.budgets.connection();
     let (client, implicit_token) = identify(service, address, names, &budget);
     let (account, accounts) = watch::channel(client.account.clone());

@@ -16,7 +16,8 @@ pub(super) fn answer(service: &Service, word: [u8; 4]) -> Option<String> {
     let Traffic { connections, outstanding, received, sent, latency: (shortest, mean, longest) } =
         service.counters.traffic();
     let (mode, nodes) = (mode(service), counts.nodes);
-    let is_serving = store.knows_leader() && store.here(State::cluster_version) >= FACTS_VERSION;
+    let is_serving =
+        store.knows_leader() && !store.awaits_restore() && store.here(State::cluster_version) >= FACTS_VERSION;
     Some(match word {
         "ruok" => "imok".into(),
         "isro" => if is_serving && !store.here(State::delays_zookeeper) { "rw" } else { "null" }.into(),

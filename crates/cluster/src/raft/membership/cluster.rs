@@ -30,6 +30,8 @@ pub struct Cluster {
     keeping: Arc<Mutex<()>>,
     left: Arc<AtomicBool>,
     supported_version: u8,
+    /// Whether a cluster that this server helps to found waits for a restore.
+    expects_restore: bool,
 }
 
 pub(crate) const FILE: &str = "cluster-id";
@@ -37,6 +39,8 @@ pub(crate) const FILE: &str = "cluster-id";
 pub(crate) const LEFT: &str = "left-cluster-id";
 /// The position of [`Cluster::first_version`] in the id.
 const VERSION_BYTE: usize = 7;
+/// The end of the id of a cluster that was founded to wait for a restore.
+const FOR_RESTORE: &[u8] = b"await";
 
 impl Cluster {
     /// Reads the cluster's id from a data directory.
@@ -50,12 +54,31 @@ impl Cluster {
         }
         let left = Arc::new(AtomicBool::new(read_id(world, dir, LEFT).await?.is_some()));
         let (world, keeping) = (world.clone(), Arc::default());
-        Ok(Cluster { world, dir: dir.into(), identity, keeping, left, supported_version: STATE_FORMAT })
+        Ok(Cluster {
+            world,
+            dir: dir.into(),
+            identity,
+            keeping,
+            left,
+            supported_version: STATE_FORMAT,
+            expects_restore: false,
+        })
     }
 
     /// Makes this server support no cluster version above this one, like a server of an earlier release.
     pub fn supporting(self, version: u8) -> Self {
         Cluster { supported_version: version.clamp(BASE_VERSION, STATE_FORMAT), ..self }
+    }
+
+    /// Says whether a cluster that this server helps to found waits for a restore. It changes no cluster that exists.
+    pub fn expecting_restore(self, expects_restore: bool) -> Self {
+        Cluster { expects_restore, ..self }
+    }
+
+    /// Whether the cluster was founded to wait for a restore, or will be. This is part of the id, so a server knows it
+    /// before it has any entry, and at every start.
+    pub(crate) fn is_for_restore(&self) -> bool {
+        self.id().map_or(self.expects_restore, |id| id.as_bytes().ends_with(FOR_RESTORE))
     }
 
     /// The newest cluster version that this server supports.
@@ -124,10 +147,13 @@ impl Cluster {
     }
 
     /// Creates an id for a new cluster whose servers support this version, if there is none yet.
-    pub(crate) async fn found(&self, version: u8) -> Result<()> {
+    pub(crate) async fn found(&self, version: u8, for_restore: bool) -> Result<()> {
         let new = || {
             let mut bytes = self.world.entropy.uuid().into_bytes();
             bytes[VERSION_BYTE] = version;
+            if for_restore {
+                bytes[size_of::<Uuid>() - FOR_RESTORE.len()..].copy_from_slice(FOR_RESTORE);
+            }
             Builder::from_custom_bytes(bytes).into_uuid()
         };
         self.adopt(self.id().unwrap_or_else(new)).await

@@ -328,7 +328,7 @@ impl Raft {
         check_founder_count(&own, greetings)?;
         let Some(members) = founders(&own, greetings) else { return Ok(()) };
         let version = self.common_version(members.clone().into_iter().collect()).await?;
-        self.inner.links.cluster.found(version).await?;
+        self.inner.links.cluster.found(version, self.any_expects_restore(&members).await?).await?;
         tracing::info!(servers = members.len(), "founding the cluster");
         match self.inner.raft.initialize(members).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),

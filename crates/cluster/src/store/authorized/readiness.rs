@@ -23,6 +23,7 @@ impl AuthorizedStore {
             Ok(found) if found.rights().is_unconfirmed() && access.awaits_confirmation() => {
                 Err(self.not_ready().into())
             }
+            Err(UnknownToken) => Err(self.0.store.token_awaits_restore(state).map_or(UnknownToken.into(), Into::into)),
             found => Ok(found?),
         }
     }

@@ -80,6 +80,17 @@ impl Route {
         self
     }
 
+    /// Whether it is refused while the cluster waits for a restore. The others are about a node or the servers, or the
+    /// restore needs them.
+    pub(in crate::http) fn needs_data(&self) -> bool {
+        match self.path {
+            "/v1/acl/bootstrap" | "/v1/acl/replication" => false,
+            "/v1/snapshot" => self.method == Method::GET,
+            "/v1/operator/usage" | "/v1/operator/autopilot/configuration" => true,
+            path => self.by != By::Node && !path.starts_with("/v1/status/") && !path.starts_with("/v1/operator/"),
+        }
+    }
+
     /// Whether the endpoint has this parameter.
     pub fn declares(&self, name: &str) -> bool {
         self.parameters.iter().copied().flatten().any(|own| own.name == name)

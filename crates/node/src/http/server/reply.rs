@@ -79,6 +79,11 @@ impl Failure {
         Failure { status, text: text.into(), oldest: None, elsewhere: false }
     }
 
+    /// 503, whatever status the error usually has.
+    pub(in crate::http) fn unavailable(error: Error) -> Self {
+        Failure { status: StatusCode::SERVICE_UNAVAILABLE, ..error.into() }
+    }
+
     /// 400: the request can never succeed.
     pub fn bad_request(text: impl Into<Cow<'static, str>>) -> Self {
         Failure::new(StatusCode::BAD_REQUEST, text)

@@ -34,7 +34,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Changes settings of the cluster.",
         parameters: &[],
         body: Content::Json(
-            "ACL and EnforceAgentTokens, which also need acl:write, LockDelay and QuotaBytes. A missing setting keeps its value.",
+            "ACL and EnforceAgentTokens, which also need acl:write, AwaitRestore, LockDelay and QuotaBytes. A missing setting keeps its value.",
         ),
         needs: &[Right::Operator(Access::Write)],
         by: By::Server,
@@ -62,7 +62,9 @@ pub async fn status(call: ServerCall) -> Outcome {
             servers: servers.collect(),
         };
         let acl = state.acl_mode().max(call.edge.access.configured_mode());
-        Ok(WithAgreement::new(status, Some(acl.to_string()), conflicts))
+        let mut status = WithAgreement::new(status, Some(acl.to_string()), conflicts);
+        status.await_restore = call.store.unchecked().awaits_restore();
+        Ok(status)
     };
     let answer = call.glance(&options, status).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&answer.value, call.style())))
@@ -72,11 +74,23 @@ pub async fn status(call: ServerCall) -> Outcome {
 pub async fn configure(call: ServerCall, body: Body) -> Outcome {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
-    let ClusterUpdate { enforce_agent_tokens, lock_delay, quota_bytes: quota, acl, .. } =
+    let ClusterUpdate { enforce_agent_tokens, lock_delay, quota_bytes: quota, acl, await_restore, .. } =
         body::json(&call, &body, Unknown::Refused)?;
     let lock_delay = lock_delay.map(|delay| time("LockDelay", delay)).transpose().map_err(Failure::bad_request)?;
+    let has_settings = enforce_agent_tokens.is_some() || lock_delay.is_some() || quota.is_some();
+    if let Some(awaits) = await_restore {
+        if has_settings || acl.is_some() {
+            return Err(Failure::bad_request("Change AwaitRestore in a request of its own"));
+        }
+        if awaits {
+            return Err(Failure::bad_request("Only a new cluster can wait: start its servers with -await-restore"));
+        }
+        // The gate has checked the token.
+        Box::pin(call.store.unchecked().skip_restore()).await?;
+        return Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&true, call.style())));
+    }
     if let Some(acl) = acl {
-        if enforce_agent_tokens.is_some() || lock_delay.is_some() || quota.is_some() {
+        if has_settings {
             return Err(Failure::bad_request("Change ACL in a request of its own"));
         }
         return lower_acl(&call, acl.parse().map_err(|why| Failure::bad_request(format!("Invalid ACL: {why}")))?).await;

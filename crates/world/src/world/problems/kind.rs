@@ -79,6 +79,9 @@ kinds! {
         "start that server, or open its TCP port (ports.server) in the firewall";
 
     // Clients
+    AwaitingRestore, "awaiting_restore", Error, CONDITION,
+        "the cluster waits for its data",
+        "run quorate snapshot restore FILE, or begin empty with quorate operator cluster set -await-restore=false";
     UnknownToken, "unknown_token", Warning, EVENT,
         "a client sends an unknown token",
         "give the client a token that exists and has not expired";

@@ -1,0 +1,81 @@
+//! A cluster that waits for its data. It refuses clients, which would take an empty response for the truth, and whose
+//! writes the restore would erase.
+//!
+//! The wait needs no row: the cluster's id says that it was founded for a restore, and the epoch says whether one has
+//! happened. So the wait never begins again, and a request that has passed [`Store::require_data`] needs no second check.
+
+use super::Store;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::state::restore::Stage;
+use crate::state::{Command, State};
+use crate::world::ProblemKind;
+
+impl Store {
+    /// Whether the state of this server is older than the restore that its cluster was founded for.
+    pub fn awaits_restore(&self) -> bool {
+        self.inner.raft.is_for_restore() && self.here(State::epoch) == 0
+    }
+
+    /// Checks that the cluster has its data. A protocol calls this before it serves a client.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if the cluster waits for a restore. [`Error::Retry`] if only this server may lack the data.
+    pub async fn require_data(&self) -> Result<()> {
+        // Boxed, so that the future of every request stays small.
+        if self.awaits_restore() { Box::pin(self.confirm_wait()).await } else { Ok(()) }
+    }
+
+    /// Another server may just have acknowledged the restore.
+    async fn confirm_wait(&self) -> Result<()> {
+        let newest = async { self.inner.raft.linearizable().await.is_ok() };
+        let is_current =
+            self.inner.raft.knows_leader() && self.world().timeout(limits::LEADER_WAIT, newest).await == Some(true);
+        if !self.awaits_restore() {
+            return Ok(());
+        }
+        Err(match is_current {
+            true => Error::Busy(format!("The cluster waits for its data: {}", ProblemKind::AwaitingRestore.cure())),
+            false => Error::Retry("This server waits for its data, and has no leader yet".into()),
+        })
+    }
+
+    /// The error for a token that this state lacks, but that the awaited backup may have. Clients give up a token that
+    /// is called unknown.
+    pub(super) fn token_awaits_restore(&self, state: &State) -> Option<Error> {
+        const WHY: &str = "The cluster waits for its data, and does not know this token yet. For the restore, use the \
+                           token initial_management, or one from quorate acl bootstrap";
+        (self.inner.raft.is_for_restore() && state.epoch() == 0).then(|| Error::Busy(WHY.into()))
+    }
+
+    /// Ends the wait without a backup, by a restore of the cluster's own content. So the indexes jump beyond those that
+    /// clients have from the former cluster. It does nothing if the cluster does not wait.
+    ///
+    /// # Errors
+    /// As [`Store::write_typed`].
+    pub async fn skip_restore(&self) -> Result<()> {
+        let raft = &self.inner.raft;
+        raft.linearizable().await?;
+        if self.awaits_restore() {
+            let id = self.world().entropy.uuid();
+            raft.prepare_restore(id, None).await?;
+            self.write_typed(None, Command::Restore { id, stage: Stage::Again }).await?.reply?;
+            tracing::warn!("an operator has ended the wait for a restore: the cluster begins empty");
+        }
+        Ok(())
+    }
+
+    /// Keeps the wait in the register of problems, and returns when it is over.
+    pub async fn report_restore_wait(self) {
+        let problems = self.world().problems();
+        let datacenter = &self.identity().datacenter;
+        while self.cluster_id().is_none() || self.awaits_restore() {
+            if let Err(Error::Busy(_)) = self.require_data().await {
+                let cause = "a founding server had Consul's data directory, or await_restore";
+                problems.report(ProblemKind::AwaitingRestore, datacenter, cause);
+            }
+            self.world().sleep(limits::RESTORE_WAIT_POLL).await;
+        }
+        problems.resolve(ProblemKind::AwaitingRestore, datacenter);
+    }
+}
