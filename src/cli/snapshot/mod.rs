@@ -5,6 +5,7 @@
 mod inspect;
 mod restore;
 mod save;
+mod verify;
 
 use std::path::Path;
 use std::pin::pin;
@@ -41,6 +42,8 @@ pub enum Snapshot {
     Restore(restore::Restore),
     /// Saves a backup to a file
     Save(save::Save),
+    /// Compares the cluster with a backup
+    Verify(verify::Verify),
 }
 
 pub async fn run(cx: &mut Context, snapshot: Snapshot) -> anyhow::Result<ExitCode> {
@@ -48,6 +51,7 @@ pub async fn run(cx: &mut Context, snapshot: Snapshot) -> anyhow::Result<ExitCod
         Snapshot::Inspect(inspect) => inspect::run(cx, inspect).await,
         Snapshot::Restore(restore) => restore::run(cx, restore).await,
         Snapshot::Save(save) => save::run(cx, save).await,
+        Snapshot::Verify(verify) => Box::pin(verify::run(cx, verify)).await,
     }
 }
 

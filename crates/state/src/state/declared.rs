@@ -7,7 +7,7 @@ use super::history::{self, History, Recorded, Replaced};
 use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring};
 use super::stored::open;
 use super::table::{Row, Table, row_digest, stored_digest};
-use super::{Key, Loader, State, StoredRow};
+use super::{Key, Loader, Mismatch, State, StoredRow};
 use crate::error::{Error, Result};
 
 pub(super) trait Declared: Sync {
@@ -33,6 +33,16 @@ pub(super) trait Declared: Sync {
     }
     /// Writes the rows into a state in which the table is empty.
     fn restore(&self, state: &mut State, at: &Restoring<'_>);
+    /// Visits the keys whose rows differ between the restores of two backups. Returns the number of expected rows. A table
+    /// that a restore does not take from the backup has none.
+    fn compare(
+        &self,
+        _expected: &Restoring<'_>,
+        _actual: &Restoring<'_>,
+        _visit: &mut dyn FnMut(&Key, Mismatch),
+    ) -> u64 {
+        0
+    }
 }
 
 /// A table whose rows need no [`Loader`].
@@ -128,6 +138,31 @@ impl<R: Row> Declared for Rows<R> {
 
     fn saved(&self) -> Option<&dyn Insert> {
         matches!(self.lifecycle.backup, Backup::Saved).then_some(self)
+    }
+
+    fn compare(&self, expected: &Restoring<'_>, actual: &Restoring<'_>, visit: &mut dyn FnMut(&Key, Mismatch)) -> u64 {
+        let renew = match self.lifecycle.restore {
+            Restore::ReplaceUnless(keeps_own, _) if keeps_own(expected) => return 0,
+            Restore::Replace(renew) | Restore::Adopt { renew, .. } | Restore::ReplaceUnless(_, renew) => renew,
+            Restore::Clear | Restore::Keep(_) | Restore::Merge(_) => return 0,
+        };
+        let restored = |at: &Restoring<'_>, key: &Key| renew((self.of)(at.backup).get(key.as_bytes())?, at);
+        let mut count = 0;
+        for (key, row) in (self.of)(expected.backup).prefix(b"", None) {
+            let Some(row) = renew(row, expected) else { continue };
+            count += 1;
+            match restored(actual, key) {
+                None => visit(key, Mismatch::Missing),
+                Some(found) if found != row => visit(key, Mismatch::Changed),
+                Some(_) => {}
+            }
+        }
+        for (key, row) in (self.of)(actual.backup).prefix(b"", None) {
+            if restored(expected, key).is_none() && renew(row, actual).is_some() {
+                visit(key, Mismatch::Added);
+            }
+        }
+        count
     }
 
     fn restore(&self, state: &mut State, at: &Restoring<'_>) {

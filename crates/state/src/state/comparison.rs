@@ -1,0 +1,82 @@
+//! Compares a state with a backup, as `quorate snapshot verify` does.
+//!
+//! Each row is compared as a restore would write it. So indexes, sessions and locks make no difference, and a new table
+//! needs no code here.
+
+use uuid::Uuid;
+
+use super::acl::{ANONYMOUS, MANAGEMENT, READ_ONLY};
+use super::lifecycle::Restoring;
+use super::restore::Jump;
+use super::table::id;
+use super::tables::TABLES;
+use super::{LogTime, State};
+
+/// How a row differs from the backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mismatch {
+    Missing,
+    Changed,
+    Added,
+}
+
+/// A row that differs. It has no value, because values can be secrets.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Difference {
+    pub mismatch: Mismatch,
+    /// As in [`StoredRow::kind`](super::StoredRow::kind).
+    pub kind: &'static str,
+    /// The key of the row, as one line for people.
+    pub name: String,
+}
+
+impl State {
+    /// Visits each difference from a backup, and returns how many rows of the backup were compared.
+    pub fn compare_with(&self, backup: &State, visit: &mut dyn FnMut(Difference)) -> u64 {
+        // At the end of time, no TTL has anything left that could differ.
+        let states = [backup, self].map(|state| State { log_time: LogTime(u64::MAX), ..state.clone() });
+        let [expected, actual] = states.each_ref().map(|backup| Restoring {
+            own: self,
+            backup,
+            revision: 1,
+            is_stamped: false,
+            now: LogTime(0),
+            jump: Jump::default(),
+            origin: None,
+        });
+        let mut count = 0;
+        for table in TABLES.iter().filter(|table| ![id::PLACES, id::LINEAGES].contains(&table.id())) {
+            count += table.compare(&expected, &actual, &mut |key, mismatch| {
+                if !self.is_upkeep(backup, table.id(), key.as_bytes(), mismatch) {
+                    visit(Difference { mismatch, kind: table.kind(), name: name(key.as_bytes()) });
+                }
+            });
+        }
+        count
+    }
+
+    /// Whether a running cluster makes this change by itself.
+    fn is_upkeep(&self, backup: &State, table: u8, key: &[u8], mismatch: Mismatch) -> bool {
+        let address = |state: &State| state.catalog.nodes.get(key).map(|row| row.node.address.clone());
+        match (table, mismatch) {
+            (id::CHECKS, Mismatch::Changed) => true,
+            // The metadata of a node and of a server's own service have the version of the program.
+            (id::NODES, Mismatch::Changed) => address(self) == address(backup),
+            (id::SERVICES, Mismatch::Changed) => key.ends_with(b"\0consul"),
+            (id::POLICIES, Mismatch::Added) => key == MANAGEMENT.as_bytes() || key == READ_ONLY.as_bytes(),
+            (id::TOKENS, Mismatch::Added) => key == ANONYMOUS.as_bytes(),
+            _ => false,
+        }
+    }
+}
+
+/// A key is text, whose parts a zero byte separates, or an id.
+fn name(key: &[u8]) -> String {
+    let text = str::from_utf8(key).map(|text| text.replace('\0', "/"));
+    match (text, Uuid::from_slice(key)) {
+        (Ok(text), _) if !text.contains(char::is_control) => text,
+        (_, Ok(id)) => id.to_string(),
+        _ => key.escape_ascii().to_string(),
+    }
+}

@@ -1,0 +1,62 @@
+//! `quorate snapshot verify`: compares the running cluster with a backup.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use quorate_agent::backup::Decoder;
+use quorate_state::state::{Difference, Mismatch};
+
+use super::Input;
+use crate::archive::Purpose;
+use crate::cli::context::Context;
+use crate::cli::http_flags::HttpFlags;
+use crate::import::Decoded;
+
+/// The exit code if there are differences. An error has 1.
+const DIFFERENT: u8 = 2;
+
+/// Compares the cluster with a backup
+///
+/// The command prints each row that the cluster lacks, has changed or has added. It exits with 0 if there is none, with
+/// 2 if there are some, and with 1 after an error. The file can also be a snapshot of Consul.
+///
+/// It does not compare indexes, sessions, locks, the rest of a TTL, and what agents rewrite: the content of checks, and
+/// the metadata of nodes. It needs the permission to save a backup, and holds both sides in memory.
+#[derive(Args)]
+#[command(after_help = "Examples:\n  quorate snapshot verify consul.snap")]
+pub struct Verify {
+    /// A file from `snapshot save`
+    file: PathBuf,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+pub async fn run(cx: &mut Context, verify: Verify) -> anyhow::Result<ExitCode> {
+    let client = verify.http.client(cx).await?;
+    let mut input = Input::open(cx, &verify.file).await?;
+    let Decoded { archive, report, .. } = input.check(cx, Purpose::Load, |_| Ok(())).await?;
+    drop(archive.chunks);
+    // What the import leaves out is on neither side.
+    if let Some(report) = report {
+        write!(cx.err, "{report}")?;
+    }
+    let mut download = client.snapshot_download(verify.http.stale, verify.http.datacenter.as_deref()).await?;
+    let mut decoder = Decoder::new(&cx.world, Purpose::Load);
+    while let Some(piece) = download.next().await? {
+        decoder.feed(piece).await?;
+    }
+    let cluster = decoder.finish().await?.archive.state;
+    let mut differences = Vec::new();
+    let compared = cluster.compare_with(&archive.state, &mut |difference| differences.push(difference));
+    for Difference { mismatch, kind, name, .. } in &differences {
+        let verb = match mismatch {
+            Mismatch::Missing => "missing",
+            Mismatch::Changed => "changed",
+            Mismatch::Added => "added",
+        };
+        writeln!(cx.out, "{verb:7} {kind} {name}")?;
+    }
+    writeln!(cx.out, "Rows compared: {compared}. Differences: {}", differences.len())?;
+    Ok(if differences.is_empty() { ExitCode::SUCCESS } else { DIFFERENT.into() })
+}
