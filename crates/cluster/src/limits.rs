@@ -583,6 +583,8 @@ pub(crate) const PROFILE_WAIT: Duration = Duration::from_secs(2);
 pub(crate) const PROFILE_TTL: Duration = Duration::from_secs(60);
 /// The most bytes of a server's settings. Each replicated prefix can be as long as a key.
 pub(crate) const PROFILE_BYTES: usize = MIB;
+/// The paths that monitoring reads from a table of ZooKeeper's watches while it holds the lock.
+pub(crate) const WATCHED_PATHS_PAGE: usize = 1_024;
 /// Between two checks whether the cluster still waits for a restore.
 pub(crate) const RESTORE_WAIT_POLL: Duration = Duration::from_secs(1);
 /// Clocks that differ by less agree. An answer can be as old as [`PROFILE_WAIT`] when it arrives.

@@ -51,6 +51,13 @@ pub const DRAIN_BYTES: usize = 4 * MIB;
 pub const DRAIN_TIME: Duration = Duration::from_secs(2);
 /// How long the answer "too many connections" may take.
 pub const REFUSAL_TIME: Duration = Duration::from_secs(1);
+
+/// The connections that a full port still accepts for probes. They take files of `FILES_KEPT`.
+pub(crate) const PROBE_CONNECTIONS: usize = 16;
+/// Those of one client address.
+pub(crate) const PROBE_CONNECTIONS_PER_CLIENT: usize = 4;
+/// The life of such a connection.
+pub(crate) const PROBE_CONNECTION_TIME: Duration = Duration::from_secs(2);
 /// How often a port logs that it rejects connections, for each of its limits.
 pub(crate) const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Shortest JSON body that is compressed for clients that accept gzip. Consul's number.
@@ -357,6 +364,8 @@ pub(crate) const ZOOKEEPER_HANDSHAKE: usize = KIB;
 /// Bytes that a connection reads at once, and that it collects before it writes.
 pub(crate) const ZOOKEEPER_READ: usize = 8 * KIB;
 pub(crate) const ZOOKEEPER_WRITE: usize = 32 * KIB;
+/// The list of a four-letter word is cut at this size, which is enough for 50,000 sessions.
+pub(crate) const ZOOKEEPER_LISTING: usize = 8 * MIB;
 /// The memory of a request on its way to the log, as a multiple of its frame.
 pub(crate) const ZOOKEEPER_REQUEST_COPIES: usize = 12;
 /// The writes of a connection that share an entry. A larger one has its own.

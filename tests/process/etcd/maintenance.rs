@@ -30,7 +30,31 @@ fn an_empty_cluster_has_a_size_and_the_version_that_kubeadm_wants() {
     assert_eq!(transfer(&json!(1))["error"], "etcdserver: bad leader transferee");
     let has = |line: &str| String::from_utf8_lossy(&etcd.get("/metrics").body).lines().any(|own| own == line);
     wait_until("the first leader", || has("etcd_server_leader_changes_seen_total 1"));
-    assert!(has("etcd_server_has_leader 1") && has("etcd_mvcc_db_total_size_in_bytes 1"));
+    assert!(has("etcd_server_has_leader 1"));
+}
+
+#[test]
+fn probes_and_metrics_are_those_of_etcd() {
+    let etcd = Etcd::start(&[r#"-hcl=raft_snapshot_interval = "1s""#]);
+    assert_eq!(etcd.get("/livez").text(), "ok\n");
+    assert_eq!(etcd.get("/livez?verbose").text(), "[+]serializable_read ok\nok\n");
+    assert_eq!(etcd.get("/health").json(), json!({"health": "true"}));
+    let metric = |start: &str| -> f64 {
+        let page = etcd.get("/metrics").text();
+        let line = page.lines().find(|line| line.starts_with(start)).expect(start);
+        line.rsplit(' ').next().unwrap().parse().unwrap()
+    };
+    let syncs = metric("etcd_disk_wal_fsync_duration_seconds_count");
+    for key in ["a", "a", "a", ""] {
+        etcd.put(key, &"v".repeat(100_000));
+    }
+    assert!(metric("etcd_disk_wal_fsync_duration_seconds_count") >= syncs + 3.0);
+    let put = r#"grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary""#;
+    let handled = |code| metric(&format!(r#"grpc_server_handled_total{{grpc_code="{code}",{put}"#));
+    assert_eq!(["OK", "InvalidArgument"].map(handled), [3.0, 1.0]);
+    assert_eq!(metric(&format!("grpc_server_handling_seconds_count{{{put}")), 4.0);
+    assert!((1e5..2e5).contains(&metric("etcd_mvcc_db_total_size_in_bytes")), "the quota does not count the history");
+    wait_until("a checkpoint", || metric("etcd_disk_backend_commit_duration_seconds_count") > 0.0);
 }
 
 #[test]

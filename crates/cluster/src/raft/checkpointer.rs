@@ -20,6 +20,7 @@ use super::types::{SnapshotMeta, open_kept, seal_kept};
 use super::view::View;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::meter::Meter;
 use crate::state::{Loader, State, StoredRow};
 use crate::storage::checkpoint::{CheckpointRow, CheckpointStore, Rows};
 use crate::storage::{CURE, Wal};
@@ -50,6 +51,8 @@ pub(super) struct Checkpointer {
     /// Prevents an install and a checkpoint at the same time. It guards by how much the last compacted checkpoint was
     /// larger than its rows.
     turn: Mutex<u64>,
+    /// How long the changes of each checkpoint took to reach the disk.
+    pub(super) times: Arc<Meter>,
 }
 
 impl Checkpointer {
@@ -79,7 +82,7 @@ impl Checkpointer {
             }
         };
         let stored = ArcSwap::from_pointee(stored);
-        Ok(Checkpointer { world: world.clone(), store, wal, stored, turn: Mutex::new(0) })
+        Ok(Checkpointer { world: world.clone(), store, wal, stored, turn: Mutex::new(0), times: Arc::default() })
     }
 
     /// The state that the store has on disk. It survives a crash.
@@ -95,7 +98,9 @@ impl Checkpointer {
         // A snapshot may have been installed since this view was taken. Never replace a newer state with an older one.
         if stored.applied < view.applied {
             let rows = Changes { older: stored.state.clone(), newer: view.state.clone() };
+            let began = self.world.clock.now();
             self.persist(view, |meta| self.store.write(meta, Box::new(rows.clone()))).await;
+            self.times.add(self.world.clock.now().since(began));
             drop((rows, stored));
             self.replace(view).await;
             self.compact(view, &mut overhead).await;

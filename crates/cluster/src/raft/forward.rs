@@ -180,7 +180,9 @@ impl Raft {
     /// [`Raft::propose`] with a request id on the leader, too. So it learns the outcome of a write that an election meets.
     pub(crate) async fn propose_repeatable(&self, origin: GuardedOrigin, command: &Command) -> Result<TypedResponse> {
         self.require_version(command.first_version()).await?;
-        self.propose_anywhere(origin, command, true).await
+        self.propose_anywhere(origin, command, true)
+            .await
+            .inspect_err(|_| self.inner.diagnostics.count_failed_proposal())
     }
 
     /// Has the leader write, wherever it is.

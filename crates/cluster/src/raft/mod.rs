@@ -25,6 +25,7 @@ mod campaign;
 mod changes;
 mod checkpointer;
 mod contact;
+mod diagnostics;
 mod duties;
 mod failover;
 mod figures;
@@ -96,6 +97,7 @@ use types::{OpenRaft, Proposal};
 use view::Published;
 
 pub use checkpointer::Checkpoints;
+pub use diagnostics::Diagnostics;
 pub use duties::Duties;
 pub use figures::{Activity, Figures};
 pub use integrity::recall::{Records, records};
@@ -153,6 +155,7 @@ struct Inner {
     reads: Reads,
     leadership: Leadership,
     activity: Arc<Activity>,
+    diagnostics: diagnostics::Recorder,
     fitness: fitness::Fitness,
     lag: lag::Signal,
     offload: Arc<offload::Offload>,
@@ -261,6 +264,7 @@ impl Raft {
             reads,
             leadership,
             activity,
+            diagnostics: diagnostics::Recorder::new(checkpointer.times.clone()),
             fitness: Default::default(),
             lag: Default::default(),
             offload,
@@ -313,7 +317,9 @@ impl Raft {
     ) -> Result<TypedResponse> {
         // An older leader could not read the command, and would not say why.
         self.require_version(command.borrow().first_version()).await?;
-        self.propose_anywhere(origin.into(), command.borrow(), false).await
+        self.propose_anywhere(origin.into(), command.borrow(), false)
+            .await
+            .inspect_err(|_| self.inner.diagnostics.count_failed_proposal())
     }
 
     /// [`Raft::propose`] on the leader.

@@ -135,7 +135,10 @@ impl Raft {
                 &VersionRequest { profile: true },
                 limits::PROFILE_WAIT,
             );
-            let Version { profile, .. } = asked.await.ok()?;
+            let sent = inner.world.clock.now();
+            let response = asked.await.ok();
+            inner.diagnostics.record_call(*id, response.is_some().then(|| inner.world.clock.now().since(sent)));
+            let Version { profile, .. } = response?;
             // Earlier releases have none.
             let profile = profile.filter(Profile::is_bounded).map(Arc::new);
             let received = inner.world.clock.now();
@@ -143,6 +146,7 @@ impl Raft {
         };
         let others = servers.iter().filter(|server| server.id != inner.joining.id);
         let answers: BTreeMap<Uuid, Option<Sample>> = join_all(others.map(ask)).await.into_iter().flatten().collect();
+        inner.diagnostics.retain(&servers);
         let before = inner.profiles.others.load_full();
         let last = |id: &Uuid| answers.get(id).map_or(before.get(id), Option::as_ref).cloned();
         inner.profiles.others.store(Arc::new(servers.iter().filter_map(|it| Some((it.id, last(&it.id)?))).collect()));

@@ -369,7 +369,7 @@ async fn send(socket: &Arc<dyn Socket>, reply: Option<Vec<u8>>, to: Requester) {
 }
 
 async fn connection(edge: Arc<Edge>, accepted: Accepted) {
-    let Accepted { stream, client, mut stopping, seat } = accepted;
+    let Accepted { stream, client, mut stopping, seat, .. } = accepted;
     tokio::select! {
         _ = stopping.wait_for(|stopping| *stopping) => {}
         // An error on a connection concerns only its client.

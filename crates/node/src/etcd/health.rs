@@ -2,10 +2,12 @@
 //!
 //! A probe of liveness never needs a leader. Otherwise an outage would restart the servers that have survived it.
 
+use axum::body::Body;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
-use http::{StatusCode, Uri};
-use serde_json::{Value, json};
+use http::header::{CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use http::{Response, StatusCode, Uri};
+use serde_json::json;
 
 use super::messages::{HealthCheckRequest, HealthCheckResponse};
 use super::status::{Code, Status};
@@ -15,24 +17,58 @@ use crate::store::ReadOptions;
 const SERVING: i32 = 1;
 const SERVICE_UNKNOWN: i32 = 3;
 
-/// Whether a probe asks for a linearizable read. `None` if the path is no probe.
-pub(super) fn needs_leader(uri: &Uri) -> Option<bool> {
-    let has = |wanted: &[&str]| uri.query().unwrap_or_default().split('&').any(|pair| wanted.contains(&pair));
-    match uri.path() {
-        "/health" | "/readyz" => Some(!has(&["serializable=true", "exclude=linearizable_read"])),
-        "/readyz/linearizable_read" => Some(true),
-        // A server whose data differs from the others' stops.
-        "/livez" | "/livez/serializable_read" | "/readyz/serializable_read" | "/readyz/data_corruption" => Some(false),
-        _ => None,
-    }
+/// The only check that can fail. The data is in memory, and a server whose data differs from the others' stops.
+const LINEARIZABLE_READ: &str = "linearizable_read";
+const LIVENESS: &[&str] = &["serializable_read"];
+const READINESS: &[&str] = &["data_corruption", "serializable_read", LINEARIZABLE_READ];
+
+fn parameters(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
+    uri.query().unwrap_or_default().split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")))
 }
 
-pub(super) async fn probe(service: &Service, needs_leader: bool) -> (StatusCode, Value) {
+/// The checks that a probe asks for. `None` if the path is no probe.
+fn checks(uri: &Uri) -> Option<Vec<&'static str>> {
+    let has = |name: &str, value: &str| parameters(uri).any(|pair| pair == (name, value));
+    let one = |all: &[&'static str], name: &str| all.iter().find(|check| **check == name).map(|check| vec![*check]);
+    let all = match uri.path().rsplit_once('/')? {
+        ("", "health" | "readyz") if !has("serializable", "true") => READINESS,
+        ("", "health" | "readyz" | "livez") => LIVENESS,
+        ("/livez", name) => return one(LIVENESS, name),
+        ("/readyz", name) => return one(READINESS, name),
+        _ => return None,
+    };
+    Some(all.iter().copied().filter(|check| !has("exclude", check)).collect())
+}
+
+/// Why a client cannot read here, if it cannot.
+async fn read_failure(service: &Service) -> Option<&'static str> {
     let store = service.store();
-    match !needs_leader || (store.knows_leader() && store.glance(&ReadOptions::default(), |_| ()).await.is_ok()) {
-        true => (StatusCode::OK, json!({"health": "true"})),
-        false => (StatusCode::SERVICE_UNAVAILABLE, json!({"health": "false", "reason": "RAFT NO LEADER"})),
+    if !store.knows_leader() || store.glance(&ReadOptions::default(), |_| ()).await.is_err() {
+        return Some("RAFT NO LEADER");
     }
+    store.awaits_restore().then_some("the cluster waits for its data")
+}
+
+/// `None` if the path is no probe.
+pub(super) async fn probe(service: &Service, uri: &Uri) -> Option<Response<Body>> {
+    const JSON: &str = "application/json";
+    const TEXT: &str = "text/plain; charset=utf-8";
+    let checks = checks(uri)?;
+    let failure = if checks.contains(&LINEARIZABLE_READ) { read_failure(service).await } else { None };
+    let lines = String::from_iter(checks.into_iter().map(|check| match failure {
+        Some(why) if check == LINEARIZABLE_READ => format!("[-]{check} failed: {why}\n"),
+        _ => format!("[+]{check} ok\n"),
+    }));
+    let (kind, body) = match (uri.path(), failure) {
+        ("/health", None) => (JSON, json!({"health": "true"}).to_string()),
+        ("/health", Some(why)) => (JSON, json!({"health": "false", "reason": why}).to_string()),
+        (_, None) if parameters(uri).any(|(name, _)| name == "verbose") => (TEXT, lines + "ok\n"),
+        (_, None) => (TEXT, "ok\n".into()),
+        (_, Some(_)) => (TEXT, lines + "\n"),
+    };
+    let status = if failure.is_some() { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
+    let response = Response::builder().status(status).header(CONTENT_TYPE, kind);
+    response.header(X_CONTENT_TYPE_OPTIONS, "nosniff").body(body.into()).ok()
 }
 
 /// As in etcd, it is a probe of liveness, and only the whole server has a status.
@@ -68,7 +104,11 @@ mod tests {
             ("/livez?verbose", Some(false)),
             ("/livez/other", None),
         ] {
-            assert_eq!(needs_leader(&Uri::from_static(target)), expected, "{target}");
+            assert_eq!(
+                checks(&Uri::from_static(target)).map(|checks| checks.contains(&LINEARIZABLE_READ)),
+                expected,
+                "{target}"
+            );
         }
     }
 }

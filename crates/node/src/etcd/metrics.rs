@@ -1,22 +1,26 @@
 //! The metrics of etcd's API, and the page `/metrics` with the names that etcd's alerts and dashboards read.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
-use super::Service;
-use super::maintenance::{CLUSTER_VERSION, VERSION, db_size};
+use super::maintenance::{CLUSTER_VERSION, VERSION};
 use super::router::ROUTES;
+use super::status::Code;
+use super::{Service, short_id};
 use crate::api::metrics::Labels;
+use crate::meter::Meter;
 use crate::opaque::Opaque;
 use crate::state::State;
-use crate::telemetry::metrics::Value::{Counter, Gauge};
+use crate::sync::{Mutex, MutexExt};
+use crate::telemetry::metrics::Value::{self, Counter, Gauge, Times};
 use crate::telemetry::metrics::{Metric, Registry, process};
 
 #[derive(Default)]
 pub(super) struct Counters {
-    /// For each route: the calls that have failed, and those that have not.
-    calls: ByRoute<[AtomicU64; 2]>,
+    calls: Calls,
     events: AtomicU64,
     /// The term of the last leader that this server has seen, and how many it has seen.
     term: AtomicU64,
@@ -25,21 +29,34 @@ pub(super) struct Counters {
     watches: Arc<()>,
 }
 
-/// Arrays of this length have no default.
-struct ByRoute<T>([T; ROUTES.len()]);
+/// In the order of [`ROUTES`].
+struct Calls(Vec<RouteCalls>);
 
-impl<T: Default> Default for ByRoute<T> {
+impl Default for Calls {
     fn default() -> Self {
-        ByRoute(std::array::from_fn(|_| T::default()))
+        Calls(ROUTES.iter().map(|_| RouteCalls::default()).collect())
     }
+}
+
+/// A call counts when its response begins.
+#[derive(Default)]
+struct RouteCalls {
+    succeeded: AtomicU64,
+    failed: Mutex<BTreeMap<Code, u64>>,
+    times: Meter,
 }
 
 /// A watch counts as open until this is dropped.
 pub(super) type OpenWatch = Arc<()>;
 
 impl Counters {
-    pub fn count(&self, route: usize, is_ok: bool) {
-        self.calls.0[route][usize::from(is_ok)].fetch_add(1, Relaxed);
+    pub fn count(&self, route: usize, failure: Option<Code>, took: Duration) {
+        let calls = &self.calls.0[route];
+        calls.times.add(took);
+        match failure {
+            Some(code) => *calls.failed.locked().entry(code).or_default() += 1,
+            None => _ = calls.succeeded.fetch_add(1, Relaxed),
+        }
     }
 
     pub fn sent(&self, events: usize) {
@@ -58,12 +75,10 @@ impl Counters {
 
 pub(super) fn collect(service: &Service) -> Vec<Metric> {
     let (keys, counters) = (service.store().here(|state| state.etcd().clone()), &service.counters);
-    let calls = ROUTES.iter().zip(&counters.calls.0).flat_map(|(route, counts)| {
+    let calls = ROUTES.iter().zip(&counters.calls.0).flat_map(|(route, calls)| {
         let labels = |result: &str| Labels::from([("call", route.name.into()), ("result", result.into())]);
-        ["error", "ok"]
-            .into_iter()
-            .zip(counts)
-            .map(move |(result, count)| (labels(result), Counter(count.load(Relaxed))))
+        let failed = calls.failed.locked().values().sum();
+        [(labels("error"), Counter(failed)), (labels("ok"), Counter(calls.succeeded.load(Relaxed)))]
     });
     let calls = Metric { name: "quorate_etcd_calls_total", help: "Calls of etcd's API.", samples: calls.collect() };
     let others = [
@@ -95,15 +110,20 @@ pub(super) fn page(service: Opaque<Service>) -> String {
 
 fn with_names_of_etcd(service: &Service) -> Vec<Metric> {
     let (store, counters) = (service.store(), &service.counters);
-    let (raft, size) = (store.figures().raft, store.here(db_size));
+    let (raft, size) = (store.figures().raft, store.here(State::stored_bytes));
     let (revision, compacted) = store.here(|state| (state.etcd().revision(), state.etcd().compacted()));
+    let diagnostics = store.raft().diagnostics();
     let plain = [
         ("etcd_server_has_leader", "1 if this server hears a leader, else 0.", Gauge(raft.knows_leader.into())),
         ("etcd_server_is_leader", "1 if it leads a majority, else 0.", Gauge((raft.leads && raft.knows_leader).into())),
         ("etcd_server_leader_changes_seen_total", "Leaders that it has seen.", Counter(counters.leaders.load(Relaxed))),
         ("etcd_server_proposals_committed_total", "The last entry that a majority has.", Counter(raft.committed.index)),
         ("etcd_server_proposals_applied_total", "The last entry in this server's state.", Counter(raft.applied.index)),
-        ("etcd_mvcc_db_total_size_in_bytes", "The size of the keys, the leases and the history.", Gauge(size)),
+        ("etcd_server_proposals_failed_total", "Writes without a result.", Counter(diagnostics.failed_proposals)),
+        ("etcd_disk_wal_fsync_duration_seconds", "Synced writes of the log.", Times(diagnostics.log_syncs.into())),
+        ("etcd_disk_backend_commit_duration_seconds", "Writes of checkpoints.", Times(diagnostics.checkpoints.into())),
+        // Alerts divide it by the quota. The history would raise false ones, because it fills what the data leave.
+        ("etcd_mvcc_db_total_size_in_bytes", "The size of the data that the quota counts.", Gauge(size)),
         ("etcd_mvcc_db_total_size_in_use_in_bytes", "The same size.", Gauge(size)),
         ("etcd_debugging_mvcc_current_revision", "The revision of the key space.", Gauge(revision)),
         ("etcd_debugging_mvcc_compact_revision", "Its oldest revision that clients can read.", Gauge(compacted)),
@@ -120,5 +140,38 @@ fn with_names_of_etcd(service: &Service) -> Vec<Metric> {
         samples: vec![(Labels::from([(label, version.into())]), Gauge(1))],
     });
     let plain = plain.into_iter().chain(quota).map(|(name, help, value)| Metric::one(name, help, value));
-    plain.chain(versions).chain(process::collect(&service.world)).collect()
+    let to = |server| Labels::from([("To", format!("{:x}", short_id(server)))]);
+    let peers = [
+        Metric {
+            name: "etcd_network_peer_round_trip_time_seconds",
+            help: "Round trips of a periodic call to each other server.",
+            samples: diagnostics.round_trips.into_iter().map(|(id, times)| (to(id), Times(times.into()))).collect(),
+        },
+        Metric {
+            name: "etcd_network_peer_sent_failures_total",
+            help: "Failures of that call.",
+            samples: diagnostics.failed_calls.into_iter().map(|(id, count)| (to(id), Counter(count))).collect(),
+        },
+    ];
+    plain.chain(versions).chain(peers).chain(grpc(counters)).chain(process::collect(&service.world)).collect()
+}
+
+/// The calls, with the names and labels of gRPC's middleware for Prometheus.
+fn grpc(counters: &Counters) -> [Metric; 2] {
+    let mut handled = Vec::new();
+    let mut times = Vec::new();
+    for (route, calls) in ROUTES.iter().zip(&counters.calls.0) {
+        let labels = route.grpc_labels();
+        let failed = calls.failed.locked().clone().into_iter().map(|(code, count)| (format!("{code:?}"), count));
+        for (code, count) in failed.chain([("OK".into(), calls.succeeded.load(Relaxed))]) {
+            handled.push((labels.clone().into_iter().chain([("grpc_code", code)]).collect(), Counter(count)));
+        }
+        if calls.times.read().times > 0 {
+            times.push((labels, Value::times(&calls.times)));
+        }
+    }
+    [
+        Metric { name: "grpc_server_handled_total", help: "Calls, by the status of their start.", samples: handled },
+        Metric { name: "grpc_server_handling_seconds", help: "The time until a response begins.", samples: times },
+    ]
 }

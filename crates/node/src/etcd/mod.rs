@@ -148,6 +148,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
             files,
         },
     );
+    let port = port.with_probes();
     let settings = config.etcd.as_ref().map(|etcd| upkeep::Settings {
         url: advertised_url(etcd, &addrs, context.identity.advertise),
         history_bytes: etcd.history_bytes,

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use futures_util::future::BoxFuture;
-use http::header::{AUTHORIZATION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use http::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
-use http::{Method, Request, Response, StatusCode, Uri};
+use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
 use serde_json::json;
 
 use super::requests::{self, DecodedSize, Requests};
@@ -14,7 +14,7 @@ use super::status::{self, Code, Status};
 use super::transport::{Format, GRPC};
 use super::{Call, Service, auth, chunked, cluster, election, health, kv, lease, lock, maintenance, metrics, watch};
 use crate::acl::{Access, Right};
-use crate::api::metrics::PROMETHEUS;
+use crate::api::metrics::{Labels, PROMETHEUS};
 use crate::budget::Resource;
 use crate::limits;
 use crate::opaque::Opaque;
@@ -42,6 +42,17 @@ impl Route {
         !matches!(self.name, "Health/Check" | "Health/Watch" | "Maintenance/Status" | "Cluster/MemberList")
     }
 
+    pub fn grpc_labels(&self) -> Labels {
+        let (service, method) = self.name.split_once('/').unwrap_or_default();
+        let kind = match self.handler {
+            Handler::Unary(_) => "unary",
+            Handler::ServerStream(_) => "server_stream",
+            Handler::Stream(_) => "bidi_stream",
+        };
+        let service = format!("{}.{service}", self.package());
+        Labels::from([("grpc_type", kind.into()), ("grpc_service", service), ("grpc_method", method.into())])
+    }
+
     fn package(&self) -> &'static str {
         match self.name.split_once('/') {
             Some(("Lock", _)) => "v3lockpb",
@@ -57,7 +68,9 @@ type Answering<'a> = BoxFuture<'a, Result<Response<Body>, Status>>;
 enum Handler {
     /// For one request.
     Unary(fn(&Call, Requests) -> Answering<'_>),
-    /// For any number of them.
+    /// The same, with many responses.
+    ServerStream(fn(&Call, Requests) -> Answering<'_>),
+    /// For any number of requests.
     Stream(fn(&Call, Requests) -> Response<Body>),
 }
 
@@ -90,7 +103,7 @@ macro_rules! streamed {
             name: $name,
             gateway: &$gateway,
             decoded_size: requests::FLAT,
-            handler: Handler::Unary(|call, mut requests| {
+            handler: Handler::ServerStream(|call, mut requests| {
                 Box::pin(async move {
                     let messages = $handler(call, requests.one(call).await?).await?;
                     Ok(requests.format.stream(call, messages))
@@ -194,6 +207,7 @@ fn find(format: Format, path: &str) -> Option<usize> {
 pub(super) struct Router {
     service: Opaque<Service>,
     implicit_token: ImplicitToken,
+    probes_only: bool,
 }
 
 impl Answers for Router {
@@ -218,7 +232,15 @@ impl Answers for Router {
     }
 
     fn for_certificate(self: Arc<Self>, common_name: String) -> Arc<Self> {
-        Arc::new(Router { service: self.service.clone(), implicit_token: ImplicitToken::new(Some(&common_name)) })
+        Arc::new(Router {
+            service: self.service.clone(),
+            implicit_token: ImplicitToken::new(Some(&common_name)),
+            ..*self
+        })
+    }
+
+    fn for_probes(self: Arc<Self>) -> Arc<Self> {
+        Arc::new(Router { probes_only: true, ..Router::new(self.service.clone()) })
     }
 
     async fn answer(&self, request: Request<Body>, client: Client) -> Response<Body> {
@@ -229,6 +251,13 @@ impl Answers for Router {
             let response = Response::builder().status(StatusCode::FORBIDDEN).header(X_CONTENT_TYPE_OPTIONS, "nosniff");
             let response = response.header(CONTENT_TYPE, "text/plain; charset=utf-8");
             return charged_refusal(&call, response.body(why.into()).unwrap_or_default());
+        }
+        if self.probes_only {
+            let probed = Box::pin(health::probe(service, &head.uri)).await;
+            let full = Status::fixed(Code::ResourceExhausted, "the port or this address has too many connections");
+            let mut response = probed.unwrap_or_else(|| Format::Json.refuse(&full));
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+            return response;
         }
         let is_grpc = head.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(GRPC.as_bytes()));
         let format = if is_grpc { Format::Grpc } else { Format::Json };
@@ -251,12 +280,14 @@ impl Answers for Router {
         let requests = Requests::new(format, ROUTES[place].decoded_size, &head.headers, body);
         // A watch would keep the buffer that they are in.
         drop(head);
+        let began = service.world.clock.now();
         let answer = tokio::select! {
             biased;
             answer = serve(&call, &ROUTES[place], requests) => answer,
             status = call.expired() => Err(status),
         };
-        service.counters.count(place, answer.is_ok());
+        let failure = answer.as_ref().err().map(|status| status.code);
+        service.counters.count(place, failure, service.world.clock.now().since(began));
         if let Some(audited) = audited {
             audited.end(answer.as_ref().map_or_else(Status::http, |_| StatusCode::OK).as_u16());
         }
@@ -266,7 +297,7 @@ impl Answers for Router {
 
 impl Router {
     pub fn new(service: Opaque<Service>) -> Router {
-        Router { service, implicit_token: ImplicitToken::default() }
+        Router { service, implicit_token: ImplicitToken::default(), probes_only: false }
     }
 
     /// The token is the one that the client sends, else that of its certificate, else the agent's default. A user with
@@ -288,15 +319,17 @@ impl Router {
 
     /// Answers what is no call.
     async fn other(&self, format: Format, head: &Parts, call: &Call) -> Response<Body> {
-        let (status, document) = match (head.uri.path(), health::needs_leader(&head.uri)) {
-            (_, Some(needs_leader)) => health::probe(&self.service, needs_leader).await,
-            ("/version", _) => (
+        if let Some(response) = health::probe(&self.service, &head.uri).await {
+            return response;
+        }
+        let (status, document) = match head.uri.path() {
+            "/version" => (
                 StatusCode::OK,
                 json!({"etcdserver": maintenance::VERSION, "etcdcluster": maintenance::CLUSTER_VERSION}),
             ),
-            ("/metrics", _) => return metrics_page(call, head).await,
-            (path, _) if find(format, path).is_some() => (StatusCode::METHOD_NOT_ALLOWED, json!({"error": "use POST"})),
-            (path, _) => return format.refuse(&unimplemented(path)),
+            "/metrics" => return metrics_page(call, head).await,
+            path if find(format, path).is_some() => (StatusCode::METHOD_NOT_ALLOWED, json!({"error": "use POST"})),
+            path => return format.refuse(&unimplemented(path)),
         };
         let response = Response::builder().status(status).header(CONTENT_TYPE, "application/json");
         response.body(document.to_string().into()).unwrap_or_default()
@@ -325,7 +358,7 @@ async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Respons
         Box::pin(authorized.wait_for_token(&call.caller)).await?;
     }
     let response = match route.handler {
-        Handler::Unary(handler) => handler(call, requests).await?,
+        Handler::Unary(handler) | Handler::ServerStream(handler) => handler(call, requests).await?,
         Handler::Stream(handler) => handler(call, requests),
     };
     Ok(holding(response, open).map(Body::new))

@@ -12,7 +12,7 @@ use crate::store::etcd::EtcdError;
 use crate::store::{AccessError, WriteError};
 
 /// The codes of gRPC that are used here.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Code {
     Unknown = 2,
     InvalidArgument = 3,

@@ -56,6 +56,11 @@ pub(crate) trait Answers: Send + Sync + 'static {
         self
     }
 
+    /// What answers on a connection that is [only for probes](Port::with_probes).
+    fn for_probes(self: Arc<Self>) -> Arc<Self> {
+        self
+    }
+
     /// Answers one request.
     fn answer(&self, request: hyper::Request<Body>, client: Client) -> impl Future<Output = Response> + Send;
 }
@@ -112,17 +117,21 @@ impl<R: Answers> Acceptor<R> {
         let (Acceptor { router, budgets, loopback, tls }, world) = (self, port.world.clone());
         // With TLS, an answer would need a handshake.
         let refusal = tls.is_none().then(too_many_connections);
-        port.accept(listener, refusal, move |Accepted { stream, client, stopping, seat }| {
+        port.accept(listener, refusal, move |Accepted { stream, client, stopping, seat, probes_only, .. }| {
             let (world, router, tls) = (world.clone(), router.clone(), tls.clone());
             let client = Client { address: client, connection: budgets.connection(), loopback };
             async move {
+                let http1 = |stream| tls::Negotiated { stream, is_http2: false, common_name: None };
                 let negotiated = match tls {
+                    // With HTTP/2, a client of gRPC would send its calls here instead of to another server.
+                    Some(tls) if probes_only => Box::pin(tls.acceptor.accept(stream)).await.ok().map(http1),
                     Some(tls) => tls.accept(&world, stream).await,
-                    None if R::PLAIN_HTTP2 => detect_http2(&world, stream).await,
-                    None => Some(tls::Negotiated { stream, is_http2: false, common_name: None }),
+                    None if R::PLAIN_HTTP2 && !probes_only => detect_http2(&world, stream).await,
+                    None => Some(http1(stream)),
                 };
                 let Some(tls::Negotiated { stream, is_http2, common_name }) = negotiated else { return };
                 let router = common_name.into_iter().fold(router, R::for_certificate);
+                let router = if probes_only { router.for_probes() } else { router };
                 match is_http2 {
                     true => Box::pin(http2::serve(world, router, stopping, client, stream)).await,
                     false => serve_connection(world, router, stopping, client, stream).await,

@@ -79,6 +79,8 @@ pub(crate) struct Port {
     pub(super) world: World,
     protocol: &'static str,
     seats: Arc<Seats>,
+    /// For the probes that find no room in `seats`.
+    reserve: Arc<Seats>,
     rejections: Arc<Rejections>,
     opened: Option<watch::Receiver<()>>,
     stop: watch::Sender<bool>,
@@ -88,6 +90,9 @@ pub(crate) struct Port {
 pub(crate) struct Accepted {
     pub stream: BoxStream,
     pub client: IpAddr,
+    pub client_port: u16,
+    /// The connection is above a limit, and ends soon. See [`Port::with_probes`].
+    pub probes_only: bool,
     /// See [`Port::stopping`].
     pub stopping: watch::Receiver<bool>,
     /// The connection counts until this is dropped.
@@ -104,7 +109,14 @@ impl Port {
     ) -> Port {
         let seats = Seats::new(affordable, capacity.per_client);
         let rejections = Arc::new(Rejections::new(capacity, affordable));
-        Port { world: world.clone(), protocol, seats, rejections, opened, stop: watch::Sender::new(false) }
+        let reserve = Seats::new(0, 0);
+        Port { world: world.clone(), protocol, seats, reserve, rejections, opened, stop: watch::Sender::new(false) }
+    }
+
+    /// Accepts a few short connections above the limits, on which the protocol must answer only probes. Otherwise a
+    /// supervisor would restart a server because it is busy.
+    pub fn with_probes(self) -> Port {
+        Port { reserve: Seats::new(limits::PROBE_CONNECTIONS, limits::PROBE_CONNECTIONS_PER_CLIENT), ..self }
     }
 
     /// Turns true, or loses its sender, when the port stops. [`Port::shutdown`] waits until it is dropped.
@@ -125,6 +137,7 @@ impl Port {
         let (world, protocol, seats) = (self.world.clone(), self.protocol, self.seats.clone());
         let (opened, mut stopping) = (self.opened.clone(), self.stopping());
         let rejections = self.rejections.clone();
+        let reserve = self.reserve.clone();
         self.world.spawn(async move {
             if let Some(mut opened) = opened {
                 // Nothing is ever sent.
@@ -136,26 +149,33 @@ impl Port {
                     _ = stopping.wait_for(|stopping| *stopping) => return,
                     accepted = listener.accept() => accepted,
                 };
-                let (stream, client) = match accepted {
-                    Ok((stream, peer)) => (stream, peer.ip()),
+                let (stream, client, client_port) = match accepted {
+                    Ok((stream, peer)) => (stream, peer.ip(), peer.port()),
                     Err(error) => {
                         tracing::warn!(%error, protocol, "cannot accept a connection");
                         world.sleep(limits::ACCEPT_PAUSE).await;
                         continue;
                     }
                 };
-                match seats.admit(client) {
+                let accept = |stream, seat, probes_only| {
+                    serve(Accepted { stream, client, client_port, probes_only, stopping: stopping.clone(), seat })
+                };
+                let (limit, seat) = match seats.admit(client) {
                     Admission::Granted(seat) => {
-                        world.spawn(serve(Accepted { stream, client, stopping: stopping.clone(), seat }));
+                        world.spawn(accept(stream, seat, false));
+                        continue;
                     }
-                    Admission::ClientFull(seat) => {
-                        rejections.record(Limit::Client, client, world.clock.now());
-                        if let Some(refusal) = &refusal {
-                            world.spawn(refuse(world.clone(), stream, refusal.clone(), seat));
-                        }
-                    }
-                    // A full port may have no file descriptors left, so the connection closes at once.
-                    Admission::Full => rejections.record(Limit::Port, client, world.clock.now()),
+                    Admission::ClientFull(seat) => (Limit::Client, Some(seat)),
+                    // A full port may have no file descriptors left for a refusal.
+                    Admission::Full => (Limit::Port, None),
+                };
+                rejections.record(limit, client, world.clock.now());
+                if let Admission::Granted(seat) = reserve.admit(client) {
+                    let probing = Box::pin(accept(stream, seat, true));
+                    let timer = world.clone();
+                    world.spawn(async move { _ = timer.timeout(limits::PROBE_CONNECTION_TIME, probing).await });
+                } else if let Some((refusal, seat)) = refusal.clone().zip(seat) {
+                    world.spawn(refuse(world.clone(), stream, refusal, seat));
                 }
             }
         });

@@ -1,7 +1,7 @@
 //! The life of a connection: its handshake, and then three activities in one task. One receives requests, one executes
 //! them (`pipeline.rs`), and one keeps the lease. The first that ends closes the connection.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::metrics::Closed;
 use super::pipeline::{Output, Pipeline, Queued};
+use super::registry::ConnectionStats;
 use super::requests::Request;
 use super::transport::Transport;
 use super::wire::{Frames, Hello, Malformed, Reader, Writer};
@@ -30,9 +31,9 @@ use crate::world::{BoxStream, Instant};
 const PASSWORD: usize = 16;
 
 pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accepted: Accepted) {
-    let Accepted { stream, client, mut stopping, seat: _seat } = accepted;
+    let Accepted { stream, client, client_port, probes_only, mut stopping, seat: _seat } = accepted;
     let (_open, address) = (service.counters.open_connection(), client.to_canonical());
-    let running = run(&service, transport, stream, address, stopping.clone());
+    let running = run(&service, transport, stream, (address, client_port).into(), probes_only, stopping.clone());
     let stopped = async {
         let _ = stopping.wait_for(|stopping| *stopping).await;
         service.world.sleep(limits::ZOOKEEPER_STOP).await;
@@ -46,25 +47,35 @@ pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accept
 }
 
 async fn run(
-    service: &Service,
+    service: &Opaque<Service>,
     transport: Transport,
     stream: BoxStream,
-    address: IpAddr,
+    peer: SocketAddr,
+    probes_only: bool,
     stopping: watch::Receiver<bool>,
 ) -> Result<(), Closed> {
+    let address = peer.ip();
     let (world, mut frames) = (&service.world, Frames::default());
     let (stream, is_tls) =
         world.timeout(limits::HEAD_TIMEOUT, transport.detect(stream)).await.ok_or(Closed::Silent)??;
     let (mut stream, names) = if is_tls { secure(service, stream).await? } else { (stream, None) };
-    let first = world.timeout(limits::HEAD_TIMEOUT, first_frame(service, &mut stream, &mut frames)).await;
-    let Some((zxid, hello)) = first.ok_or(Closed::Silent)?? else { return Ok(()) };
+    let first = world.timeout(limits::HEAD_TIMEOUT, first_frame(&mut stream, &mut frames)).await;
+    let budget = service.context.budgets.connection();
+    let (client, implicit_token) = identify(service, address, names, &budget);
+    let (zxid, hello) = match first.ok_or(Closed::Silent)?? {
+        Opening::Word(word) => {
+            let (response, _permit) = Box::pin(words::respond(service, word, client)).await?;
+            return say(service, &mut stream, response.as_bytes()).await;
+        }
+        // The port has counted and logged it.
+        Opening::Handshake(..) if probes_only => return Ok(()),
+        Opening::Handshake(zxid, hello) => (zxid, hello),
+    };
     // The client should try the next server at once.
     if !service.store().knows_leader() {
         return Err(Closed::NoLeader);
     }
     service.store().require_data().await?;
-    let budget = service.context.budgets.connection();
-    let (client, implicit_token) = identify(service, address, names, &budget);
     let (account, accounts) = watch::channel(client.account.clone());
     let (mut answer, handshake, quota) = negotiate(service, address, zxid, hello);
     let connecting = world.timeout(handshake.timeout / 3, service.nodes.connect(client, handshake, quota));
@@ -83,12 +94,13 @@ async fn run(
     // The client is silent until it has the answer.
     lease.hear(world.clock.now());
     let ((input, socket), (sender, inbox)) = (tokio::io::split(stream), mpsc::channel(limits::ZOOKEEPER_BATCH));
-    let mut output = Output::new(world, socket, &lease);
+    let registration = service.connections.register(peer, &answer, world.clock.wall());
+    let mut output = Output::new(world, socket, &lease, &registration.stats);
     output.frames.frame(|out| answer.write(out.int(0)));
     let pipeline = Pipeline::new(service, session, output, zxid, (budget, account), implicit_token);
     tokio::select! {
         biased;
-        result = receive(service, (input, frames), &lease, accounts, sender) => result,
+        result = receive(service, (input, frames), &lease, &registration.stats, accounts, sender) => result,
         result = pipeline.run(inbox, stopping) => result,
         ended = lease.keep() => Err(ended.into()),
         () = service.context.diverted() => Err(Closed::NoLeader),
@@ -101,21 +113,24 @@ async fn secure(service: &Service, stream: BoxStream) -> Result<(BoxStream, Opti
     accepted.ok_or(Closed::Silent)?.map_err(|error| Closed::Failed(Error::Request(tls::explain(&error))))
 }
 
-/// The client's newest zxid and its handshake. `None` after a four-letter word.
-async fn first_frame(
-    service: &Service,
-    stream: &mut BoxStream,
-    frames: &mut Frames,
-) -> Result<Option<(u64, Hello)>, Closed> {
+/// What a client sends first.
+enum Opening {
+    Word(String),
+    /// With the client's newest zxid.
+    Handshake(u64, Hello),
+}
+
+async fn first_frame(stream: &mut BoxStream, frames: &mut Frames) -> Result<Opening, Closed> {
     loop {
         frames.fill(stream).await?;
-        if let Some(answer) = frames.head().and_then(|word| words::answer(service, word)) {
-            return say(service, stream, answer.as_bytes()).await.map(|()| None);
+        // No frame is so long that its length consists of letters.
+        if let Some(letters) = frames.head().filter(|head| head.iter().all(u8::is_ascii_lowercase)) {
+            return Ok(Opening::Word(letters.into_iter().map(char::from).collect()));
         }
         if let Some(frame) = frames.take(limits::ZOOKEEPER_HANDSHAKE)? {
             let fields = &mut Reader(&frame);
             let (_version, zxid) = (fields.int()?, fields.unsigned()?);
-            return Ok(Some((zxid, Hello::read(fields)?)));
+            return Ok(Opening::Handshake(zxid, Hello::read(fields)?));
         }
     }
 }
@@ -178,6 +193,7 @@ async fn receive(
     service: &Service,
     (mut input, mut frames): (ReadHalf<BoxStream>, Frames),
     lease: &Lease,
+    stats: &ConnectionStats,
     account: watch::Receiver<Account>,
     inbox: mpsc::Sender<Vec<Queued>>,
 ) -> Result<(), Closed> {
@@ -202,6 +218,7 @@ async fn receive(
             let mut piece = whole.into_iter().map(queued).collect::<Result<Vec<Queued>, Malformed>>()?;
             piece.last_mut().into_iter().zip([permit]).for_each(|(last, permit)| last.permit = permit);
             reserved = None;
+            stats.receive(piece.len());
             inbox.send(piece).await.map_err(|_| Closed::ByClient)?;
         }
         match (&reserved, frames.length(most)?) {

@@ -8,6 +8,7 @@ pub mod client;
 mod connection;
 mod metrics;
 mod pipeline;
+mod registry;
 mod replies;
 mod requests;
 mod sasl;
@@ -33,7 +34,7 @@ use crate::opaque::Opaque;
 use crate::serve::{self, Capacity, Logins, Port, Ports, Protocol, Reload, Tls, certificates};
 use crate::store::Store;
 use crate::store::zookeeper::{self, ZooKeeperStore};
-use crate::world::{Task, World};
+use crate::world::{Instant, Task, World};
 
 /// The protocol in messages.
 const NAME: &str = "ZooKeeper's protocol";
@@ -74,6 +75,8 @@ struct Service {
     logins: Logins,
     long_lists: Arc<Semaphore>,
     counters: Counters,
+    connections: registry::Registry,
+    started: Instant,
 }
 
 /// Listens on `ports.zookeeper`, if it is on. `None` on a client agent.
@@ -109,6 +112,8 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) ->
         logins: Logins::new(world, NAME),
         long_lists: Arc::new(Semaphore::new(workers.max(1))),
         counters: Counters::default(),
+        connections: registry::Registry::default(),
+        started: world.clock.now(),
         settings,
     });
     // Weak, because the service holds the registry.
@@ -125,6 +130,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) ->
             files,
         },
     );
+    let port = port.with_probes();
     let verifies = service.settings.tls.as_ref().is_some_and(|tls| tls.verify_incoming);
     for (addr, listener, transport) in listeners {
         let is_open = !(context.access.is_on() || (verifies && transport == Transport::Tls));

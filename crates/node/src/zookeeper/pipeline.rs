@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::Service;
 use super::metrics::{Closed, Outstanding};
+use super::registry::ConnectionStats;
 use super::replies::{self, ReplyTo};
 use super::requests::{Body, Request};
 use super::sasl::Challenge;
@@ -64,6 +65,7 @@ pub(super) struct Output<'a> {
     world: &'a World,
     socket: WriteHalf<BoxStream>,
     lease: &'a Lease,
+    stats: &'a ConnectionStats,
     pub frames: Writer,
     permits: Vec<Permit>,
     /// Whether the client has closed its end.
@@ -71,8 +73,13 @@ pub(super) struct Output<'a> {
 }
 
 impl<'a> Output<'a> {
-    pub fn new(world: &'a World, socket: WriteHalf<BoxStream>, lease: &'a Lease) -> Output<'a> {
-        Output { world, socket, lease, frames: Writer::default(), permits: Vec::new(), is_closed: false }
+    pub fn new(
+        world: &'a World,
+        socket: WriteHalf<BoxStream>,
+        lease: &'a Lease,
+        stats: &'a ConnectionStats,
+    ) -> Output<'a> {
+        Output { world, socket, lease, stats, frames: Writer::default(), permits: Vec::new(), is_closed: false }
     }
 
     /// Drops the frames for a client that has left. Its remaining requests, such as closeSession, are still executed.
@@ -251,6 +258,7 @@ impl<'a> Pipeline<'a> {
     }
 
     fn end(&self, mut begun: Begun, status: Result<(), Code>) {
+        self.output.stats.reply();
         self.service.counters.reply(&begun.outstanding, self.service.world.clock.now());
         if let Some(audited) = begun.audited.take() {
             audited.end(match status {
@@ -266,6 +274,7 @@ impl<'a> Pipeline<'a> {
     async fn send_events(&mut self, zxid: u64) -> Result<(), Closed> {
         while let Some(events) = self.session.events(zxid)? {
             events.iter().for_each(|event| replies::event(&mut self.output.frames, event));
+            self.output.stats.send_events(events.len());
             self.service.counters.send_events(events.len());
             self.output.flush_if_full().await?;
         }

@@ -100,7 +100,7 @@ use self::tail::Tail;
 use self::writer::Writer;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::meter::Measured;
+use crate::meter::{Distribution, Measured};
 use crate::sync::MutexExt;
 use crate::world::{Task, World};
 
@@ -401,6 +401,11 @@ impl Wal {
     /// The number of writes with a sync since the log was opened, and their time.
     pub fn syncs(&self) -> Measured {
         self.shared().syncs.read()
+    }
+
+    /// The same as a histogram.
+    pub(crate) fn sync_times(&self) -> Distribution {
+        self.shared().syncs.distribution()
     }
 
     /// How long the current write has waited for the disk, or for room on it.

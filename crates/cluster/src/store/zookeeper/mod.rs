@@ -4,6 +4,7 @@
 //! may send anything to a client, and `watches.rs` finds the events for it.
 
 mod admission;
+mod inspect;
 mod lease;
 mod read;
 mod rights;

@@ -6,6 +6,7 @@
 //! A fleet watches the same paths, so the table stores each path once. The oldest connection that watches it pays for it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -116,6 +117,16 @@ impl WatchTable {
 
     pub fn len(&self) -> usize {
         self.lock().len
+    }
+
+    pub fn watching_connections(&self) -> usize {
+        self.lock().connections.values().filter(|connection| !connection.paths.is_empty()).count()
+    }
+
+    /// A page of the watched paths.
+    pub fn paths_after(&self, last: Option<Key>) -> Vec<Key> {
+        let range = (last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        self.lock().paths.range(range).take(limits::WATCHED_PATHS_PAGE).map(|(path, _)| path.clone()).collect()
     }
 
     pub fn watcher(self: &Arc<Self>) -> Watcher {

@@ -1,0 +1,54 @@
+//! What monitoring sees of sessions and watches, without a session of its own.
+
+use std::collections::BTreeSet;
+
+use super::{Client, ZooKeeperStore};
+use crate::acl::{Access, Resource};
+use crate::error::Result;
+use crate::state::State;
+use crate::state::zookeeper::{Permission, path};
+
+impl ZooKeeperStore {
+    /// Whether a client may see the sessions and addresses of others. It needs no leader.
+    pub fn may_inspect(&self, client: &Client) -> bool {
+        let authorizer = self.authorized.authorizer_here(&client.caller);
+        authorizer.is_ok_and(|authorizer| authorizer.demand(Resource::Operator, "", Access::Read).is_ok())
+    }
+
+    /// The ephemeral nodes of a session that the client could also find by listing their parents.
+    ///
+    /// # Errors
+    /// This server has no tokens yet.
+    pub fn visible_ephemerals(
+        &self,
+        client: &Client,
+        state: &State,
+        session: i64,
+    ) -> Result<impl Iterator<Item = String>> {
+        let rights = self.rights(&client.caller, state)?;
+        let may_list = move |parent: &str| {
+            let node = state.zookeeper().get(parent);
+            rights.demand(parent.as_bytes(), Access::Read).is_ok()
+                && node.is_some_and(|node| rights.is_listed(&node.acl, &client.credentials, Permission::Read))
+        };
+        Ok(state.zookeeper().ephemerals(session).filter(move |own| path::parent(own).is_some_and(&may_list)))
+    }
+
+    /// The number of connections to this server that have a watch.
+    pub fn watching_connections(&self) -> usize {
+        self.tables.iter().map(|table| table.watching_connections()).sum()
+    }
+
+    /// The number of different paths that they watch. It visits all of them.
+    pub fn watched_paths(&self) -> usize {
+        let mut paths = BTreeSet::new();
+        for table in &self.tables {
+            let mut page = table.paths_after(None);
+            while let Some(last) = page.last().cloned() {
+                paths.extend(page);
+                page = table.paths_after(Some(last));
+            }
+        }
+        paths.len()
+    }
+}

@@ -1,0 +1,80 @@
+//! The four-letter words, and probes at a full port.
+
+use std::net::{SocketAddr, TcpStream};
+use std::process::Command;
+
+use quorate::state::zookeeper::{Acl, Grant};
+use quorate_node::zookeeper::wire::{Hello, opcode};
+
+use super::{ACL, Server};
+use crate::support::{Agent, free_port, program, request, wait_until};
+
+const EPHEMERAL: i32 = 1;
+const ONLY_CREATE: i32 = 4;
+
+#[test]
+fn the_words_lead_from_a_lock_to_its_holder() {
+    let server = Server::start(&["-hcl=performance { worker_threads = 2 }"]);
+    let [mut holder, mut other] = [server.open(), server.open()];
+    holder.create("/lock", &Acl::default(), EPHEMERAL).unwrap();
+    other.create("/hidden", &vec![Grant::everybody(ONLY_CREATE)].into(), 0).unwrap();
+    other.create("/hidden/lock", &Acl::default(), EPHEMERAL).unwrap();
+    for session in [&mut holder, &mut other] {
+        session.read(opcode::EXISTS, "/lock", true).unwrap();
+    }
+    let id = holder.hello.session;
+    let dump = server.word("dump");
+    assert!(dump.ends_with(&format!("Sessions with Ephemerals (1):\n{id:#x}:\n\t/lock\n")), "{dump}");
+    let line = format!(" /{}[1](queued=0,recved=3,sent=3", holder.stream.local_addr().unwrap());
+    assert!(server.word("cons").starts_with(&format!("{line},sid={id:#x},est=")));
+    assert!(server.word("stat").contains(&format!("Clients:\n{line})\n")));
+    assert_eq!(server.word("wchs"), "2 connections watching 1 paths\nTotal watches:2\n");
+    assert!(server.word("mntr").contains("zk_quorum_size\t1\n"));
+    drop((holder, other));
+    wait_until("no connections", || server.word("cons") == "\n");
+}
+
+#[test]
+fn a_stranger_sees_no_sessions() {
+    let server = Server::start(&[ACL]);
+    let _session = server.open();
+    assert!(["cons", "dump"].iter().all(|word| server.word(word).contains("needs operator")));
+    assert!(server.word("stat").contains("Clients:\n\n"));
+    assert_eq!(server.agent.put("/v1/agent/token/default?token=root", r#"{"Token": "root"}"#).status, 200);
+    assert!(server.word("cons").contains("sid="));
+}
+
+#[test]
+fn a_cluster_that_waits_for_its_data_is_alive_but_opens_no_session() {
+    let server = Server::start(&["-await-restore"]);
+    assert!(server.connect(0, &Hello::default()).is_none());
+    assert_eq!([server.word("ruok"), server.word("isro")], ["imok", "null"]);
+    assert_eq!(server.agent.put("/v1/operator/cluster", r#"{"AwaitRestore": false}"#).status, 200);
+    assert_eq!(server.word("isro"), "rw");
+    server.open().set("/").unwrap();
+}
+
+#[test]
+fn full_ports_answer_probes_and_nothing_else() {
+    let [http, etcd, zookeeper] = [(); 3].map(|()| free_port());
+    let mut few_files = Command::new("sh");
+    few_files.args(["-c", "ulimit -n 256; exec \"$0\" \"$@\""]).arg(program());
+    let ports = format!("-hcl=ports {{ http = {http}, etcd = {etcd}, zookeeper = {zookeeper} }}");
+    let agent = Agent::spawn_by(few_files, &["agent".into(), "-dev".into(), ports], http);
+    agent.wait_for_leader();
+    let server = Server { agent, port: ([127, 0, 0, 1], zookeeper).into() };
+    let _first = server.open();
+    let hello = Hello { timeout: 40_000, ..Hello::default() };
+    let sessions = Vec::from_iter(std::iter::from_fn(|| server.connect(0, &hello)));
+    assert!((1..32).contains(&sessions.len()));
+    assert_eq!([server.word("ruok"), server.word("isro")], ["imok", "rw"]);
+
+    let etcd = SocketAddr::from(([127, 0, 0, 1], etcd));
+    let get = |path| request(etcd, "GET", path, &[], b"").unwrap();
+    let mut idle = Vec::new();
+    wait_until("a full port", || {
+        idle.push(TcpStream::connect(etcd).unwrap());
+        get("/version").status == 429
+    });
+    assert_eq!(get("/livez").text(), "ok\n");
+}
