@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::json;
 
-use crate::support::{Agent, quorate, stderr, wait_until};
+use crate::support::{Agent, free_port, quorate, stderr, wait_until};
 
 const NODE: &str = "20000000-0000-4000-8000-000000000001";
 
@@ -79,4 +79,31 @@ fn a_server_takes_over_the_servers_of_other_datacenters() {
     let remote = "alive: a.dc2 127.0.0.1:3\nalive: b.dc2 127.0.0.1:4\nnot-alive: b.dc2\n";
     assert_eq!(imported(remote).as_deref(), Some("127.0.0.1:3\n"));
     assert_eq!(imported(""), None, "without another datacenter the port stays closed");
+}
+
+#[test]
+fn the_first_sync_after_a_move_makes_no_healthy_check_critical() {
+    let gossip = free_port();
+    let server = Agent::start(&["-dev", &format!("-serf-lan-port={gossip}")]);
+    let dir = tempfile::tempdir().unwrap();
+    let report = json!({"CheckID": "ttl", "Status": "passing", "Expires": u32::MAX});
+    let checks = json!([{"id": "ttl", "ttl": "1h"}, {"id": "tcp", "tcp": server.http, "interval": "1h"}]);
+    let config = json!({
+        "node_name": "moved", "bind_addr": "127.0.0.1", "data_dir": dir.path(), "retry_join": [format!("127.0.0.1:{gossip}")],
+        "service": {"name": "web", "checks": checks},
+    });
+    write(
+        dir.path(),
+        &[
+            ("serf/local.snapshot", String::new()),
+            ("checks/state/0", report.to_string()),
+            ("a.json", config.to_string()),
+        ],
+    );
+    let _agent = Agent::spawn(&[&format!("-config-file={}/a.json", dir.path().display())]);
+    let checks = || server.get("/v1/health/checks/web").json().as_array().unwrap().clone();
+    wait_until("the sync", || checks().len() == 2);
+    for check in checks() {
+        assert!(check["Status"] == "passing" && check["CreateIndex"] == check["ModifyIndex"], "{check}");
+    }
 }

@@ -136,6 +136,8 @@ pub(crate) const CHECK_HEADERS: usize = 1_000;
 pub const OUTPUT_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// Pause before the first run of a check without a status. The run begins within the same time after this pause.
 pub const FIRST_PROBE: Duration = Duration::from_millis(500);
+/// The longest wait of the first sync for those runs, after a move from Consul. It exceeds the default timeout of HTTP.
+pub(crate) const FIRST_RESULTS_TIMEOUT: Duration = Duration::from_secs(12);
 /// Aliases of aliases on one node that follow a change at once. Further ones follow with the next change.
 pub(crate) const ALIAS_DEPTH: usize = 16;
 /// Rows of other nodes that an agent caches for its alias checks.

@@ -16,6 +16,7 @@ pub struct Judge {
     critical: u32,
     good: u32,
     bad: u32,
+    is_known: bool,
 }
 
 impl Judge {
@@ -23,11 +24,12 @@ impl Judge {
     pub fn of(check: &CheckDefinition) -> Judge {
         let (passing, critical) = (check.success_before_passing, check.failures_before_critical);
         let warning = if check.failures_before_warning == 0 { critical } else { check.failures_before_warning };
-        Judge { passing, warning, critical, good: passing, bad: critical }
+        Judge { passing, warning, critical, good: passing, bad: critical, is_known: false }
     }
 
     /// Takes the next result, and returns the new status.
     pub fn judge(&mut self, found: Status, standing: Status) -> Status {
+        self.is_known = true;
         if found == Status::Critical {
             (self.good, self.bad) = (0, self.bad.saturating_add(1));
             match self.bad {
@@ -44,6 +46,12 @@ impl Judge {
     /// Says that the status is already known, so that the next result does not count as the first.
     pub fn known(&mut self) {
         (self.good, self.bad) = (0, 0);
+        self.is_known = true;
+    }
+
+    /// Whether the status comes from a result, also from one before a restart.
+    pub(super) fn is_known(&self) -> bool {
+        self.is_known
     }
 
     /// Whether both have the same thresholds.

@@ -36,6 +36,7 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use tokio::sync::{Mutex as AsyncMutex, watch};
@@ -119,6 +120,14 @@ fn is_left_out(server: bool, service: &ServiceDefinition) -> bool {
         .is_err()
 }
 
+async fn sync_after_first_results(agent: Opaque<Inner>, timeout: Duration) {
+    let deadline = agent.world.clock.now() + timeout;
+    while agent.world.clock.now() < deadline && agent.local().awaits_first_results() {
+        agent.world.sleep(limits::FIRST_PROBE).await;
+    }
+    tell::tell(agent).await;
+}
+
 /// The agent of this node. Cloning it returns another handle.
 #[derive(Clone)]
 pub struct Agent {
@@ -177,6 +186,19 @@ impl Agent {
     /// # Errors
     /// [`Error::Operator`] if a definition of the configuration is wrong, or the files cannot be read.
     pub async fn open(world: &World, setup: Setup) -> Result<Agent> {
+        Agent::launch(world, setup, Duration::ZERO).await
+    }
+
+    /// The same in place of a Consul agent, which stores no results of probes. The first sync waits for them. Otherwise it
+    /// would make all healthy services of the catalog critical for a moment.
+    ///
+    /// # Errors
+    /// As [`Agent::open`].
+    pub async fn take_over(world: &World, setup: Setup) -> Result<Agent> {
+        Agent::launch(world, setup, limits::FIRST_RESULTS_TIMEOUT).await
+    }
+
+    async fn launch(world: &World, setup: Setup, results_timeout: Duration) -> Result<Agent> {
         let Setup { servers, tokens, node, server, gossip, dir, defined, sidecar_ports } = setup;
         let now = world.clock.now();
         let mut local = Local::new(node.name.clone(), defined.rules).with_sidecar_ports(sidecar_ports);
@@ -212,7 +234,7 @@ impl Agent {
             events: watch::Sender::new(Events::default()),
         });
         let mut tasks = vec![
-            world.spawn(tell::tell(inner.clone())),
+            world.spawn(sync_after_first_results(inner.clone(), results_timeout)),
             world.spawn(resync::run(inner.clone(), gossip.as_ref().map(Gossip::cluster_changes))),
             world.spawn(run::run(inner.clone())),
             world.spawn(run::reap(inner.clone())),

@@ -211,14 +211,17 @@ impl Source<'_> {
             };
             if let Some(report) = reports.get(&check.id) {
                 check.status = text(&report["Status"]);
-                let status = [("passing", Status::Passing), ("warning", Status::Warning)];
-                let status = status
-                    .iter()
-                    .find(|(name, _)| *name == check.status)
-                    .map_or(Status::Critical, |(_, status)| *status);
-                states.insert(check.id.to_ascii_lowercase(), (status, text(&report["Output"])));
             }
             kept.push(Kept::Check(check.into()));
+        }
+        // Also for the checks of configuration files.
+        for (id, report) in reports {
+            let status = match report["Status"].as_str() {
+                Some("passing") => Status::Passing,
+                Some("warning") => Status::Warning,
+                _ => Status::Critical,
+            };
+            states.insert(id.to_ascii_lowercase(), (status, text(&report["Output"])));
         }
         Ok((kept, states))
     }

@@ -176,7 +176,12 @@ async fn start_agent(
         defined: defined(config, protection.for_checks(config).await?),
         sidecar_ports: config.mesh.sidecar_ports.clone(),
     };
-    Agent::open(&context.world, setup).await
+    match &config.data_dir {
+        Some(dir) if super::consul::has_run_in(&context.world, dir).await => {
+            Agent::take_over(&context.world, setup).await
+        }
+        _ => Agent::open(&context.world, setup).await,
+    }
 }
 
 /// The task of `auto_encrypt`: a client agent gets its certificates, and a server admits those that it has issued.

@@ -41,6 +41,12 @@ impl Local {
         Ok(())
     }
 
+    /// Whether a probe is critical only because it has never run.
+    pub(in crate::agent) fn awaits_first_results(&self) -> bool {
+        let is_pending = |own: &OwnCheck| matches!(own.work, Work::Probe(_)) && !own.judge.is_known();
+        self.checks().any(|own| is_pending(own) && own.definition.status.is_empty())
+    }
+
     fn restore(&mut self, kept: Kept, now: Instant) {
         let item = kept.item();
         let done = match kept {
