@@ -4,6 +4,7 @@
 
 mod access;
 mod agent_tokens;
+mod await_restore;
 mod bad_input;
 mod budgets;
 mod capacity;

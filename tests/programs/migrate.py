@@ -2,10 +2,11 @@
 
 Consul has three servers and a client agent, access control and a gossip key. Vault keeps its data there. A service is
 registered at the client agent by the API. The page's commands run unchanged, except that its two directories are those
-of each host. The short trial has one server.
+of each host. consul-template runs all the time, and must never render an empty list. The short trial has one server.
 
 Packages: iproute2
 Conda: consul=1.7.3 vault=2.0.1
+Build: GOBIN="$BUILT" go install github.com/hashicorp/consul-template@v0.39.1
 """
 
 import base64
@@ -104,6 +105,30 @@ def start_consul(servers, client):
     wait_until("Consul's client agent", client_answers)
 
 
+class Template:
+    """consul-template at the agent of a host. It renders the healthy instances of `web`, and the key `motd`."""
+
+    def __init__(self, host: Host) -> None:
+        self.history = Path(host.files, "history")
+        self.log = Path(host.log("consul-template"))
+        contents = '{{ range service "web" }}{{ .Port }}{{ end }} {{ keyOrDefault "motd" "" }}\n'
+        template = {"contents": contents, "destination": "rendered", "command": "cat rendered >> history"}
+        retry = {"attempts": 0, "backoff": "100ms", "max_backoff": "200ms"}
+        host.write("template.json", {"consul": {"retry": retry}, "template": [template]})
+        host.environment["PATH"] = f"{os.environ['BUILT']}:{os.environ['PATH']}"
+        self.process = host.start("consul-template -config template.json")
+        self.expect("hello")
+
+    def await_refusal(self) -> None:
+        wait_until("a refusal for consul-template", lambda: "cluster waits for its data" in self.log.read_text())
+
+    def expect(self, *messages: str) -> None:
+        """Waits for the last message, and checks all that was ever rendered."""
+        wait_until("consul-template", lambda: f'80 "{messages[-1]}"' in self.history.read_text())
+        rendered = self.history.read_text().splitlines()
+        assert rendered == [f'80 "{message}"' for message in messages], rendered
+
+
 def indexes(host):
     return {path: int(host.request("GET", 8500, path, headers=host.token())[1]["X-Consul-Index"]) for path in WATCHED}
 
@@ -156,6 +181,8 @@ def main():
         vault.ask(f"secret/{name}", secret)
     check_services(first, client)
     nodes = {node["Node"]: node["ID"] for node in first.ask("/v1/catalog/nodes")}
+    first.ask("/v1/kv/obsolete", "")
+    templates = [Template(first), Template(client)]
     print("Vault runs on Consul", flush=True)
 
     for host in hosts:
@@ -176,11 +203,13 @@ def main():
         follow(server, "**6. ")
         server.agent = server.start(commands(server, "**7. "))
     wait_until("quorate's leader", lambda: first.ask("/v1/status/leader"))
+    templates[0].await_refusal()
     print(follow(first, "**8. "), end="")
     assert first.ask("/v1/kv/motd")
     restored = time.monotonic()
     client.agent = client.start(commands(client, "**7. "))
     wait_until("quorate's client agent", lambda: client.ask("/v1/kv/motd"))
+    print(follow(first, "**10. ").splitlines()[-1])
     vault.start()
     assert vault.ask("secret/s0")["data"] == secrets["s0"]
     ended = time.monotonic()
@@ -201,13 +230,22 @@ def main():
     secrets["newer"] = {"password": "written on quorate"}
     vault.ask("secret/newer", secrets["newer"])
     print("Vault runs on quorate", flush=True)
+    first.ask("/v1/kv/motd", "moved")
+    for template in templates:
+        template.expect("hello", "moved")
+        stop(template.process)
+    print("consul-template has never rendered an empty list", flush=True)
+    first.run("quorate kv delete obsolete")
 
     stop(vault.process)
     follow(first, "**1. Stop the programs that write,")
+    changes = Path(first.files, "changes.txt").read_text().splitlines()
+    assert {"changed KVS motd", "missing KVS obsolete"} <= set(changes), changes
     stop(*(server.agent for server in servers))
     stop(client.agent)
     for server in servers:
         follow(server, "**3. On each server, give")
+        assert list(Path(server.files).glob("data/raft.quorate.*/wal/*")), "the way back has deleted the log"
     start_consul(servers, client)
     wait_until("Consul's keys", lambda: first.ask("/v1/kv/motd"))
     follow(first, "**5. Import")

@@ -1,0 +1,136 @@
+//! A cluster that waits for its data, and the comparison with a backup.
+
+use std::net::{SocketAddr, UdpSocket};
+
+use serde_json::json;
+
+use super::etcd::ACL;
+use crate::support::{Agent, HANG, free_port, request, stderr, stdout, wait_until};
+
+const SKIP: [&str; 4] = ["operator", "cluster", "set", "-await-restore=false"];
+const SERVFAIL: u8 = 2;
+
+fn rcode(port: u16) -> u8 {
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    socket.set_read_timeout(Some(HANG)).unwrap();
+    let query = b"\0\x01\0\0\0\x01\0\0\0\0\0\0\x03web\x07service\x06consul\0\0\x01\0\x01";
+    socket.send_to(query, ("127.0.0.1", port)).unwrap();
+    let mut response = [0; 512];
+    socket.recv(&mut response).unwrap();
+    response[3] & 15
+}
+
+fn filled() -> Agent {
+    let agent = Agent::start(&["-dev"]);
+    wait_until("its node", || agent.get("/v1/health/service/consul?passing").json()[0].is_object());
+    let web = json!({"Node": "n", "Address": "127.0.0.9", "Service": {"Service": "web"}});
+    assert_eq!(agent.put("/v1/catalog/register", web.to_string()).status, 200);
+    for key in ["a", "b"] {
+        assert_eq!(agent.put(&format!("/v1/kv/{key}"), "v").status, 200);
+    }
+    agent
+}
+
+#[test]
+fn one_directory_of_consul_makes_all_nodes_wait_also_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    // Three servers and a client agent. The server with the middle id is not the founder.
+    std::fs::create_dir_all(dir.path().join("1/raft.consul")).unwrap();
+    let ports = [(); 4].map(|()| [(); 3].map(|()| free_port()));
+    let start = || {
+        let nodes = [0, 1, 2, 3].map(|node: usize| {
+            let [dns, gossip, server] = ports[node];
+            let flags = format!(
+                "-node=n{node} -node-id=20000000-0000-4000-8000-00000000000{node} -data-dir={}/{node} -bind=127.0.0.1 \
+                 -dns-port={dns} -serf-lan-port={gossip} -server-port={server} -retry-join=127.0.0.1:{} \
+                 -retry-interval=1s -hcl=performance{{raft_multiplier=1}} {}",
+                dir.path().display(),
+                ports[(node + 1) % 3][1],
+                if node < 3 { "-server -bootstrap-expect=3" } else { "" },
+            );
+            Agent::spawn(&Vec::from_iter(flags.split_whitespace()))
+        });
+        nodes.iter().for_each(Agent::wait_for_leader);
+        nodes
+    };
+    let reads = ["kv/a", "kv/a?stale", "catalog/services?cached", "health/service/web?index=1&wait=1s", "snapshot"];
+    drop(start());
+    let nodes = start();
+    for (node, [dns, ..]) in nodes.iter().zip(ports) {
+        for read in reads {
+            let response = node.get(&format!("/v1/{read}"));
+            assert!(
+                response.status == 503 && response.text().contains("waits for its data"),
+                "{read}: {}",
+                response.text()
+            );
+        }
+        assert_eq!((node.put("/v1/kv/lost", "v").status, rcode(dns)), (503, SERVFAIL));
+        assert_eq!(node.get("/v1/agent/self").status, 200);
+    }
+    assert_eq!(nodes[3].put("/v1/agent/service/register", r#"{"Name": "early"}"#).status, 200);
+    assert_eq!(nodes[3].put("/v1/snapshot", filled().get("/v1/snapshot").body).status, 200);
+    for (node, [dns, ..]) in nodes.iter().zip(ports) {
+        assert_eq!(reads.map(|read| node.get(&format!("/v1/{read}")).status), [200; 5]);
+        assert_eq!(rcode(dns), 0);
+    }
+    wait_until("the agent's service", || nodes[0].get("/v1/catalog/service/early").json()[0].is_object());
+    drop(nodes);
+    assert_eq!(start()[1].get("/v1/kv/a?raw").text(), "v");
+}
+
+#[test]
+fn only_an_operator_ends_the_wait_without_a_backup() {
+    let etcd = SocketAddr::from(([127, 0, 0, 1], free_port()));
+    let agent = Agent::start(&["-dev", "-await-restore", ACL, &format!("-hcl=ports {{ etcd = {} }}", etcd.port())]);
+    let statuses = || {
+        let put = request(etcd, "POST", "/v3/kv/put", &[("Authorization", "root")], br#"{"key": "YQ=="}"#).unwrap();
+        let [ready, live] = ["/readyz", "/livez"].map(|path| request(etcd, "GET", path, &[], b"").unwrap());
+        [put, ready, live, agent.get("/v1/agent/self?token=of-the-backup")].map(|response| response.status)
+    };
+    let status = || stdout(&agent.run(&["operator", "cluster", "status", "-token=root"]));
+    assert!(status().contains("AwaitRestore = true"));
+    assert!(stderr(&agent.run(&SKIP)).contains("Permission denied"));
+    assert_eq!(statuses(), [503, 503, 200, 503]);
+    wait_until("the log", || agent.log().contains("waits for its data"));
+    let epochs = [(); 2].map(|()| {
+        assert_eq!(stderr(&agent.run(&[&SKIP[..], &["-token=root"]].concat())), "");
+        agent.get("/v1/kv/a?token=root").header("X-Quorate-Epoch").unwrap().to_owned()
+    });
+    assert_eq!(epochs[0], epochs[1], "a repetition does nothing");
+    assert_eq!(statuses(), [200, 200, 200, 403]);
+    assert!(!status().contains("AwaitRestore"));
+}
+
+#[test]
+fn a_server_waits_before_it_has_a_cluster_but_not_in_one_that_exists() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = format!("-data-dir={}", dir.path().display());
+    let server = |more: &[&str]| Agent::spawn(&[&["-server", "-bind=127.0.0.1", &data], more].concat());
+    assert_eq!(server(&["-await-restore"]).get("/v1/catalog/services?stale").status, 503);
+    assert_eq!(server(&["-bootstrap"]).put("/v1/kv/a", "v").status, 200);
+    std::fs::create_dir(dir.path().join("raft.consul")).unwrap();
+    assert_eq!(server(&["-bootstrap", "-await-restore"]).get("/v1/kv/a?raw").text(), "v");
+}
+
+#[test]
+fn verify_names_each_difference_and_none_after_a_restore() {
+    let agent = filled();
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("backup");
+    let snapshot = |verb| {
+        let output = agent.run(&["snapshot", verb, file.to_str().unwrap()]);
+        (output.status.code().unwrap(), stdout(&output).split("Rows").next().unwrap().to_owned())
+    };
+    assert_eq!(snapshot("verify"), (1, String::new()));
+    assert_eq!(snapshot("save").0, 0);
+    agent.request("DELETE", "/v1/kv/a", b"");
+    agent.put("/v1/kv/b?flags=1", "v");
+    agent.put("/v1/kv/c", "v");
+    let moved = json!({"Node": "n", "Address": "127.0.0.8", "Service": {"Service": "web", "Port": 1}});
+    agent.put("/v1/catalog/register", moved.to_string());
+    let lines = "missing KVS a\nchanged KVS b\nadded   KVS c\nchanged Node n\nchanged Service n/web\n";
+    assert_eq!(snapshot("verify"), (2, lines.into()));
+    assert_eq!(snapshot("restore").0, 0);
+    assert_eq!(snapshot("verify"), (0, String::new()));
+}
