@@ -321,3 +321,14 @@ pub(crate) const EPHEMERALS_ABOVE_QUOTA: usize = 1_000;
 /// A zxid is a signed number. An imported one leaves room for all writes and restores to come.
 pub(crate) const MAX_ZXID: u64 = 1 << 62;
 pub(crate) const MAX_IMPORTED_ZXID: u64 = MAX_ZXID / 2;
+
+// --- Imports from etcd and ZooKeeper ---------------------------------------------------------------------------------
+
+/// The imports under way, and the bytes of the names in the row of one. Each write to their key space goes through them.
+pub(crate) const MAX_MIGRATIONS: usize = 64;
+pub(crate) const MAX_MIGRATION_BYTES: usize = 32 * KIB;
+/// The records in a batch or a page, and their bytes unless there is only one.
+pub const MIGRATION_BATCH: usize = 2_000;
+pub const MIGRATION_BATCH_BYTES: usize = MIB;
+/// The largest data of a node that fits into a forwarded request, beside its path and its access list.
+pub(crate) const MAX_MIGRATED_ZNODE: usize = MAX_VALUE_CEILING - 96 * KIB;

@@ -78,7 +78,8 @@ impl Leased for etcd::Lease {
     }
 
     fn renewable(state: &State) -> impl Iterator<Item = (Uuid, Duration)> {
-        state.etcd().leases().map(|lease| (lease.timer(), lease.life()))
+        let leases = state.etcd().leases().map(|lease| (lease.timer(), lease.life()));
+        leases.filter(|(timer, _)| state.etcd_standing(*timer) != Standing::Endless)
     }
 
     fn expire(timer: Uuid, term: u64) -> Command {

@@ -206,6 +206,11 @@ impl Store {
         self.inner.raft.view().state.entries()
     }
 
+    /// Waits while checkpoints are far behind the log. A bulk writer calls this before each write.
+    pub async fn throttle_bulk_write(&self) {
+        self.inner.raft.throttle_bulk_write().await;
+    }
+
     pub fn figures(&self) -> Figures {
         let state = &self.inner.raft.view().state;
         Figures {

@@ -1,17 +1,24 @@
-//! A client of etcd's gRPC, for calls with one message in each direction. `quorate etcd import` reads with it.
+//! A client of etcd's gRPC, for unary calls and one watch. `quorate etcd import` reads with it.
 
+use std::convert::Infallible;
 use std::io;
 
-use bytes::{Buf, Bytes};
+use axum::body::Body;
+use bytes::{Buf, Bytes, BytesMut};
+use futures_util::stream;
 use http::header::{CONTENT_TYPE, TE};
-use http::{HeaderMap, HeaderValue, Request, StatusCode};
-use http_body_util::{BodyExt, Full, Limited};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
+use http_body_util::{BodyExt, Limited};
+use hyper::body::Incoming;
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use percent_encoding::percent_decode;
 use prost::Message;
+use tokio::sync::mpsc;
 
-use super::messages::{AuthenticateRequest, AuthenticateResponse};
+use super::messages::{
+    AuthenticateRequest, AuthenticateResponse, Empty, WatchCreateRequest, WatchRequest, WatchResponse,
+};
 use super::transport::{GRPC, GRPC_MESSAGE, GRPC_STATUS, PREFIX, frame};
 use crate::client::address::Address;
 use crate::error::{Error, Result};
@@ -25,9 +32,11 @@ pub struct Client {
     world: World,
     /// The scheme and the host.
     origin: String,
-    sender: SendRequest<Full<Bytes>>,
+    sender: SendRequest<Body>,
     token: Option<HeaderValue>,
 }
+
+type Cause = Box<dyn std::error::Error + Send + Sync>;
 
 fn failed(origin: &str, why: impl std::fmt::Display) -> Error {
     Error::Operator(format!("{origin}: {why}"))
@@ -70,16 +79,37 @@ impl Client {
         answer.and_then(|bytes| Ok(A::decode(bytes)?)).map_err(|why| failed(&self.origin, why))
     }
 
-    async fn exchange(&mut self, name: &str, body: Bytes) -> Result<Bytes, Box<dyn std::error::Error + Send + Sync>> {
+    /// Opens a stream with one watch.
+    ///
+    /// # Errors
+    /// As [`Client::call`].
+    pub async fn watch(&mut self, create: WatchCreateRequest) -> Result<Watch> {
+        let (requests, mut queued) = mpsc::channel(1);
+        let _ = requests.try_send(WatchRequest { create_request: Some(create), ..WatchRequest::default() });
+        let encode = |request: WatchRequest| Ok::<_, Infallible>(frame(&request, request.encoded_len()));
+        let body = Body::from_stream(stream::poll_fn(move |cx| queued.poll_recv(cx).map(|next| next.map(encode))));
+        let world = self.world.clone();
+        let opened = world.timeout(limits::ETCD_IMPORT_TIMEOUT, self.send("Watch/Watch", body)).await;
+        let opened = opened.unwrap_or_else(|| Err("it does not answer".into()));
+        let (head, responses) = opened.map_err(|why| failed(&self.origin, why))?.into_parts();
+        Ok(Watch { origin: self.origin.clone(), requests, responses, status: head.headers, buffer: BytesMut::new() })
+    }
+
+    async fn send(&mut self, name: &str, body: Body) -> Result<Response<Incoming>, Cause> {
         let request = Request::post(format!("{}/etcdserverpb.{name}", self.origin));
-        let mut request = request.header(CONTENT_TYPE, GRPC).header(TE, "trailers").body(Full::new(body))?;
+        let mut request = request.header(CONTENT_TYPE, GRPC).header(TE, "trailers").body(body)?;
         request.headers_mut().extend(self.token.clone().map(|token| (http::HeaderName::from_static("token"), token)));
         let hint =
             |error| format!("{error}. Is this the client URL of an etcd, with the right scheme and certificate?");
-        let (head, body) = self.sender.send_request(request).await.map_err(hint)?.into_parts();
-        if head.status != StatusCode::OK {
-            return Err(format!("it answers {}, which is not gRPC", head.status).into());
+        let response = self.sender.send_request(request).await.map_err(hint)?;
+        if response.status() != StatusCode::OK {
+            return Err(format!("it answers {}, which is not gRPC", response.status()).into());
         }
+        Ok(response)
+    }
+
+    async fn exchange(&mut self, name: &str, body: Body) -> Result<Bytes, Cause> {
+        let (head, body) = self.send(name, body).await?.into_parts();
         let collected = Limited::new(body, limits::ETCD_ANSWER).collect().await?;
         check_status(collected.trailers().unwrap_or(&head.headers))?;
         let mut bytes = collected.to_bytes();
@@ -88,6 +118,52 @@ impl Client {
         }
         bytes.advance(PREFIX);
         Ok(bytes)
+    }
+}
+
+pub struct Watch {
+    origin: String,
+    requests: mpsc::Sender<WatchRequest>,
+    responses: Incoming,
+    /// The headers, and then the trailers.
+    status: HeaderMap,
+    buffer: BytesMut,
+}
+
+impl Watch {
+    /// Asks for a response without events. etcd ignores that while the watch is behind, so the caller repeats it.
+    pub fn request_progress(&self) {
+        let _ = self.requests.try_send(WatchRequest { progress_request: Some(Empty {}), ..WatchRequest::default() });
+    }
+
+    /// The caller bounds the wait. Nothing is lost if the future is dropped.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the stream has ended.
+    pub async fn receive(&mut self) -> Result<WatchResponse> {
+        self.read().await.map_err(|why| failed(&self.origin, why))
+    }
+
+    async fn read(&mut self) -> Result<WatchResponse, Cause> {
+        loop {
+            if let Some([_, length @ ..]) = self.buffer.first_chunk::<PREFIX>() {
+                let length = u32::from_be_bytes(*length) as usize;
+                if length > limits::ETCD_ANSWER {
+                    return Err("its message is too large".into());
+                }
+                if self.buffer.len() >= PREFIX + length {
+                    return Ok(WatchResponse::decode(self.buffer.split_to(PREFIX + length).freeze().slice(PREFIX..))?);
+                }
+            }
+            let Some(frame) = self.responses.frame().await else {
+                check_status(&self.status)?;
+                return Err("it has ended the watch".into());
+            };
+            match frame?.into_data() {
+                Ok(data) => self.buffer.extend_from_slice(&data),
+                Err(frame) => self.status = frame.into_trailers().unwrap_or_default(),
+            }
+        }
     }
 }
 

@@ -48,6 +48,7 @@ static FAMILIES: &[&[Route]] = &[
     v1::intentions::ROUTES,
     v1::config::ROUTES,
     v1::etcd::ROUTES,
+    v1::migration::ROUTES,
     v1::zookeeper::ROUTES,
     v1::openapi::ROUTES,
     v1::acl::ROUTES,

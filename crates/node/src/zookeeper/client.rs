@@ -7,6 +7,7 @@ use std::io;
 use bytes::Bytes;
 use tokio::io::AsyncWriteExt;
 
+pub use super::sasl::sasl_response;
 use super::wire::{Frames, Hello, Malformed, Reader, Writer};
 use crate::limits;
 use crate::world::BoxStream;

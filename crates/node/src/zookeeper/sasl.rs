@@ -1,4 +1,4 @@
-//! The server's side of SASL's mechanism DIGEST-MD5 (RFC 2831), for authentication only, as ZooKeeper uses it.
+//! SASL's mechanism DIGEST-MD5 (RFC 2831), for authentication only, as ZooKeeper uses it.
 
 use std::collections::BTreeMap;
 
@@ -46,6 +46,26 @@ impl Challenge {
             && ["", response.user()].contains(&response.get("authzid"));
         fits.then_some(response)
     }
+}
+
+/// The client's side: its response to a challenge, and the proof that the server must send then. `None` if the challenge is
+/// malformed.
+pub fn sasl_response(challenge: &[u8], user: &str, password: &str, random: Uuid) -> Option<(String, String)> {
+    let text = str::from_utf8(challenge).ok().filter(|text| text.len() <= limits::ZOOKEEPER_SASL_RESPONSE)?;
+    let offered: BTreeMap<_, _> = separated(1.., directive, ',').parse(text).ok()?;
+    let realm = offered.get("realm")?.as_str();
+    let cnonce = random.simple().to_string();
+    let uri = format!("zookeeper/{REALM}");
+    let nonce = offered.get("nonce")?.as_str();
+    let quoted = [("username", user), ("realm", realm), ("nonce", nonce), ("cnonce", &cnonce), ("digest-uri", &uri)];
+    let directives = quoted.into_iter().chain([("nc", "00000001")]);
+    let response = Response(directives.map(|(name, value)| (name.into(), value.into())).collect());
+    let secret = [user, realm, password].map(latin1_if_possible).join(&b':');
+    let quoted =
+        quoted.map(|(name, value)| format!(r#"{name}="{}""#, value.replace('\\', r"\\").replace('"', r#"\""#)));
+    let proof = response.proof(&secret, "AUTHENTICATE");
+    let text = format!("charset=utf-8,{},nc=00000001,qop=auth,response={proof}", quoted.join(","));
+    Some((text, format!("rspauth={}", response.proof(&secret, ""))))
 }
 
 /// `name=value` or `name="value"`

@@ -79,11 +79,15 @@ pub(super) fn on_command(state: &State, rights: &Demands<'_>, command: &Command)
         Command::Config(change) => rights.demand(guarding(change.target().0), change.target().1, Write),
         Command::Users(_) => rights.exercise(|rights| super::permit_users(state, rights, Write)),
         Command::Etcd(change) => super::etcd::permit(state.etcd(), rights, change),
+        Command::Migration(change) if change.protocol == crate::state::migration::Protocol::Etcd => {
+            rights.demand_all(Resource::EtcdKey, b"", Write)
+        }
         Command::Folder(change) => on_folder(state, rights, change),
         // A backup contains tokens, and imported znodes ignore all access lists. Only servers propose the others.
         Command::Acl(_)
         | Command::Annotated(_)
         | Command::ZooKeeper(_)
+        | Command::Migration(_)
         | Command::Places(_)
         | Command::Replica { .. }
         | Command::Restore { .. }

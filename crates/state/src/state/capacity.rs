@@ -91,6 +91,7 @@ impl State {
             Command::Etcd(change) => change.may_add(),
             // The writes of clients meet the quota one by one.
             Command::ZooKeeper(change) => matches!(**change, super::zookeeper::Change::Import(_)),
+            Command::Migration(change) => change.records().next().is_some(),
             Command::Folder(change) => self.folder_may_grow(change),
             Command::Txn(operations) => operations.iter().any(|operation| self.operation_counts(operation)),
             Command::KvAcquire { value, .. } | Command::KvRelease { value, .. } => value.len() > LOCK_VALUE_ABOVE_QUOTA,

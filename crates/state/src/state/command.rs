@@ -247,6 +247,8 @@ pub enum Command {
     Enrollment(Box<super::enrollment::Change>),
     /// Changes the users or the roles of etcd's API.
     Users(Box<super::users::Change>),
+    /// Begins, continues or ends an import from etcd or ZooKeeper.
+    Migration(Box<super::migration::Change>),
 }
 
 impl From<FolderChange> for Command {
@@ -297,6 +299,7 @@ impl Command {
             Command::Replica { change, .. } => change.first_version(),
             Command::Etcd(change) => change.first_version(),
             Command::InstallRoot { .. } | Command::Authority(_) | Command::Config(_) => SETTINGS_VERSION,
+            Command::Migration(_) => super::ISOLATION_VERSION,
             Command::ZooKeeper(change) => change.first_version(),
             Command::Folder(change) => change.first_version(),
             Command::Annotated(_) => FACTS_VERSION,

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use uuid::Uuid;
 
 use super::catalog::{Check, Node, Status, node_key};
+use super::migration::Record;
 use super::restore::Stage;
 use super::session::SERF_HEALTH;
 use super::txn::Operation;
@@ -62,6 +63,7 @@ impl LeaseEnds {
             Command::Deregister { node, service: None, check: None } => self.nodes.extend([node_key(node)]),
             Command::Deregister { node, .. } => self.checks.extend([node_key(node)]),
             Command::Etcd(change) => self.add_etcd(change),
+            Command::Migration(change) => self.etcd.extend(change.records().filter_map(Record::lease)),
             Command::ZooKeeper(change) => self.add_zookeeper(change),
             Command::Restore { stage: Stage::Begin { .. } | Stage::Part { .. } | Stage::Abandon, .. } => {}
             Command::Restore { .. } | Command::Cluster(_) => self.all = true,

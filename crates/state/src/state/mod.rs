@@ -37,6 +37,8 @@ mod key;
 mod kv;
 mod lease_ends;
 mod lifecycle;
+#[doc(hidden)]
+pub mod migration;
 pub mod query;
 mod queue;
 mod quota;
@@ -133,6 +135,7 @@ pub struct State {
     facts: table::Table<facts::Facts>,
     /// The same.
     sizing: Arc<table::Table<sizing::Sizing>>,
+    migrations: Arc<table::Table<migration::Migration>>,
     folders: Arc<folder::Folders>,
     zookeeper: Arc<zookeeper::Namespace>,
 }
@@ -347,6 +350,9 @@ impl State {
             Command::Users(change) => return self.change_users(change, step),
             Command::Etcd(change) => return self.change_etcd(change, step),
             Command::ZooKeeper(change) => return self.change_zookeeper(change, step),
+            Command::Migration(change) => {
+                return self.all_or_nothing(step, |state, step| state.change_migration(change, step));
+            }
             Command::Folder(change) => return self.change_folder(change, step),
             Command::Annotated(annotated) => return self.dispatch_annotated(annotated, step),
             Command::KvFenced { lock, fence, key, verb } => {

@@ -105,6 +105,8 @@ pub(super) mod id {
     /// The hosts that have joined with them.
     pub const HOSTS: u8 = 67;
     pub const RULE_CHANGES: u8 = 71;
+    /// The imports from etcd and ZooKeeper that are under way.
+    pub const MIGRATIONS: u8 = 76;
     pub const USERS: u8 = 79;
     pub const USER_ROLES: u8 = 80;
     /// One row while the clients of etcd's API must log in.

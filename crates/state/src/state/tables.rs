@@ -612,6 +612,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &enrollment::JOIN_TOKENS,
     &enrollment::HOSTS,
     &folder::RULE_CHANGES,
+    &super::migration::MIGRATIONS,
     &users::USERS,
     &users::ROLES,
     &users::AUTHENTICATION,

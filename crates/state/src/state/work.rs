@@ -51,6 +51,7 @@ impl Estimate<'_> {
             Command::Deregister { node, .. } => self.whole_node(node),
             Command::Places(places) => places.len(),
             Command::Etcd(change) => self.etcd(change),
+            Command::Migration(change) => change.work().unwrap_or(UNBOUNDED),
             Command::ZooKeeper(change) => self.zookeeper(change),
             Command::Folder(change) if matches!(**change, FolderChange::Report { .. }) => 1,
             Command::Users(change) => {

@@ -1,4 +1,4 @@
-//! `/v1/etcd`: etcd's key space for the web page and for `quorate etcd import`. Its own clients use `ports.etcd`.
+//! `/v1/etcd`: etcd's key space for the web page and for bulk loads. Its own clients use `ports.etcd`.
 
 use axum::body::Body;
 use http::{HeaderMap, Method};

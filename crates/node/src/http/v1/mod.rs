@@ -26,6 +26,7 @@ pub(super) mod local_rights;
 pub(super) mod lock;
 pub(super) mod members;
 pub(super) mod metrics;
+pub(super) mod migration;
 pub(super) mod monitor;
 pub(super) mod near;
 pub(super) mod openapi;

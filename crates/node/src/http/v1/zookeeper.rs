@@ -1,5 +1,4 @@
-//! `/v1/zookeeper`: ZooKeeper's nodes for the web page and for `quorate zookeeper import`. Its own clients use
-//! `ports.zookeeper`.
+//! `/v1/zookeeper`: ZooKeeper's nodes for the web page and for bulk loads. Its own clients use `ports.zookeeper`.
 
 use axum::body::Body;
 use bytes::Bytes;

@@ -62,6 +62,7 @@ impl State {
     /// Whether the lease with this [timer](Lease::timer) can be renewed.
     pub fn etcd_standing(&self, timer: uuid::Uuid) -> Standing {
         match self.etcd.lease_of(timer) {
+            Some(lease) if self.is_suspended_lease(lease) => Standing::Endless,
             Some(lease) if self.is_condemned_lease(lease) => Standing::Condemned(lease.life()),
             Some(lease) => Standing::Renewable(lease.life()),
             None => Standing::Gone,
@@ -89,6 +90,7 @@ impl State {
     }
 
     pub(in crate::state) fn change_etcd(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply> {
+        self.check_etcd_writable(change)?;
         let version = self.cluster_version();
         if let Change::Txn(txn) = change
             && version >= ISOLATION_VERSION

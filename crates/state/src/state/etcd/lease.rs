@@ -43,7 +43,7 @@ impl Lease {
         Duration::from_secs(self.ttl)
     }
 
-    fn touch(&self, step: &mut Step<'_>) {
+    pub(super) fn touch(&self, step: &mut Step<'_>) {
         step.touch(Subject::EtcdLease, Key::from(&self.timer().as_bytes()[..]));
     }
 }

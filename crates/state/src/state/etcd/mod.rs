@@ -8,6 +8,7 @@
 mod claims;
 mod execute;
 mod lease;
+mod migration;
 mod range;
 mod retention;
 mod scan;
@@ -37,6 +38,7 @@ use crate::state::refusal::{self, InvalidEtcdKey, Result};
 
 pub use execute::{Executed, OpResult};
 pub use lease::Lease;
+pub(super) use migration::check_migrated;
 pub use range::{End, KeyRange, Page, Query, Snapshot, Sort};
 pub use scan::Scan;
 pub use txn::{Block, Compare, Invalid, Op, Put, Relation, Target, Txn};
@@ -373,15 +375,10 @@ impl KeySpace {
         leases.iter().try_for_each(|(lease, ttl)| check_lease(*lease, *ttl))?;
         let is_known = |id: i64| id == 0 || self.lease(id).is_some() || leases.iter().any(|(lease, _)| *lease == id);
         for (key, row) in rows {
-            let is_ordered = (1..=row.mod_revision).contains(&row.create_revision) && row.mod_revision <= *revision;
-            let why = match key.as_bytes().len() {
-                length if length == 0 || length > MAX_ETCD_KEY => InvalidEtcdKey::Length,
-                _ if row.value.len() > MAX_ETCD_REQUEST => InvalidEtcdKey::ValueTooLarge,
-                _ if !is_ordered || !(1..MAX_REVISION).contains(&row.version) => InvalidEtcdKey::Revisions,
-                _ if !is_known(row.lease) => InvalidEtcdKey::NoLease,
-                _ => continue,
-            };
-            return Err(refusal::Refusal::EtcdImport { key: key.clone(), why });
+            check_imported(key, row, *revision)?;
+            if !is_known(row.lease) {
+                return Err(refusal::Refusal::EtcdImport { key: key.clone(), why: InvalidEtcdKey::NoLease });
+            }
         }
         for (lease, ttl) in leases {
             // Without keys it is left from an earlier attempt, and begins again. Otherwise it has come with earlier keys.
@@ -438,6 +435,18 @@ impl KeySpace {
         let is_leased = self.lease(row.lease).is_some() && self.attached.contains(&(row.lease, key.clone()));
         assert!(row.lease == 0 || is_leased, "E4: {key:?} outlives its lease");
     }
+}
+
+/// Checks a key of another store, which has reached this revision.
+fn check_imported(key: &Key, row: &KeyRow, revision: u64) -> Result<()> {
+    let is_ordered = (1..=row.mod_revision).contains(&row.create_revision) && row.mod_revision <= revision;
+    let why = match key.as_bytes().len() {
+        length if length == 0 || length > MAX_ETCD_KEY => InvalidEtcdKey::Length,
+        _ if row.value.len() > MAX_ETCD_REQUEST => InvalidEtcdKey::ValueTooLarge,
+        _ if !is_ordered || !(1..MAX_REVISION).contains(&row.version) => InvalidEtcdKey::Revisions,
+        _ => return Ok(()),
+    };
+    Err(refusal::Refusal::EtcdImport { key: key.clone(), why })
 }
 
 fn check_lease(lease: i64, ttl: u64) -> Result<()> {

@@ -13,11 +13,11 @@ use crate::api::intention::InvalidSources;
 use crate::limits::{
     DRAFTS_PER_CLIENT, FILTER_TEXT, MAX_ACL_LINKS, MAX_CHECK_OUTPUT, MAX_CONFIG_ENTRY, MAX_DRAFTS, MAX_ETCD_TTL,
     MAX_ETCD_URL, MAX_EXPIRY, MAX_IMPORTED_ZXID, MAX_KEY, MAX_LOCK_DELAY, MAX_LOCK_WAIT, MAX_MESH, MAX_MESSAGE,
-    MAX_META_KEY, MAX_META_VALUE, MAX_NAME, MAX_PAIRS, MAX_PREPARED_QUERY, MAX_RECOVERY_DELAY, MAX_REPLICAS,
-    MAX_REPORT_ERROR, MAX_REPORTS, MAX_RESTORE, MAX_RETIRED_ROOTS, MAX_REVISION, MAX_ROLE_BYTES, MAX_ROLE_PERMISSIONS,
-    MAX_ROOT, MAX_RULES, MAX_SCHEMA, MAX_SECRET, MAX_SESSION_CHECKS, MAX_SESSION_TTL, MAX_TAG_BYTES, MAX_TAGS,
-    MAX_TXN_OPERATIONS, MAX_TXN_RESULTS, MAX_VALUE_CEILING, MAX_VERSIONS, MAX_WAITERS, MAX_ZOOKEEPER_TIMEOUT,
-    OPEN_REQUESTS, REPORTS_PER_CLIENT, VERSIONS_AT_ONCE,
+    MAX_META_KEY, MAX_META_VALUE, MAX_MIGRATION_BYTES, MAX_MIGRATIONS, MAX_NAME, MAX_PAIRS, MAX_PREPARED_QUERY,
+    MAX_RECOVERY_DELAY, MAX_REPLICAS, MAX_REPORT_ERROR, MAX_REPORTS, MAX_RESTORE, MAX_RETIRED_ROOTS, MAX_REVISION,
+    MAX_ROLE_BYTES, MAX_ROLE_PERMISSIONS, MAX_ROOT, MAX_RULES, MAX_SCHEMA, MAX_SECRET, MAX_SESSION_CHECKS,
+    MAX_SESSION_TTL, MAX_TAG_BYTES, MAX_TAGS, MAX_TXN_OPERATIONS, MAX_TXN_RESULTS, MAX_VALUE_CEILING, MAX_VERSIONS,
+    MAX_WAITERS, MAX_ZOOKEEPER_TIMEOUT, OPEN_REQUESTS, REPORTS_PER_CLIENT, VERSIONS_AT_ONCE,
 };
 use crate::state::etcd::Invalid;
 use crate::state::folder::{INVALID_VALUE, REVIEW_REQUIRED};
@@ -277,6 +277,19 @@ refusals! {
     139 MultiResultsTooLarge => "the results of these operations would be too large: split the multi";
     140 ZxidTooHigh => "the zxid must be below {MAX_IMPORTED_ZXID}";
     141 ZnodeImport { path: String, why: InvalidZnode } => "cannot import the node {path:.200?}: {why}";
+
+    // Imports from etcd and ZooKeeper.
+    234 ReadOnlyImport { root: String } =>
+        "the data under {root:?} are a read-only copy until the cutover of their import: write to its source";
+    235 TooManyImports =>
+        "at most {MAX_MIGRATIONS} imports can be under way, each with {MAX_MIGRATION_BYTES} bytes in the names that it \
+         leaves out: end an import, or import a longer prefix or path";
+    236 ImportsOverlap { root: String } =>
+        "the import of {root:?} is under way, and overlaps this one: end it, or leave it out with -exclude";
+    237 ImportConflict { name: Key } =>
+        "{name:?} conflicts with this cluster's own data: delete it on one side, or import again with -exclude";
+    238 ImportedLeaseInUse { lease: i64, key: Key } =>
+        "the lease {lease:x} has the key {key:?} in this cluster: wait until it has ended on one side, or revoke it";
 }
 
 fn or_empty(session: Option<Uuid>) -> String {

@@ -8,6 +8,7 @@
 mod acl;
 mod events;
 mod import;
+mod migration;
 mod node;
 mod nodes;
 pub mod path;
@@ -38,6 +39,7 @@ use crate::state::refusal::Result;
 pub use acl::{Acl, Credentials, Grant, Identity, Permission};
 pub use events::{Event, EventKind};
 pub use import::Import;
+pub(super) use migration::check_migrated;
 pub use node::{Data, Kind, Stat, Znode};
 pub use nodes::Children;
 pub use session::{Handshake, Session};
@@ -261,6 +263,7 @@ impl State {
     }
 
     pub(super) fn change_zookeeper(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply> {
+        let change = &*self.without_writes_to_copies(change)?;
         let is_delayed = self.delays_zookeeper();
         let space = match self.storage_quota().map_or(Space::Free, |quota| Space::of(self.stored_bytes(), quota)) {
             Space::Full if self.tables_at_ceiling().iter().any(|table| table.id() == id::ZNODES) => Space::Exhausted,

@@ -369,7 +369,7 @@ impl<'a> Writer<'a> {
         Ok(Applied::Done)
     }
 
-    fn remove(&mut self, path: &str) {
+    pub fn remove(&mut self, path: &str) {
         let rows = self.nodes.get(path).zip(path::parent(path).and_then(|parent| self.nodes.get(parent)));
         let Some((node, parent)) = rows.map(|(node, parent)| (node.clone(), Znode::clone(parent))) else { return };
         self.announce(EventKind::Deleted, path, &node.acl);
@@ -401,6 +401,12 @@ impl<'a> Writer<'a> {
     pub fn overwrite(&mut self, path: &str, node: Znode) {
         self.announce(EventKind::Changed, path, &node.acl);
         self.nodes.set(path, Some(node));
+    }
+
+    /// The same without an event, for a node whose data stay.
+    pub fn amend(&mut self, path: &str, node: Znode) {
+        self.nodes.set(path, Some(node));
+        self.has_changed = true;
     }
 
     pub fn get(&self, path: &str) -> Option<&Arc<Znode>> {

@@ -89,6 +89,11 @@ fn from_format_10_on_each_refusal_has_pinned_bytes() {
         "UserTooLarge",
         "RoleTooLarge",
         "AuthenticationRequired",
+        "ReadOnlyImport",
+        "TooManyImports",
+        "ImportsOverlap",
+        "ImportConflict",
+        "ImportedLeaseInUse",
     ];
     assert_eq!(without_case, later);
 }

@@ -1,0 +1,134 @@
+//! `/v1/etcd/imports` and `/v1/zookeeper/imports`: what `quorate etcd import` and `quorate zookeeper import` call.
+//!
+//! Records travel in the encoding of the log. They are binary, and a copy has millions of them.
+
+use axum::body::Body;
+use http::{HeaderMap, Method};
+
+use crate::acl::{Authorizer, Denied, Resource};
+use crate::api::json;
+use crate::codec;
+use crate::http::parameters::{Parameter, text};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::body::Limit;
+use crate::http::server::held;
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Outcome, ServerCall};
+use crate::limits;
+use crate::state::etcd::KeyRange;
+use crate::state::migration::Change;
+use crate::state::migration::Protocol::{self, Etcd, ZooKeeper};
+use crate::state::{Command, State};
+use crate::store::ReadOptions;
+
+const PAGE: &[Parameter] =
+    &[text("root", "The prefix, or the path of the subtree."), text("after", "The last name of the previous page.")];
+const STEP: Content = Content::Bytes("A step, in the encoding of this release's import command.");
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/etcd/imports",
+        docs: "Lists the imports from etcd that are under way, with their positions.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::EtcdKey(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(status(call, Etcd))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/etcd/imports",
+        docs: "Begins, continues or ends an import from etcd.",
+        parameters: &[],
+        body: STEP,
+        needs: &[Right::EtcdKey(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(change(call, Etcd, body))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/etcd/imports/records",
+        docs: "Reads a page of etcd's keys, in the encoding of this release's import command.",
+        parameters: &[PAGE],
+        body: Content::Nothing,
+        needs: &[Right::EtcdKey(Access::Read)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(records(call, Etcd))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/zookeeper/imports",
+        docs: "Lists the imports from ZooKeeper that are under way, with their positions.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Everything],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(status(call, ZooKeeper))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/zookeeper/imports",
+        docs: "Begins, continues or ends an import from ZooKeeper.",
+        parameters: &[],
+        body: STEP,
+        needs: &[Right::Everything],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(change(call, ZooKeeper, body))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/zookeeper/imports/records",
+        docs: "Reads a page of ZooKeeper's nodes, in the encoding of this release's import command.",
+        parameters: &[PAGE],
+        body: Content::Nothing,
+        needs: &[Right::Everything],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(records(call, ZooKeeper))),
+    },
+];
+
+/// The records of nodes ignore their access lists, as a backup does.
+fn authorize(authorizer: &Authorizer, protocol: Protocol, access: Access) -> Result<(), Denied> {
+    match protocol {
+        Etcd => authorizer.rights().demand_range(&KeyRange::prefix(b""), access),
+        ZooKeeper => authorizer.rights().demand(Resource::Acl, "", Access::Write),
+    }
+}
+
+async fn read<T>(call: &ServerCall, protocol: Protocol, find: impl FnOnce(&State) -> T) -> Result<T, Failure> {
+    let authorized = |state: &State, authorizer: &Authorizer| {
+        authorize(authorizer, protocol, Access::Read)?;
+        Ok(find(state))
+    };
+    let answer = call.glance(&ReadOptions::default(), authorized).await?;
+    answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))
+}
+
+async fn status(call: ServerCall, protocol: Protocol) -> Outcome {
+    let datacenter = call.edge.identity.datacenter.clone();
+    let status = read(&call, protocol, |state| state.migration_status(protocol, datacenter)).await?;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&status, call.style())))
+}
+
+async fn records(call: ServerCall, protocol: Protocol) -> Outcome {
+    let root = call.query.text("root").unwrap_or_default();
+    let page = read(&call, protocol, |state| state.migration_page(protocol, &root, call.query.bytes("after"))).await?;
+    let respond = || match codec::seal(&page) {
+        Ok(bytes) => reply::raw(&call.head.headers, HeaderMap::new(), bytes.into()),
+        Err(error) => Failure::internal(error.to_string()).into_response(),
+    };
+    held::make(&call.account, respond).await
+}
+
+async fn change(call: ServerCall, protocol: Protocol, body: Body) -> Outcome {
+    let limit = Limit::new("Request body", limits::CARRIED_BODY, "send fewer records at once");
+    let may = |authorizer: &Authorizer| authorize(authorizer, protocol, Access::Write);
+    let body = call.read_body_if(body, &limit, &may).await?;
+    call.demand(&may).await?;
+    let change = codec::open::<Change>(&body).ok().filter(|change| change.protocol == protocol).ok_or_else(|| {
+        Failure::bad_request("The body is no step of such an import: use the import command of the servers' release")
+    })?;
+    call.store.unchecked().throttle_bulk_write().await;
+    super::kv::done(call.write(Command::Migration(change.into())).await?)
+}

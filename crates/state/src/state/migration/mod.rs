@@ -1,0 +1,261 @@
+//! Migrations: the imports from a running etcd or ZooKeeper that are under way.
+//!
+//! A [`Migration`] makes its scope read-only for clients. Its position changes in the same entry as the data, so an importer
+//! can resume after any crash. Only the importer that has begun last can write, and each of its batches counts once.
+//!
+//! Start at [`Action`]. `etcd/migration.rs` and `zookeeper/migration.rs` write the records into their key spaces.
+
+mod record;
+mod scope;
+#[cfg(test)]
+pub(super) mod tests;
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::declared::Rows;
+use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore};
+use super::refusal::{Refusal, Result};
+use super::table::{Row, id};
+use super::{ISOLATION_VERSION, Key, Reply, State, Step};
+use crate::codec::stored;
+use crate::limits::{MAX_MIGRATION_BYTES, MAX_MIGRATIONS, MIGRATION_BATCH, MIGRATION_BATCH_BYTES};
+
+pub use record::{Page, Record, Transaction};
+pub use scope::{Protocol, Scope};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Migration {
+    pub scope: Scope,
+    /// Identifies the cluster that is copied.
+    pub source: String,
+    /// Nil after a restore.
+    pub importer: Uuid,
+    /// The number of batches of this importer so far.
+    pub batches: u64,
+    pub progress: Progress,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Progress {
+    /// The copy has all changes up to this revision or zxid of the source. `None` while it is incomplete.
+    pub position: Option<u64>,
+    /// Rises whenever a client of the source may have written. The end of a lease does not count.
+    pub writes: u64,
+    /// The ephemeral nodes that the source has in the scope.
+    pub ephemerals: u64,
+}
+
+stored!(Migration, "import", version ISOLATION_VERSION);
+
+impl Row for Migration {
+    const TABLE: u8 = id::MIGRATIONS;
+}
+
+/// A backup has them, so that a partial copy never comes back writable. Its importer then compares everything again.
+pub(super) static MIGRATIONS: Rows<Migration> = Rows {
+    name: "imports from etcd and ZooKeeper",
+    kind: "Import",
+    of: |state| &state.migrations,
+    load: |state, key, row| drop(Arc::make_mut(&mut state.migrations).insert(key, row)),
+    lifecycle: Lifecycle {
+        backup: Backup::Saved,
+        restore: Restore::Replace(|row, _| {
+            let progress = Progress { position: None, ..row.progress };
+            Some(Migration { importer: Uuid::nil(), progress, ..row.clone() })
+        }),
+        rebuild: Rebuild::Nobody,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Accepted,
+    },
+};
+
+/// A change of the migration with this root. The reply is `false` if its sender has not seen the current migration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Change {
+    pub protocol: Protocol,
+    pub root: String,
+    /// The current importer, or the first one.
+    pub importer: Uuid,
+    pub action: Action,
+}
+
+stored!(Change, "step of an import", version ISOLATION_VERSION);
+
+/// Add new ones at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Action {
+    /// The scope must have no data, and these leases no keys.
+    Begin { source: String, excluded: Vec<String>, local: Vec<String>, leases: Vec<i64> },
+    /// Hands the migration to this importer, and so fences the current one.
+    TakeOver(Uuid),
+    /// The batch with this number, from 0.
+    Apply { batch: u64, transactions: Vec<Transaction>, progress: Progress },
+    /// Makes a complete copy writable, if [`Progress::writes`] still has this value.
+    Cutover { writes: u64 },
+    /// Ends a migration whose records are deleted.
+    Cancel,
+}
+
+impl Change {
+    /// The records that it writes.
+    pub(super) fn records(&self) -> impl Iterator<Item = &Record> {
+        let transactions = if let Action::Apply { transactions, .. } = &self.action { &transactions[..] } else { &[] };
+        transactions.iter().flat_map(|it| &it.updates).filter_map(|(_, record)| record.as_ref())
+    }
+
+    /// See [`State::work`]. `None` for the rare changes that may visit a whole table.
+    pub(super) fn work(&self) -> Option<usize> {
+        let Action::Apply { transactions, .. } = &self.action else { return None };
+        Some(transactions.iter().map(|transaction| transaction.updates.len()).sum())
+    }
+}
+
+/// What an importer needs to know of a cluster.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Status {
+    pub datacenter: String,
+    /// The revision or the zxid of the key space.
+    pub position: u64,
+    /// What the data leave of the quota, if there is one.
+    pub free_bytes: Option<u64>,
+    pub imports: Vec<Migration>,
+}
+
+impl State {
+    pub fn migration_status(&self, protocol: Protocol, datacenter: String) -> Status {
+        let position = match protocol {
+            Protocol::Etcd => self.etcd.revision(),
+            Protocol::ZooKeeper => self.zookeeper.zxid(),
+        };
+        let free_bytes = self.storage_quota().map(|quota| quota.saturating_sub(self.stored_bytes()));
+        Status { datacenter, position, free_bytes, imports: self.migrations(protocol).cloned().collect() }
+    }
+
+    /// The next records under a root, after the one with this name.
+    pub fn migration_page(&self, protocol: Protocol, root: &str, after: Option<&[u8]>) -> Page {
+        let mut bytes = 0;
+        let fits = |(name, record): &(Key, Record)| {
+            let is_first = bytes == 0;
+            bytes += name.as_bytes().len() + record.bytes();
+            is_first || bytes <= MIGRATION_BATCH_BYTES
+        };
+        Page(self.records_under(protocol, root, after).take(MIGRATION_BATCH).take_while(fits).collect())
+    }
+
+    fn records_under<'a>(
+        &'a self,
+        protocol: Protocol,
+        root: &'a str,
+        after: Option<&'a [u8]>,
+    ) -> Box<dyn Iterator<Item = (Key, Record)> + 'a> {
+        match protocol {
+            Protocol::Etcd => Box::new(self.etcd.records(root, after)),
+            Protocol::ZooKeeper => Box::new(self.zookeeper.records(root, after)),
+        }
+    }
+
+    pub(super) fn migrations(&self, protocol: Protocol) -> impl Iterator<Item = &Migration> {
+        self.migrations.prefix(&[protocol as u8], None).map(|(_, row)| &**row)
+    }
+
+    /// Refuses a write that touches the scope of a migration.
+    pub(super) fn check_not_migrating(&self, protocol: Protocol, touches: impl Fn(&Scope) -> bool) -> Result<()> {
+        if self.migrations.len() == 0 {
+            return Ok(());
+        }
+        let found = self.migrations(protocol).find(|migration| touches(&migration.scope));
+        found.map_or(Ok(()), |migration| Err(Refusal::ReadOnlyImport { root: migration.scope.root.clone() }))
+    }
+
+    /// A refusal can leave changes behind, so the caller must undo them.
+    pub(super) fn change_migration(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply> {
+        let key = Key::from(&[&[change.protocol as u8], change.root.as_bytes()].concat()[..]);
+        let current = self.migrations.get(key.as_bytes()).map(|row| Migration::clone(row));
+        let next = match (&change.action, current) {
+            (Action::Begin { source, excluded, local, leases }, None) => {
+                let scope = Scope { local: local.clone(), ..Scope::new(change.protocol, &change.root, excluded) };
+                self.check_vacant(&scope, source, leases)?;
+                let progress = Progress::default();
+                Some(Migration { scope, source: source.clone(), importer: change.importer, batches: 0, progress })
+            }
+            (_, Some(row)) if row.importer != change.importer => return Ok(Reply::Done(false)),
+            (Action::TakeOver(importer), Some(row)) => Some(Migration { importer: *importer, batches: 0, ..row }),
+            (Action::Apply { batch, transactions, progress }, Some(row)) if *batch == row.batches => {
+                transactions.iter().try_for_each(|transaction| self.apply_migrated(&row.scope, transaction, step))?;
+                progress.position.into_iter().try_for_each(|position| self.advance_copy(&row, position, step))?;
+                Some(Migration { batches: batch + 1, progress: *progress, ..row })
+            }
+            (Action::Cutover { writes }, Some(Migration { scope, progress, .. }))
+                if progress.writes == *writes && progress.position.is_some() =>
+            {
+                match scope.protocol {
+                    Protocol::Etcd => self.etcd.cut_over(&scope, step),
+                    Protocol::ZooKeeper => Arc::make_mut(&mut self.zookeeper).cut_over(step),
+                }
+                None
+            }
+            (Action::Cancel, Some(row)) => self.check_empty(&row.scope).map(|()| None)?,
+            _ => return Ok(Reply::Done(false)),
+        };
+        let table = Arc::make_mut(&mut self.migrations);
+        match next {
+            Some(row) => table.insert(key, row),
+            None => table.remove(key.as_bytes()),
+        };
+        Ok(Reply::Done(true))
+    }
+
+    fn check_vacant(&self, scope: &Scope, source: &str, leases: &[i64]) -> Result<()> {
+        let bytes = source.len() + scope.root.len() + scope.exceptions().map(|root| root.len() + 1).sum::<usize>();
+        if self.migrations.len() >= MAX_MIGRATIONS || bytes > MAX_MIGRATION_BYTES {
+            return Err(Refusal::TooManyImports);
+        }
+        if let Some(other) = self.migrations(scope.protocol).find(|other| other.scope.overlaps(scope)) {
+            return Err(Refusal::ImportsOverlap { root: other.scope.root.clone() });
+        }
+        leases.iter().try_for_each(|lease| self.etcd.check_lease_within(*lease, scope))?;
+        self.check_empty(scope)
+    }
+
+    fn check_empty(&self, scope: &Scope) -> Result<()> {
+        let mut names = self.records_under(scope.protocol, &scope.root, None).map(|(name, _)| name);
+        let found = names.find(|name| scope.covers(name.as_bytes()) && !scope.shares(name.as_bytes()));
+        found.map_or(Ok(()), |name| Err(Refusal::ImportConflict { name }))
+    }
+
+    fn apply_migrated(&mut self, scope: &Scope, transaction: &Transaction, step: &mut Step<'_>) -> Result<()> {
+        for (name, record) in &transaction.updates {
+            let is_inside = scope.covers(name.as_bytes()) || (record.is_some() && scope.is_below(name.as_bytes()));
+            if !is_inside || record.as_ref().is_some_and(|record| record.protocol() != scope.protocol) {
+                return Err(Refusal::ImportConflict { name: name.clone() });
+            }
+            record.iter().try_for_each(|record| record.check(name))?;
+        }
+        scope.protocol.check_position(transaction.position())?;
+        match scope.protocol {
+            Protocol::Etcd => self.etcd.apply_migrated(scope, transaction, step),
+            Protocol::ZooKeeper => Arc::make_mut(&mut self.zookeeper).apply_migrated(scope, transaction, step),
+        }
+    }
+
+    /// Raises the counter of the key space to a position of the source, so that it goes back for no client that moves.
+    fn advance_copy(&mut self, before: &Migration, position: u64, step: &mut Step<'_>) -> Result<()> {
+        before.scope.protocol.check_position(position)?;
+        match before.scope.protocol {
+            // The earlier revisions show a partial copy.
+            Protocol::Etcd if before.progress.position.is_none() => self.etcd.raise_and_compact(position),
+            Protocol::Etcd => self.etcd.raise_revision(position),
+            Protocol::ZooKeeper => Arc::make_mut(&mut self.zookeeper).raise_zxid(position, step),
+        }
+        Ok(())
+    }
+}

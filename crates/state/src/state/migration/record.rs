@@ -1,0 +1,92 @@
+//! What a migration copies: keys of etcd and nodes of ZooKeeper.
+
+use serde::{Deserialize, Serialize};
+
+use super::Protocol;
+use crate::codec::stored;
+use crate::state::etcd::{self, KeyRow};
+use crate::state::refusal::{Refusal, Result};
+use crate::state::table::{Row, Table};
+use crate::state::zookeeper::{self, Znode};
+use crate::state::{ISOLATION_VERSION, Key};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Record {
+    /// With the TTL of its lease in seconds, or 0 if it has none or that has just ended.
+    Key { row: KeyRow, ttl: u64 },
+    /// Its kind and its number of children are not copied.
+    Node(Znode),
+}
+
+/// Updates that take one revision or zxid in the copy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Transaction {
+    /// The revision of the source whose events these are. `None` if they are differences between two states.
+    pub revision: Option<u64>,
+    /// `None` deletes. A node is created after its parent, and deleted before it.
+    pub updates: Vec<(Key, Option<Record>)>,
+}
+
+/// A part of a listing. The last one is empty.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Page(pub Vec<(Key, Record)>);
+
+stored!(Page, "page of records", version ISOLATION_VERSION);
+
+impl Transaction {
+    /// The highest revision or zxid in it.
+    pub(in crate::state) fn position(&self) -> u64 {
+        let records = self.updates.iter().filter_map(|(_, record)| record.as_ref());
+        records.map(Record::position).chain(self.revision).max().unwrap_or_default()
+    }
+}
+
+impl Record {
+    /// # Errors
+    /// No cluster can store it under this name.
+    pub fn check(&self, name: &Key) -> Result<(), Refusal> {
+        match self {
+            Record::Key { row, ttl } => etcd::check_migrated(name, row, *ttl),
+            Record::Node(node) => zookeeper::check_migrated(name, node),
+        }
+    }
+
+    /// The size of its content.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Record::Key { row, .. } => row.value.len(),
+            Record::Node(node) => node.data_length() + node.acl.bytes(),
+        }
+    }
+
+    /// What the quota counts for it.
+    pub fn footprint(&self, name: &Key) -> u64 {
+        fn of<R: Row + Clone>(name: &Key, row: &R) -> u64 {
+            let mut table = Table::<R>::default();
+            table.insert(name.clone(), row.clone());
+            table.footprint()
+        }
+        match self {
+            Record::Key { row, .. } => of(name, row),
+            Record::Node(node) => of(name, node),
+        }
+    }
+
+    pub fn lease(&self) -> Option<i64> {
+        if let Record::Key { row, .. } = self { Some(row.lease).filter(|lease| *lease != 0) } else { None }
+    }
+
+    pub(super) fn protocol(&self) -> Protocol {
+        match self {
+            Record::Key { .. } => Protocol::Etcd,
+            Record::Node(_) => Protocol::ZooKeeper,
+        }
+    }
+
+    fn position(&self) -> u64 {
+        match self {
+            Record::Key { row, .. } => row.mod_revision,
+            Record::Node(node) => node.czxid.max(node.mzxid).max(node.pzxid),
+        }
+    }
+}

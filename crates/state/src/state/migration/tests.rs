@@ -1,0 +1,96 @@
+//! What the importer's tests cannot arrange: delayed batches, wrong steps, and the state after each of them.
+
+use super::*;
+use crate::state::etcd::{self, KeyRow};
+use crate::state::restore::Stage;
+use crate::state::{Command, Entry, STATE_FORMAT, Standing};
+
+const FIRST: Uuid = Uuid::from_u128(1);
+const SECOND: Uuid = Uuid::from_u128(2);
+
+pub(in crate::state) fn begin(protocol: Protocol, root: &str) -> Command {
+    let action = Action::Begin { source: "source".into(), excluded: Vec::new(), local: Vec::new(), leases: Vec::new() };
+    Command::Migration(Change { protocol, root: root.into(), importer: FIRST, action }.into())
+}
+
+fn step(importer: Uuid, action: Action) -> Command {
+    Command::Migration(Change { protocol: Protocol::Etcd, root: "a/".into(), importer, action }.into())
+}
+
+/// The event of a put with the lease 7.
+fn event(batch: u64, key: &str, revision: u64) -> Action {
+    let row = KeyRow { create_revision: 2, mod_revision: revision, version: 1, lease: 7, ..KeyRow::default() };
+    let updates = vec![(key.into(), Some(Record::Key { row, ttl: 5 }))];
+    let progress = Progress { position: Some(revision), writes: revision, ephemerals: 0 };
+    Action::Apply { batch, transactions: vec![Transaction { revision: Some(revision), updates }], progress }
+}
+
+fn put(key: &str, lease: i64) -> Command {
+    let put = etcd::Put { key: key.into(), value: Some("v".into()), lease: Some(lease), returns_old: false };
+    Command::Etcd(etcd::Change::Txn(etcd::Txn::of(etcd::Op::Put(put))).into())
+}
+
+/// Whether it was done.
+fn run(state: &mut State, command: Command) -> Result<bool> {
+    let entry = Entry { time: state.log_time, request: None, command, rights: None };
+    state.apply_typed(1, &entry, &mut Vec::new()).reply.map(|reply| reply != Reply::Done(false))
+}
+
+fn following() -> State {
+    let mut state = State::default();
+    state.upgrade(STATE_FORMAT, true);
+    assert_eq!(run(&mut state, begin(Protocol::Etcd, "a/")), Ok(true));
+    assert_eq!(run(&mut state, step(FIRST, event(0, "a/1", 10))), Ok(true));
+    state
+}
+
+#[test]
+fn a_batch_counts_once_and_only_from_the_last_importer() {
+    let state = &mut following();
+    assert_eq!(run(state, step(FIRST, event(0, "a/1", 10))), Ok(false));
+    assert_eq!(run(state, step(FIRST, Action::TakeOver(SECOND))), Ok(true));
+    assert_eq!(run(state, step(FIRST, event(0, "a/2", 11))), Ok(false));
+    assert_eq!(run(state, step(SECOND, event(0, "a/2", 11))), Ok(true));
+    assert_eq!(run(state, step(SECOND, Action::Cutover { writes: 10 })), Ok(false));
+    assert_eq!(run(state, step(SECOND, Action::Cutover { writes: 11 })), Ok(true));
+    assert_eq!(run(state, step(SECOND, event(1, "a/3", 12))), Ok(false));
+    assert_eq!((state.etcd.key_count(), state.etcd.revision()), (2, 13));
+}
+
+#[test]
+fn a_lease_of_the_copy_runs_only_after_the_cutover() {
+    let state = &mut following();
+    let timer = |state: &State| state.etcd.lease(7).unwrap().timer();
+    assert_eq!(state.etcd_standing(timer(state)), Standing::Endless);
+    let ends = [etcd::Change::Revoke(7), etcd::Change::Expire { timer: timer(state), term: 1 }];
+    for command in ends.map(|change| Command::Etcd(change.into())).into_iter().chain([put("b", 7)]) {
+        assert_eq!(run(state, command), Err(Refusal::ReadOnlyImport { root: "a/".into() }));
+    }
+    assert_eq!(run(state, step(FIRST, Action::Cutover { writes: 10 })), Ok(true));
+    assert!(matches!(state.etcd_standing(timer(state)), Standing::Renewable(_)));
+}
+
+#[test]
+fn a_restored_copy_is_read_only_and_has_no_cutover_until_it_is_compared() {
+    let state = &mut following();
+    run(state, Command::Restore { id: Uuid::max(), stage: Stage::Again }).unwrap();
+    assert!(run(state, put("a/1", 0)).is_err());
+    assert_eq!(run(state, step(FIRST, event(1, "a/2", 11))), Ok(false));
+    assert_eq!(run(state, step(Uuid::nil(), Action::Cutover { writes: 10 })), Ok(false));
+}
+
+#[test]
+fn a_migration_touches_nothing_of_others() {
+    let state = &mut following();
+    assert_eq!(run(state, put("b", 0)), Ok(true));
+    assert_eq!(run(state, begin(Protocol::Etcd, "a")), Err(Refusal::ImportsOverlap { root: "a/".into() }));
+    assert_eq!(run(state, begin(Protocol::Etcd, "b")), Err(Refusal::ImportConflict { name: "b".into() }));
+    assert_eq!(run(state, step(FIRST, event(1, "b", 11))), Err(Refusal::ImportConflict { name: "b".into() }));
+    assert_eq!(run(state, step(FIRST, Action::Cancel)), Err(Refusal::ImportConflict { name: "a/1".into() }));
+    assert_eq!(run(state, begin(Protocol::Etcd, "c/")), Ok(true));
+    let other = Change { protocol: Protocol::Etcd, root: "c/".into(), importer: FIRST, action: event(0, "c/1", 5) };
+    let in_use = Refusal::ImportedLeaseInUse { lease: 7, key: "a/1".into() };
+    assert_eq!(run(state, Command::Migration(other.into())), Err(in_use));
+    let many = (0..MAX_MIGRATIONS).map(|number| run(state, begin(Protocol::Etcd, &format!("{number}/"))));
+    assert_eq!(many.filter(|done| *done == Err(Refusal::TooManyImports)).count(), 2);
+}
