@@ -84,19 +84,29 @@ pub(crate) const PROXY_RETRY: Duration = Duration::from_millis(250);
 /// The most threads of a proxy.
 pub(crate) const PROXY_THREADS: usize = 8;
 
-// --- etcd's API ------------------------------------------------------------------------------------------------------
+// --- Imports from etcd and ZooKeeper ---------------------------------------------------------------------------------
 
-/// Bytes of keys and values in one request of an import, unless it has only one key.
-pub(crate) const ETCD_IMPORT_BYTES: usize = MIB;
+/// How often an importer asks its source for changes, prints its lag, and reconnects after a failure.
+pub(crate) const IMPORT_POLL: Duration = Duration::from_millis(100);
+pub(crate) const IMPORT_REPORT: Duration = Duration::from_secs(5);
+pub(crate) const IMPORT_RETRY: Duration = Duration::from_secs(1);
+/// How long an importer waits for a response of its source, and for one server of several to accept it.
+pub(crate) const IMPORT_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const IMPORT_CONNECT: Duration = Duration::from_secs(15);
+/// How long a cutover waits for a follower whose position stands still.
+pub(crate) const IMPORT_FOLLOWER_TIMEOUT: Duration = Duration::from_secs(15);
+/// The problems that the check before an import names.
+pub(crate) const IMPORT_PROBLEMS: usize = 20;
+/// The leases that fit into the request that begins an import. A conflict of a further one shows during the copy.
+pub(crate) const IMPORT_CHECKED_LEASES: usize = 400_000;
+/// The bytes of events after which an importer that is behind writes them.
+pub(crate) const ETCD_IMPORT_EVENTS: usize = 8 * MIB;
 /// Keys that an import reads from its source at once: at first, and at most. etcd counts all further keys for each page,
 /// so pages grow while their bytes stay below the third number.
 pub(crate) const ETCD_IMPORT_PAGE: (i64, i64, usize) = (100, 10_000, 4 * MIB);
 
-/// The nodes that `quorate zookeeper import` asks for at once, and how long it waits for an answer.
-pub(crate) const ZOOKEEPER_IMPORT_WINDOW: usize = 100;
-pub(crate) const ZOOKEEPER_IMPORT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
-/// The largest data of a node that fits into a request in base64, beside its path and its access list.
-pub(crate) const ZOOKEEPER_IMPORT_DATA: usize = 2_800 * KIB;
+/// The nodes that `quorate zookeeper import` asks for at once. A follower also checks so many Stats with each poll.
+pub(crate) const ZOOKEEPER_IMPORT_WINDOW: usize = 500;
 
 // --- The released limits of the crates below -------------------------------------------------------------------------
 

@@ -1,6 +1,7 @@
 //! etcd's API on a real agent, through its JSON gateway. `tests/programs/run etcd` compares it with a real etcd.
 
 mod grpc;
+mod imports;
 mod lists;
 mod locks;
 mod maintenance;
@@ -302,14 +303,15 @@ fn an_import_keeps_revisions_and_leases_and_goes_on_above_the_source() {
 }
 
 #[test]
-fn an_import_that_fails_in_its_last_batch_says_how_to_start_again() {
+fn an_import_above_the_quota_writes_nothing() {
     let (source, target) = (Etcd::start(&[]), Etcd::start(&[]));
     for key in ["a", "b", "c"] {
         source.call("kv/put", json!({"key": STANDARD.encode(key), "value": STANDARD.encode(vec![0; 600_000])}));
     }
     assert!(target.agent.run(&["operator", "cluster", "set", "-quota-bytes=1100000"]).status.success());
     let error = stderr(&target.agent.run(&["etcd", "import", &format!("http://{}", source.port)]));
-    assert!(error.contains("Storage quota exceeded") && error.contains("delete the copy"), "{error}");
+    assert!(error.contains("nothing was copied") && error.contains("the storage quota leaves"), "{error}");
+    assert_eq!(target.agent.get("/v1/etcd/keys").json()["Count"], 0);
 }
 
 #[test]

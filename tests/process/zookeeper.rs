@@ -1,5 +1,6 @@
 //! ZooKeeper's protocol on a real agent. `tests/programs/run zookeeper` compares it with a real ZooKeeper.
 
+mod imports;
 mod monitoring;
 mod users;
 

@@ -8,6 +8,7 @@
 pub mod cluster;
 pub mod datacenter;
 pub mod grpc;
+pub mod importer;
 pub mod records;
 pub mod witness;
 

@@ -1,0 +1,138 @@
+//! The check before the first write: sizes, conflicts, the quota, and protected data that would become open.
+
+use quorate_state::state::migration::{Protocol, Record, Scope};
+
+use super::source::{Records, Snapshot, Source};
+use super::{Job, fatal};
+use crate::limits;
+use crate::state::Key;
+use crate::state::zookeeper::{Acl, Credentials, Kind, Permission};
+
+/// Both sides, checked.
+pub struct Plan {
+    pub scope: Scope,
+    pub snapshot: Snapshot,
+    pub copy: Records,
+}
+
+impl<S: Source> Job<'_, S> {
+    pub(super) async fn check_only(&mut self) -> anyhow::Result<()> {
+        let scope = self.migration().await?.map(|migration| migration.scope);
+        let records = self.plan(scope).await?.snapshot.records;
+        let bytes = footprint(&records);
+        writeln!(
+            self.cx.out,
+            "{} {} can be imported. They take {bytes} bytes of the quota",
+            records.len(),
+            S::RECORDS
+        )?;
+        Ok(())
+    }
+
+    /// Reads and checks both sides. `begun` is the scope of the migration, if there is one.
+    pub(super) async fn plan(&mut self, begun: Option<Scope>) -> anyhow::Result<Plan> {
+        let is_new = begun.is_none();
+        let mut scope = begun.unwrap_or_else(|| self.endpoint.scope.clone());
+        let mut snapshot = self.read_source().await?;
+        let mut copy = self.read_copy(&scope).await?;
+        let status = self.target.status().await?;
+        let source = &snapshot.records;
+
+        let mut problems = Vec::new();
+        if is_new && let conflicts @ [first, ..] = &separate_local(&mut scope, source, &copy)[..] {
+            let count = conflicts.len();
+            let what = if scope.protocol == Protocol::Etcd { "keys of etcd" } else { "nodes of ZooKeeper" };
+            problems.push(format!(
+                "the cluster has {count} {what} already that conflict with the source, such as {first:?}. Delete them, \
+                 or leave them out with -exclude"
+            ));
+        }
+        copy.retain(|name, _| scope.covers(name.as_bytes()));
+        let needed = footprint(source).saturating_sub(footprint(&copy));
+        if let Some(free) = status.free_bytes.filter(|free| *free < needed) {
+            problems.push(format!(
+                "the copy needs {needed} bytes, and the storage quota leaves {free}. Raise it with quorate operator \
+                 cluster set -quota-bytes"
+            ));
+        }
+        if is_new && self.would_be_open(status.datacenter, source).await? {
+            let open = "the source is secured, but anybody can read the copy. Turn on access control with \
+                        default_policy = \"deny\", or accept that with -allow-open";
+            // Scripts rely on the plain import, so that only warns.
+            if self.flags.follow || self.flags.check { &mut problems } else { &mut snapshot.warnings }
+                .push(open.into());
+        }
+        problems.extend(source.iter().filter_map(|(name, record)| Some(record.check(name).err()?.to_string())));
+
+        for warning in &snapshot.warnings {
+            writeln!(self.cx.err, "Warning: {warning}")?;
+        }
+        if let more @ 1.. = problems.len().saturating_sub(limits::IMPORT_PROBLEMS) {
+            problems.splice(limits::IMPORT_PROBLEMS.., [format!("and {more} more")]);
+        }
+        if !problems.is_empty() {
+            return Err(fatal(format!("nothing was copied:\n  {}", problems.join("\n  "))));
+        }
+        Ok(Plan { scope, snapshot, copy })
+    }
+
+    /// Tries the first and the last protected name without a token.
+    async fn would_be_open(&self, datacenter: String, source: &Records) -> anyhow::Result<bool> {
+        if self.flags.allow_open || !self.endpoint.is_secured {
+            return Ok(false);
+        }
+        let is_protected = |record: &Record| match record {
+            Record::Node(node) => !node.acl.allows(&Credentials::default(), Permission::Read),
+            Record::Key { .. } => false,
+        };
+        // Behind a password alone, the other nodes are open in the source too.
+        let guards_all = self.endpoint.scope.protocol == Protocol::Etcd || self.endpoint.logins.is_empty();
+        let mut guarded = source.iter().filter(|(_, record)| guards_all || is_protected(record));
+        for (name, record) in [guarded.next(), guarded.next_back()].into_iter().flatten() {
+            if self.target.is_open(datacenter.clone(), name, is_protected(record)).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+fn footprint(records: &Records) -> u64 {
+    records.iter().map(|(name, record)| record.footprint(name)).sum()
+}
+
+/// Takes the cluster's own data out of a scope, and returns the names for which that is impossible.
+fn separate_local(scope: &mut Scope, source: &Records, own: &Records) -> Vec<Key> {
+    let mut conflicts = Vec::new();
+    for (name, record) in own {
+        let is_parent = scope.shares(name.as_bytes()) && source.get(name).is_some_and(|new| can_replace(record, new));
+        if scope.covers(name.as_bytes()) && !is_parent {
+            match local_root(scope, source, name) {
+                Some(root) => scope.local.push(root),
+                None => conflicts.push(name.clone()),
+            }
+        }
+    }
+    conflicts
+}
+
+/// The widest directory around a name in which the source has nothing.
+fn local_root(scope: &Scope, source: &Records, name: &Key) -> Option<String> {
+    let name = name.as_bytes().utf8_chunks().next()?.valid();
+    if scope.protocol == Protocol::ZooKeeper {
+        return (!source.contains_key(name.as_bytes())).then(|| name.into());
+    }
+    let is_unused = |root: &&str| {
+        let next = source.range(Key::from(*root)..).next();
+        root.len() > scope.root.len() && !next.is_some_and(|(key, _)| key.as_bytes().starts_with(root.as_bytes()))
+    };
+    name.match_indices('/').map(|(slash, _)| &name[..=slash]).chain([name]).find(is_unused).map(str::to_owned)
+}
+
+/// Whether a node loses neither data nor protection.
+fn can_replace(old: &Record, new: &Record) -> bool {
+    let (Record::Node(old), Record::Node(new)) = (old, new) else { return false };
+    old.kind == Kind::Persistent
+        && (old.data_length() == 0 || old.data == new.data)
+        && (old.acl == Acl::default() || old.acl == new.acl)
+}

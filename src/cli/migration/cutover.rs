@@ -1,0 +1,111 @@
+//! Makes the copy writable, once no client has written to the source for the quiet period.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, bail, ensure};
+use quorate_state::state::migration::{Action, Migration, Protocol, Record};
+
+use super::Job;
+use super::source::Source;
+use crate::limits;
+
+impl<S: Source> Job<'_, S> {
+    /// `-cutover`. It reads only the position of the source. The follower's record says whether the scope has changed.
+    pub(super) async fn cut_over(&mut self) -> anyhow::Result<()> {
+        let before = self.wait_for_follower().await?;
+        self.wait_for_quiet_period().await?;
+        if self.flags.verify {
+            // A write meanwhile refuses the cutover below, and the end of a lease does no harm.
+            let lasting = self.compare(&before.scope).await?.lasting;
+            ensure!(lasting == 0, "no cutover: {lasting} differences. Restart -follow, or -cancel the import");
+        }
+        let migration = self.wait_for_follower().await?;
+        let progress = migration.progress;
+        ensure!(
+            progress.writes == before.progress.writes,
+            "no cutover: the source still changes. Stop the clients that write, and try again"
+        );
+        ensure!(
+            progress.ephemerals == 0,
+            "no cutover: the source has {} ephemeral nodes. Stop their clients, wait until the sessions have ended, and \
+             try again",
+            progress.ephemerals
+        );
+        let positions = self.finish(&migration).await?;
+        Ok(writeln!(self.cx.out, "The copy is writable, as of {positions}")?)
+    }
+
+    /// The import without a flag: copies, and cuts over.
+    pub(super) async fn import_once(&mut self) -> anyhow::Result<()> {
+        let current = self.migration().await?;
+        let mut migration = self.start(current, self.cx.world.entropy.uuid()).await?;
+        self.wait_for_quiet_period().await?;
+        let imported = self.summary(&migration).await?;
+        if let Some(name) = self.catch_up(&mut migration).await? {
+            bail!(
+                "{name:?} has changed meanwhile, so the copy stays read-only. Stop the clients of the source and import \
+                 again, or delete the copy with -cancel"
+            );
+        }
+        let positions = self.finish(&migration).await?;
+        writeln!(self.cx.out, "Imported {imported} of {positions}")?;
+        if let count @ 1.. = migration.progress.ephemerals {
+            writeln!(self.cx.err, "{count} ephemeral nodes are left out. The source still has clients")?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the copy has all that the source has acknowledged before the call.
+    pub(super) async fn wait_for_follower(&mut self) -> anyhow::Result<Migration> {
+        let head = self.source.head().await?;
+        let world = self.cx.world.clone();
+        let mut seen = None;
+        let mut deadline = world.clock.now();
+        loop {
+            let migration = self.migration().await?;
+            let migration =
+                migration.context("no import of this prefix or path is under way: begin one with -follow")?;
+            if migration.progress.position >= Some(head) {
+                return Ok(migration);
+            }
+            if seen.replace(migration.batches) != Some(migration.batches) {
+                deadline = world.clock.now() + limits::IMPORT_FOLLOWER_TIMEOUT;
+            }
+            ensure!(
+                world.clock.now() < deadline,
+                "the copy is behind the source, and does not advance. Start -follow, and wait until it shows its lag"
+            );
+            self.pause().await?;
+        }
+    }
+
+    async fn wait_for_quiet_period(&mut self) -> anyhow::Result<()> {
+        let began = self.cx.world.clock.now();
+        while self.cx.world.clock.now().since(began) < self.flags.quiet_period {
+            self.pause().await?;
+        }
+        Ok(())
+    }
+
+    async fn pause(&mut self) -> anyhow::Result<()> {
+        self.cx.world.sleep(limits::IMPORT_POLL).await;
+        self.source.head().await.map(drop)
+    }
+
+    /// Returns the positions of both sides, in words.
+    async fn finish(&self, migration: &Migration) -> anyhow::Result<String> {
+        self.target.change(migration.importer, Action::Cutover { writes: migration.progress.writes }).await?;
+        let source = S::show(migration.progress.position.unwrap_or_default());
+        let own = S::show(self.target.status().await.context("the cutover is done, but then")?.position);
+        Ok(format!("{0} {source}. The {0} is now {own}", S::POSITION))
+    }
+
+    async fn summary(&mut self, migration: &Migration) -> anyhow::Result<String> {
+        let copy = self.read_copy(&migration.scope).await?;
+        let leases = BTreeSet::from_iter(copy.values().filter_map(Record::lease)).len();
+        Ok(match migration.scope.protocol {
+            Protocol::Etcd => format!("{} keys and {leases} leases", copy.len()),
+            Protocol::ZooKeeper => format!("{} nodes", copy.keys().filter(|path| path.as_bytes() != b"/").count()),
+        })
+    }
+}

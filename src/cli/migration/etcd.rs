@@ -1,0 +1,241 @@
+//! An etcd as a source: pages at one revision, and then a watch from that revision on.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, bail, ensure};
+use bytes::Bytes;
+use indicatif::ProgressBar;
+use prost::Message;
+use quorate_node::etcd::client::{Client, Watch};
+use quorate_node::etcd::messages::{
+    DeleteRangeRequest, Empty, Event, KeyValue, LeaseGrantRequest, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+    PutRequest, RangeRequest, RangeResponse, StatusResponse, WatchCreateRequest, WatchResponse,
+};
+use quorate_state::state::migration::{Record, Scope, Transaction};
+
+use super::diff::Difference;
+use super::source::{Changes, Endpoint, Login, Records, Snapshot, Source};
+use crate::client::address::Address;
+use crate::limits;
+use crate::state::Key;
+use crate::state::etcd::{End, KeyRange, KeyRow};
+use crate::world::World;
+
+const DELETE: i32 = 1;
+
+pub struct EtcdSource {
+    world: World,
+    client: Client,
+    scope: Scope,
+    cluster: u64,
+    watch: Option<Watch>,
+    /// Whether its progress notifications never overtake events. Otherwise all keys are watched, so that each revision
+    /// has an event.
+    has_ordered_progress: bool,
+    /// The TTLs of the leases of one snapshot or poll. 0 for a lease that has ended.
+    ttls: BTreeMap<i64, u64>,
+}
+
+impl Source for EtcdSource {
+    const RECORDS: &str = "keys";
+    const POSITION: &str = "revision";
+
+    fn show(position: u64) -> String {
+        position.to_string()
+    }
+
+    async fn connect(world: &World, address: &Address, endpoint: &Endpoint, _: bool) -> anyhow::Result<Self> {
+        let mut client = Client::connect(world, address)
+            .await
+            .context("cannot connect to the source: check its URL, -etcd-ca-file and -etcd-cert")?;
+        if let [Login::Password { user, password }] = &endpoint.logins[..] {
+            client.authenticate(user.clone(), password.clone()).await?;
+        }
+        let status = client.call::<StatusResponse>("Maintenance/Status", &Empty {}).await;
+        let mut source = EtcdSource {
+            world: world.clone(),
+            client,
+            scope: endpoint.scope.clone(),
+            cluster: 0,
+            watch: None,
+            has_ordered_progress: status.is_ok_and(|status| orders_progress(&status.version)),
+            ttls: BTreeMap::new(),
+        };
+        source.head().await?;
+        Ok(source)
+    }
+
+    fn identity(&self) -> String {
+        format!("the etcd cluster {:x}", self.cluster)
+    }
+
+    async fn head(&mut self) -> anyhow::Result<u64> {
+        let request = RangeRequest { key: range(&self.scope.root).0, count_only: true, ..RangeRequest::default() };
+        let response: RangeResponse = self.client.call("KV/Range", &request).await?;
+        let header = response.header.context("the response of the source has no header")?;
+        self.cluster = header.cluster_id;
+        Ok(header.revision.try_into()?)
+    }
+
+    async fn snapshot(&mut self, bar: &ProgressBar) -> anyhow::Result<Snapshot> {
+        self.watch = None;
+        self.ttls.clear();
+        let position = self.head().await?;
+        let (least, most, bytes) = limits::ETCD_IMPORT_PAGE;
+        let (key, range_end) = range(&self.scope.root);
+        let mut request =
+            RangeRequest { key, range_end, limit: least, revision: position.try_into()?, ..RangeRequest::default() };
+        let mut rows = Vec::new();
+        loop {
+            let page: RangeResponse = self.client.call("KV/Range", &request).await?;
+            request.limit =
+                if page.encoded_len() < bytes { request.limit * 2 } else { request.limit / 2 }.clamp(least, most);
+            bar.set_length(bar.position() + page.count.unsigned_abs());
+            bar.inc(page.kvs.len() as u64);
+            let next = page.kvs.last().filter(|_| page.more).map(|last| [&last.key[..], &[0]].concat());
+            rows.extend(page.kvs.into_iter().filter(|row| self.scope.covers(&row.key)));
+            let Some(next) = next else { break };
+            request.key = next.into();
+        }
+        // The leases come last, because a compaction can take the revision away.
+        let mut records = Records::new();
+        for row in rows {
+            records.insert(Key::from(&row.key[..]), self.record(row).await?);
+        }
+        let mut warnings = Vec::new();
+        if records.is_empty() {
+            warnings.push(format!("the source has no keys under {:?}", self.scope.root));
+        }
+        Ok(Snapshot { position, records, warnings })
+    }
+
+    async fn poll(&mut self, after: u64) -> anyhow::Result<Option<Changes>> {
+        let head = self.head().await?;
+        // The source was restored from a backup.
+        if head < after {
+            return Ok(None);
+        }
+        let mut changes = Changes { position: after, ..Changes::default() };
+        let mut events = Vec::new();
+        let mut bytes = 0;
+        while changes.position < head && bytes < limits::ETCD_IMPORT_EVENTS {
+            let response = self.receive(after).await?;
+            if response.compact_revision > 0 {
+                return Ok(None);
+            }
+            ensure!(!response.canceled, "the source has cancelled the watch: {}", response.cancel_reason);
+            let reached = match response.events.last() {
+                Some(last) => last.kv.as_ref().map(|row| row.mod_revision),
+                None if response.created || !self.has_ordered_progress => None,
+                None => response.header.as_ref().map(|header| header.revision),
+            };
+            changes.position = changes.position.max(reached.unwrap_or_default().try_into()?);
+            bytes += response.encoded_len();
+            events.extend(response.events);
+        }
+        self.ttls.clear();
+        for event in events {
+            self.add(event, after, &mut changes).await?;
+        }
+        Ok(Some(changes))
+    }
+
+    async fn write_back(&mut self, difference: &Difference<'_>) -> anyhow::Result<()> {
+        let key = Bytes::copy_from_slice(difference.name.as_bytes());
+        let Some(Record::Key { row, ttl }) = difference.copy else {
+            let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
+            return Ok(self.client.call::<Empty>("KV/DeleteRange", &request).await.map(drop)?);
+        };
+        self.ttls.clear();
+        if row.lease != 0 && self.ttl(row.lease).await? == 0 {
+            let request = LeaseGrantRequest { id: row.lease, ttl: ttl.cast_signed() };
+            self.client.call::<Empty>("Lease/LeaseGrant", &request).await?;
+        }
+        let request = PutRequest { key, value: row.value.clone(), lease: row.lease, ..PutRequest::default() };
+        Ok(self.client.call::<Empty>("KV/Put", &request).await.map(drop)?)
+    }
+}
+
+impl EtcdSource {
+    /// The next response of the watch, which is behind the source.
+    async fn receive(&mut self, after: u64) -> anyhow::Result<WatchResponse> {
+        let watch = match &mut self.watch {
+            Some(watch) => watch,
+            none => {
+                let (key, range_end) = range(if self.has_ordered_progress { &self.scope.root } else { "" });
+                // One revision early, because etcd can lose the deletions of the revision at which it has compacted.
+                let start_revision = after.try_into()?;
+                let create = WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() };
+                none.insert(self.client.watch(create).await?)
+            }
+        };
+        let deadline = self.world.clock.now() + limits::IMPORT_TIMEOUT;
+        while self.world.clock.now() < deadline {
+            match self.world.timeout(limits::IMPORT_POLL, watch.receive()).await {
+                Some(response) => return Ok(response?),
+                None if self.has_ordered_progress => watch.request_progress(),
+                None => {}
+            }
+        }
+        bail!("the watch of the source does not advance")
+    }
+
+    async fn add(&mut self, event: Event, after: u64, changes: &mut Changes) -> anyhow::Result<()> {
+        let row = event.kv.context("an event of the source has no key")?;
+        let revision = Some(row.mod_revision.try_into()?);
+        if revision <= Some(after) || !self.scope.covers(&row.key) {
+            return Ok(());
+        }
+        let key = Key::from(&row.key[..]);
+        let old_lease = event.prev_kv.map_or(0, |old| old.lease);
+        let is_end_of_lease = event.kind == DELETE && old_lease != 0 && self.ttl(old_lease).await? == 0;
+        if !is_end_of_lease {
+            changes.written = Some(key.clone());
+        }
+        let update = (key, if event.kind == DELETE { None } else { Some(self.record(row).await?) });
+        match changes.transactions.last_mut().filter(|last| last.revision == revision) {
+            Some(last) => last.updates.push(update),
+            None => changes.transactions.push(Transaction { revision, updates: vec![update] }),
+        }
+        Ok(())
+    }
+
+    async fn record(&mut self, row: KeyValue) -> anyhow::Result<Record> {
+        let ttl = if row.lease == 0 { 0 } else { self.ttl(row.lease).await? };
+        let row = KeyRow {
+            value: row.value,
+            create_revision: row.create_revision.try_into()?,
+            mod_revision: row.mod_revision.try_into()?,
+            version: row.version.try_into()?,
+            lease: row.lease,
+        };
+        Ok(Record::Key { row, ttl })
+    }
+
+    async fn ttl(&mut self, id: i64) -> anyhow::Result<u64> {
+        if let Some(ttl) = self.ttls.get(&id) {
+            return Ok(*ttl);
+        }
+        let request = LeaseTimeToLiveRequest { id, keys: false };
+        let response: LeaseTimeToLiveResponse = self.client.call("Lease/LeaseTimeToLive", &request).await?;
+        Ok(*self.ttls.entry(id).or_insert(response.granted_ttl.try_into().unwrap_or_default()))
+    }
+}
+
+/// The first key and the end of a prefix, as the protocol writes them.
+fn range(prefix: &str) -> (Bytes, Bytes) {
+    let unbounded = Bytes::from_static(&[0]);
+    match KeyRange::prefix(prefix.as_bytes()).end {
+        End::Before(end) => (Bytes::copy_from_slice(prefix.as_bytes()), Bytes::copy_from_slice(end.as_bytes())),
+        End::Single | End::Open => (unbounded.clone(), unbounded),
+    }
+}
+
+/// These are the versions whose progress notifications Kubernetes trusts.
+fn orders_progress(version: &str) -> bool {
+    match Vec::from_iter(version.split(['.', '-']).map_while(|number| number.parse::<u32>().ok()))[..] {
+        [3, 4, patch] => patch >= 31,
+        [major, minor, patch] => (major, minor, patch) >= (3, 5, 13),
+        _ => false,
+    }
+}

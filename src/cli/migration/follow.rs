@@ -1,0 +1,86 @@
+//! `-follow`: keeps the copy current. After any failure it starts again from the cluster's record of the migration.
+
+use quorate_state::state::migration::Migration;
+use uuid::Uuid;
+
+use super::source::Source;
+use super::{Job, fatal, is_fatal};
+use crate::limits;
+
+/// Each attempt is another importer, so that a delayed batch of the one before cannot count.
+struct Attempts {
+    /// The first half of their ids.
+    process: u64,
+    count: u64,
+    /// Whether the migration has been this process's.
+    has_owned: bool,
+}
+
+impl Attempts {
+    fn owns(&self, migration: &Migration) -> bool {
+        migration.importer.as_u64_pair().0 == self.process
+    }
+}
+
+impl<S: Source> Job<'_, S> {
+    pub(super) async fn follow(&mut self) -> anyhow::Result<()> {
+        let mut attempts = Attempts { process: self.cx.world.entropy.u64(), count: 0, has_owned: false };
+        loop {
+            let failure = Box::pin(self.attempt(&mut attempts)).await.err();
+            match self.target.migration().await {
+                Ok(Some(migration)) if attempts.owns(&migration) => attempts.has_owned = true,
+                Ok(None) if attempts.has_owned => return Ok(writeln!(self.cx.out, "The import has ended")?),
+                // It was cancelled during the first copy, or has never begun.
+                Ok(None) => return failure.map_or(Ok(()), Err),
+                Ok(Some(migration)) if !attempts.has_owned && !migration.importer.is_nil() => {
+                    return failure.map_or(Ok(()), Err);
+                }
+                _ => {}
+            }
+            match failure {
+                Some(error) if is_fatal(&error) => return Err(error),
+                Some(error) => writeln!(self.cx.err, "Warning: {error:#}. Trying again")?,
+                None => {}
+            }
+            self.cx.world.sleep(limits::IMPORT_RETRY).await;
+        }
+    }
+
+    /// Follows until something fails, or the migration is no longer that of this attempt.
+    async fn attempt(&mut self, attempts: &mut Attempts) -> anyhow::Result<()> {
+        attempts.count += 1;
+        if attempts.count > 1 {
+            let source = self.endpoint.connect(&self.cx.world, true).await?;
+            std::mem::replace(&mut self.source, source).close().await;
+        }
+        let current = self.migration().await?;
+        match &current {
+            None if attempts.has_owned => return Ok(()),
+            Some(other) if attempts.has_owned && !attempts.owns(other) && !other.importer.is_nil() => {
+                return Err(fatal("another importer has taken over"));
+            }
+            _ => {}
+        }
+        let mut migration = self.start(current, Uuid::from_u64_pair(attempts.process, attempts.count)).await?;
+        attempts.has_owned = true;
+
+        let clock = self.cx.world.clock.clone();
+        let mut next_report = clock.now();
+        while self.target.migration().await?.is_some_and(|current| current.importer == migration.importer) {
+            let began = clock.now();
+            self.advance(&mut migration).await?;
+            if clock.now() >= next_report {
+                next_report = clock.now() + limits::IMPORT_REPORT;
+                self.report(migration.progress.position.unwrap_or_default()).await?;
+            }
+            clock.sleep_until(began + limits::IMPORT_POLL).await;
+        }
+        Ok(())
+    }
+
+    async fn report(&mut self, position: u64) -> anyhow::Result<()> {
+        let lag = self.source.head().await?.saturating_sub(position);
+        writeln!(self.cx.out, "Following at {0} {1}, lag {lag} {0}s", S::POSITION, S::show(position))?;
+        Ok(self.cx.out.flush()?)
+    }
+}

@@ -1,0 +1,146 @@
+//! Writes the copy: first the differences to a snapshot, and then the changes of the source.
+
+use std::collections::BTreeSet;
+
+use anyhow::Context as _;
+use quorate_state::limits::{MIGRATION_BATCH, MIGRATION_BATCH_BYTES};
+use quorate_state::state::migration::{Action, Migration, Progress, Record, Transaction};
+use uuid::Uuid;
+
+use super::check::Plan;
+use super::source::{Changes, Records, Source};
+use super::target::Target;
+use super::{Job, diff};
+use crate::cli::context::Context;
+use crate::limits;
+use crate::state::Key;
+
+impl<S: Source> Job<'_, S> {
+    /// Begins a migration, or takes over the current one. The copy is complete when this returns.
+    pub(super) async fn start(&mut self, current: Option<Migration>, importer: Uuid) -> anyhow::Result<Migration> {
+        if let Some(current) = current {
+            let mut migration = self.target.take_over(&current, importer).await?;
+            self.catch_up(&mut migration).await?;
+            return Ok(migration);
+        }
+        let plan = Box::pin(self.plan(None)).await?;
+        let scope = plan.scope.clone();
+        let source = self.source.identity();
+        let leases = BTreeSet::from_iter(plan.snapshot.records.values().filter_map(Record::lease));
+        let begin = Action::Begin {
+            source: source.clone(),
+            excluded: scope.excluded.clone(),
+            local: scope.local.clone(),
+            leases: leases.into_iter().take(limits::IMPORT_CHECKED_LEASES).collect(),
+        };
+        self.target.change(importer, begin).await?;
+        let mut migration = Migration { scope, source, importer, batches: 0, progress: Progress::default() };
+        self.load(&mut migration, plan).await?;
+        Ok(migration)
+    }
+
+    /// Copies all that the source has acknowledged before the call. Returns a name that a client has written, if any.
+    pub(super) async fn catch_up(&mut self, migration: &mut Migration) -> anyhow::Result<Option<Key>> {
+        let head = self.source.head().await?;
+        let mut written = self.advance(migration).await?;
+        while migration.progress.position < Some(head) {
+            written = self.advance(migration).await?.or(written);
+        }
+        Ok(written)
+    }
+
+    /// Copies the next changes, and returns as [`Job::catch_up`] does.
+    pub(super) async fn advance(&mut self, migration: &mut Migration) -> anyhow::Result<Option<Key>> {
+        let changes = match migration.progress.position {
+            Some(position) => Box::pin(self.source.poll(position)).await?,
+            None => None,
+        };
+        let Some(Changes { position, transactions, written }) = changes else {
+            let plan = Box::pin(self.plan(Some(migration.scope.clone()))).await?;
+            return self.load(migration, plan).await;
+        };
+        migration.progress.writes += u64::from(written.is_some());
+        if migration.progress.position != Some(position) || !transactions.is_empty() {
+            self.upload(migration, transactions, position).await?;
+        }
+        Ok(written)
+    }
+
+    async fn load(&mut self, migration: &mut Migration, plan: Plan) -> anyhow::Result<Option<Key>> {
+        let repair = diff::repair(&plan.scope, &plan.snapshot.records, &plan.copy);
+        let written = repair.updates.last().map(|(name, _)| name.clone());
+        migration.progress = Progress { position: None, writes: migration.progress.writes + 1, ephemerals: 0 };
+        self.upload(migration, vec![repair], plan.snapshot.position)
+            .await
+            .context("the copy is not complete. Run the import again to resume it, or delete the copy with -cancel")?;
+        Ok(written)
+    }
+
+    async fn upload(&mut self, migration: &mut Migration, all: Vec<Transaction>, position: u64) -> anyhow::Result<()> {
+        let mut batches = batches(all).into_iter().peekable();
+        let bar = self.progress_bar();
+        migration.progress.ephemerals = self.source.ephemerals();
+        while let Some(batch) = batches.next() {
+            let Some(next) = batches.peek() else {
+                migration.progress.position = Some(position);
+                return apply(self.target, migration, batch).await;
+            };
+            // All revisions before the next batch are complete.
+            let complete = next.first().and_then(|transaction| transaction.revision?.checked_sub(1));
+            migration.progress.position = complete.or(migration.progress.position);
+            apply(self.target, migration, batch).await?;
+            self.source.head().await?;
+            bar.inc(1);
+            bar.set_length(bar.position() + batches.len() as u64);
+        }
+        Ok(())
+    }
+}
+
+/// `-cancel`. It works without the source.
+pub async fn cancel(cx: &mut Context, target: &Target) -> anyhow::Result<()> {
+    let current = target.migration().await?.context("no import of this prefix or path is under way")?;
+    let mut migration = target.take_over(&current, cx.world.entropy.uuid()).await?;
+    let copy = target.records(&migration.scope, async || Ok(())).await?;
+    migration.progress.position = None;
+    for batch in batches(vec![diff::repair(&migration.scope, &Records::new(), &copy)]) {
+        apply(target, &mut migration, batch).await?;
+    }
+    target.change(migration.importer, Action::Cancel).await?;
+    Ok(writeln!(cx.out, "The import is cancelled, and its copy is deleted")?)
+}
+
+async fn apply(target: &Target, migration: &mut Migration, transactions: Vec<Transaction>) -> anyhow::Result<()> {
+    let action = Action::Apply { batch: migration.batches, transactions, progress: migration.progress };
+    target.change(migration.importer, action).await?;
+    migration.batches += 1;
+    Ok(())
+}
+
+/// At least one batch. A transaction is split only if it does not fit into a batch of its own.
+fn batches(transactions: Vec<Transaction>) -> Vec<Vec<Transaction>> {
+    // With this least weight, the bound on bytes also bounds the number of updates.
+    let weight = |(name, record): &(Key, Option<Record>)| {
+        (name.as_bytes().len() + record.as_ref().map_or(0, Record::bytes)).max(MIGRATION_BATCH_BYTES / MIGRATION_BATCH)
+    };
+    let parts = transactions.into_iter().flat_map(|Transaction { revision, updates }| {
+        pack(updates, weight).into_iter().map(move |updates| Transaction { revision, updates })
+    });
+    pack(parts, |part| part.updates.iter().map(weight).sum())
+}
+
+fn pack<T>(items: impl IntoIterator<Item = T>, weight: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
+    let mut packed = Vec::new();
+    let mut last = Vec::new();
+    let mut total = 0;
+    for item in items {
+        total += weight(&item);
+        if total > MIGRATION_BATCH_BYTES && !last.is_empty() {
+            packed.push(std::mem::take(&mut last));
+            total = weight(&item);
+        }
+        last.push(item);
+    }
+    packed.push(last);
+    packed
+}

@@ -1,0 +1,160 @@
+//! The import from a running etcd or ZooKeeper. It writes to its source only for `-copy-back`.
+//!
+//! The commands share nothing but the cluster's record of the migration, so each can run on another host, and can be killed
+//! at any moment. Start at [`run`], then read `source.rs` and `importer.rs`.
+
+mod check;
+mod cutover;
+mod diff;
+mod etcd;
+mod follow;
+mod importer;
+mod source;
+mod target;
+mod verify;
+mod zookeeper;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::ensure;
+use clap::Args;
+use indicatif::ProgressBar;
+use quorate_state::state::migration::{Migration, Protocol, Scope};
+
+pub use self::etcd::EtcdSource;
+pub use self::source::{Endpoint, Login, tls};
+use self::source::{Records, Snapshot, Source};
+use self::target::Target;
+pub use self::zookeeper::ZooKeeperSource;
+use super::context::Context;
+use super::http_flags::HttpFlags;
+use crate::api::duration::GoDuration;
+use crate::error::Error;
+use crate::state::zookeeper::path;
+
+#[derive(Args)]
+pub struct Flags {
+    /// Only checks sizes, the quota, conflicts and access
+    #[arg(long, group = "mode")]
+    check: bool,
+    /// Copies, and then follows the source until the cutover. Meanwhile the copy is read-only
+    #[arg(long, group = "mode")]
+    follow: bool,
+    /// Makes the copy of a running -follow writable, unless the source still changes
+    #[arg(long, group = "mode")]
+    cutover: bool,
+    /// Names each difference between both sides, and fails if there is one. With -cutover, that stops the cutover
+    #[arg(long, conflicts_with_all = ["check", "follow", "cancel", "copy_back"])]
+    verify: bool,
+    /// Deletes a copy that has had no cutover
+    #[arg(long, group = "mode")]
+    cancel: bool,
+    /// Shows how the source would get this cluster's data, for the way back after a cutover
+    #[arg(long, group = "mode")]
+    copy_back: bool,
+    /// Lets -copy-back overwrite and delete data of the source
+    #[arg(long, requires = "copy_back")]
+    overwrite_source: bool,
+    /// Leaves out a prefix or a subtree, such as that of a program that has moved. Can be repeated
+    #[arg(long, value_name = "PREFIX")]
+    exclude: Vec<String>,
+    /// Copies a secured source even if anybody can read the copy
+    #[arg(long)]
+    allow_open: bool,
+    /// How long the source must not change before the copy becomes writable
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = duration)]
+    quiet_period: Duration,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+impl Flags {
+    pub fn scope(&self, protocol: Protocol, root: &str) -> anyhow::Result<Scope> {
+        for name in self.exclude.iter().map(String::as_str).chain([root]) {
+            ensure!(
+                protocol == Protocol::Etcd || path::is_valid(name),
+                "{name:?} is no path of a node, such as /kafka"
+            );
+        }
+        for name in &self.exclude {
+            let is_inside = name != root && protocol.contains(root.as_bytes(), name.as_bytes());
+            ensure!(is_inside, "-exclude={name} is not below {root:?}: give the whole prefix or path");
+        }
+        let mut scope = Scope::new(protocol, root, &self.exclude);
+        scope.excluded.sort();
+        Ok(scope)
+    }
+}
+
+pub async fn run<S: Source>(cx: &mut Context, flags: &Flags, endpoint: &Endpoint) -> anyhow::Result<ExitCode> {
+    let target = &Target::new(flags.http.client(cx).await?, &endpoint.scope);
+    // A wrong address or token shows before the source is read.
+    target.status().await?;
+    if flags.cancel {
+        return Box::pin(importer::cancel(cx, target)).await.map(|()| ExitCode::SUCCESS);
+    }
+    let source: S = endpoint.connect(&cx.world, flags.follow).await?;
+    let mut job = Job { cx, flags, endpoint, source, target };
+    let outcome = match flags {
+        Flags { check: true, .. } => Box::pin(job.check_only()).await,
+        Flags { follow: true, .. } => Box::pin(job.follow()).await,
+        Flags { cutover: true, .. } => Box::pin(job.cut_over()).await,
+        Flags { verify: true, .. } => Box::pin(job.verify()).await,
+        Flags { copy_back: true, .. } => Box::pin(job.copy_back()).await,
+        _ => Box::pin(job.import_once()).await,
+    };
+    job.source.close().await;
+    outcome.map(|()| ExitCode::SUCCESS)
+}
+
+/// One run of a command, with its connections to both sides.
+struct Job<'a, S> {
+    cx: &'a mut Context,
+    flags: &'a Flags,
+    endpoint: &'a Endpoint,
+    source: S,
+    target: &'a Target,
+}
+
+impl<S: Source> Job<'_, S> {
+    /// The migration of this root, if there is one. It must be what the command line says.
+    async fn migration(&self) -> anyhow::Result<Option<Migration>> {
+        let Some(migration) = self.target.migration().await? else { return Ok(None) };
+        let Migration { source, scope: Scope { root, excluded, .. }, .. } = &migration;
+        if *source != self.source.identity() || *excluded != self.endpoint.scope.excluded {
+            return Err(fatal(format!(
+                "{root:?} is being imported from {source}, excluding {excluded:?}. Name the same source and \
+                 exclusions, or delete that copy with -cancel"
+            )));
+        }
+        Ok(Some(migration))
+    }
+
+    async fn read_source(&mut self) -> anyhow::Result<Snapshot> {
+        let bar = self.progress_bar();
+        self.source.snapshot(&bar).await
+    }
+
+    /// What the cluster has in a scope.
+    async fn read_copy(&mut self, scope: &Scope) -> anyhow::Result<Records> {
+        self.target.records(scope, async || self.source.head().await.map(drop)).await
+    }
+
+    fn progress_bar(&self) -> ProgressBar {
+        if self.cx.watched { ProgressBar::no_length() } else { ProgressBar::hidden() }
+    }
+}
+
+fn duration(text: &str) -> Result<Duration, &'static str> {
+    text.parse().ok().and_then(GoDuration::to_std).ok_or("give a duration such as 5s")
+}
+
+/// An error that no retry can cure. The cluster's refusals have the same type.
+fn fatal(why: impl Into<String>) -> anyhow::Error {
+    Error::Request(why.into()).into()
+}
+
+fn is_fatal(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(Error::Request(_) | Error::TooLarge(_)))
+}

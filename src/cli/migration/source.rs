@@ -1,0 +1,114 @@
+//! The store that is copied, as an importer sees it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::anyhow;
+use indicatif::ProgressBar;
+use quorate_state::state::migration::{Record, Scope, Transaction};
+
+use super::diff::Difference;
+use crate::cli::context::Context;
+use crate::client::address::Address;
+use crate::limits;
+use crate::state::Key;
+use crate::tls::{self, Certificates, Files, Trust};
+use crate::world::World;
+
+/// By name. So a node follows its parent.
+pub type Records = BTreeMap<Key, Record>;
+
+pub struct Endpoint {
+    pub addresses: Vec<Address>,
+    pub logins: Vec<Login>,
+    /// Whether the importer shows a password or a certificate.
+    pub is_secured: bool,
+    pub scope: Scope,
+}
+
+pub enum Login {
+    /// A user of etcd, or of ZooKeeper's SASL.
+    Password {
+        user: String,
+        password: String,
+    },
+    Digest(String),
+}
+
+/// All records of a scope. They can include changes after the position, which the next poll then repeats.
+pub struct Snapshot {
+    pub position: u64,
+    pub records: Records,
+    /// What the copy will lack.
+    pub warnings: Vec<String>,
+}
+
+/// What has changed up to a position.
+#[derive(Default)]
+pub struct Changes {
+    pub position: u64,
+    pub transactions: Vec<Transaction>,
+    /// One of the names that clients have written.
+    pub written: Option<Key>,
+}
+
+/// One connection. After an error it is of no further use.
+pub trait Source: Sized {
+    /// What its records are called.
+    const RECORDS: &str;
+    /// What its position is called.
+    const POSITION: &str;
+
+    fn show(position: u64) -> String;
+
+    /// `follows` says that it will be polled for long.
+    async fn connect(world: &World, address: &Address, endpoint: &Endpoint, follows: bool) -> anyhow::Result<Self>;
+
+    /// The same for all servers of its cluster.
+    fn identity(&self) -> String;
+
+    /// A position that includes all acknowledged writes. The call also keeps the login alive.
+    async fn head(&mut self) -> anyhow::Result<u64>;
+
+    async fn snapshot(&mut self, bar: &ProgressBar) -> anyhow::Result<Snapshot>;
+
+    /// The next changes after the position of the last snapshot or poll. `None` if it takes a snapshot to learn them.
+    async fn poll(&mut self, after: u64) -> anyhow::Result<Option<Changes>>;
+
+    /// The ephemeral nodes of the scope, as of the last snapshot or poll.
+    fn ephemerals(&self) -> u64 {
+        0
+    }
+
+    /// Gives a name the content that it has in the copy.
+    async fn write_back(&mut self, difference: &Difference<'_>) -> anyhow::Result<()>;
+
+    /// Follows the last [`Source::write_back`], for what depends on all of them.
+    async fn complete_write_back(&mut self, _differences: &[Difference<'_>]) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    async fn close(self) {}
+}
+
+impl Endpoint {
+    /// Connects to the first server that answers.
+    pub(super) async fn connect<S: Source>(&self, world: &World, follows: bool) -> anyhow::Result<S> {
+        let mut failures = Vec::new();
+        for address in &self.addresses {
+            match world.timeout(limits::IMPORT_CONNECT, Box::pin(S::connect(world, address, self, follows))).await {
+                Some(Ok(source)) => return Ok(source),
+                Some(Err(error)) => failures.push(format!("{error:#}")),
+                None => failures.push(format!("{address} does not answer")),
+            }
+        }
+        Err(anyhow!(failures.join("; ")))
+    }
+}
+
+/// The TLS settings for a source. Without authorities in the files, those of the machine count.
+pub async fn tls(cx: &Context, files: &Files) -> anyhow::Result<Arc<tls::Client>> {
+    let Certificates { authorities, credential } = files.read(&cx.world).await?;
+    let trust = authorities.map_or(Trust::Authorities, Trust::These);
+    Ok(Arc::new(tls::Client { trust, name: None, shows: credential }))
+}

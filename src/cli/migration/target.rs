@@ -1,0 +1,100 @@
+//! The cluster that gets the copy.
+
+use anyhow::{Context as _, ensure};
+use bytes::Bytes;
+use http::{Method, StatusCode};
+use quorate_state::state::migration::{Action, Change, Migration, Page, Protocol, Scope, Status};
+use uuid::Uuid;
+
+use super::fatal;
+use super::source::Records;
+use crate::client::http::{Http, Request};
+use crate::client::path::Path;
+use crate::codec;
+use crate::state::Key;
+
+pub struct Target {
+    http: Http,
+    protocol: Protocol,
+    root: String,
+}
+
+impl Target {
+    pub fn new(http: Http, scope: &Scope) -> Target {
+        Target { http, protocol: scope.protocol, root: scope.root.clone() }
+    }
+
+    pub async fn status(&self) -> anyhow::Result<Status> {
+        Ok(serde_json::from_slice(&self.send(Request::new(Method::GET, self.route().into())).await?)?)
+    }
+
+    pub async fn migration(&self) -> anyhow::Result<Option<Migration>> {
+        Ok(self.status().await?.imports.into_iter().find(|migration| migration.scope.root == self.root))
+    }
+
+    pub async fn change(&self, importer: Uuid, action: Action) -> anyhow::Result<()> {
+        let body = codec::seal(&Change { protocol: self.protocol, root: self.root.clone(), importer, action })?.into();
+        let reply = self.send(Request { body, ..Request::new(Method::PUT, self.route().into()) }).await?;
+        ensure!(serde_json::from_slice::<bool>(&reply)?, "the import has changed meanwhile: run the command again");
+        Ok(())
+    }
+
+    /// Fences the importer of a migration, and returns the migration as that importer has left it.
+    pub async fn take_over(&self, migration: &Migration, importer: Uuid) -> anyhow::Result<Migration> {
+        self.change(migration.importer, Action::TakeOver(importer)).await?;
+        self.migration().await?.filter(|it| it.importer == importer).context("another importer has taken over")
+    }
+
+    pub async fn records(
+        &self,
+        scope: &Scope,
+        mut after_page: impl AsyncFnMut() -> anyhow::Result<()>,
+    ) -> anyhow::Result<Records> {
+        let first = Path::new(format!("{}/records", self.route())).with("root", Some(&self.root));
+        let mut next = first.clone();
+        let mut records = Records::new();
+        loop {
+            let Page(page) = codec::open(&self.send(Request::new(Method::GET, next.into())).await?)?;
+            let Some((last, _)) = page.last() else { return Ok(records) };
+            next = first.clone().with_bytes("after", Some(last.as_bytes()));
+            records.extend(page.into_iter().filter(|(name, _)| scope.covers(name.as_bytes())));
+            after_page().await?;
+        }
+    }
+
+    /// Whether a client without a token could read a name. `is_protected` says that its access list forbids it.
+    pub async fn is_open(&self, datacenter: String, name: &Key, is_protected: bool) -> anyhow::Result<bool> {
+        let named = |route: &str, parameter| Path::new(route.into()).with_bytes(parameter, Some(name.as_bytes()));
+        let path = match self.protocol {
+            Protocol::Etcd => named("/v1/etcd/keys", "key"),
+            // It needs the same right as a backup, to which no access list applies.
+            Protocol::ZooKeeper if is_protected => Path::new(self.route().into()),
+            Protocol::ZooKeeper => named("/v1/zookeeper/nodes", "path"),
+        };
+        let anonymous = Http::new(self.http.world().clone(), self.http.address().clone(), None)?;
+        let reply = anonymous.in_datacenter(Some(datacenter)).send(Request::new(Method::GET, path.into())).await?;
+        match reply.status {
+            StatusCode::OK => Ok(true),
+            StatusCode::FORBIDDEN | StatusCode::UNAUTHORIZED => Ok(false),
+            _ => Err(reply.error(self.http.address()).into()),
+        }
+    }
+
+    fn route(&self) -> &'static str {
+        match self.protocol {
+            Protocol::Etcd => "/v1/etcd/imports",
+            Protocol::ZooKeeper => "/v1/zookeeper/imports",
+        }
+    }
+
+    async fn send(&self, request: Request) -> anyhow::Result<Bytes> {
+        let reply = self.http.send(request).await?;
+        match reply.status {
+            StatusCode::OK => Ok(reply.body),
+            StatusCode::NOT_FOUND => {
+                Err(fatal("the cluster is older than this program: upgrade it, or import with its own release"))
+            }
+            _ => Err(reply.error(self.http.address()).into()),
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! `-verify` and `-copy-back`, which both begin with a comparison of everything.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, ensure};
+use quorate_state::state::migration::{Record, Scope};
+
+use super::source::{Records, Source};
+use super::{Job, diff};
+use crate::state::Key;
+use crate::state::zookeeper::Kind;
+
+/// Numbers of differences.
+pub struct Comparison {
+    all: usize,
+    /// Without the names that the source has changed during the comparison.
+    pub lasting: usize,
+}
+
+impl<S: Source> Job<'_, S> {
+    pub(super) async fn verify(&mut self) -> anyhow::Result<()> {
+        let scope = self.migration().await?.map_or_else(|| self.endpoint.scope.clone(), |migration| migration.scope);
+        let Comparison { all, lasting } = self.compare(&scope).await?;
+        ensure!(all == 0, "{all} differences, of which {} come from changes during the comparison", all - lasting);
+        Ok(())
+    }
+
+    /// Prints each difference.
+    pub(super) async fn compare(&mut self, scope: &Scope) -> anyhow::Result<Comparison> {
+        let snapshot = self.read_source().await?;
+        if self.migration().await?.is_some()
+            && let Err(error) = self.wait_for_follower().await
+        {
+            writeln!(self.cx.err, "Warning: {error:#}")?;
+        }
+        let copy = self.read_lasting(scope).await?;
+        let differences = diff::compare(scope, &snapshot.records, &copy);
+        if differences.is_empty() {
+            writeln!(self.cx.out, "No difference in {} {}", copy.len(), S::RECORDS)?;
+            return Ok(Comparison { all: 0, lasting: 0 });
+        }
+        let changed = self.changed_since(snapshot.position).await?;
+        for difference in &differences {
+            let note = if changed.contains(difference.name) { " (changed during the comparison)" } else { "" };
+            writeln!(self.cx.out, "{difference}{note}")?;
+        }
+        self.cx.out.flush()?;
+        let lasting = differences.iter().filter(|difference| !changed.contains(difference.name)).count();
+        Ok(Comparison { all: differences.len(), lasting })
+    }
+
+    pub(super) async fn copy_back(&mut self) -> anyhow::Result<()> {
+        let scope = &self.endpoint.scope;
+        let imports = self.target.status().await?.imports;
+        let unfinished = imports.iter().find(|migration| migration.scope.overlaps(scope));
+        ensure!(unfinished.is_none(), "the import has had no cutover, so the source is current. End it with -cancel");
+        let source = self.read_source().await?.records;
+        let copy = self.read_lasting(scope).await?;
+        ensure!(
+            copy.keys().any(|name| !scope.shares(name.as_bytes())),
+            "this cluster has no {} under {:?}, so the source would lose all. Check the address of the cluster",
+            S::RECORDS,
+            scope.root
+        );
+        let differences = diff::compare(scope, &source, &copy);
+        differences.iter().try_for_each(|difference| writeln!(self.cx.out, "{difference}"))?;
+        self.cx.out.flush()?;
+        ensure!(
+            self.flags.overwrite_source,
+            "nothing was written. To give the source these data, add -overwrite-source"
+        );
+        ensure!(self.source.ephemerals() == 0, "the source has ephemeral nodes: stop their clients first");
+
+        let deletions = differences.iter().rev().filter(|difference| difference.copy.is_none());
+        for difference in deletions.chain(differences.iter().filter(|difference| difference.copy.is_some())) {
+            let written = self.source.write_back(difference).await;
+            written.with_context(|| format!("cannot copy {:?} back. The command can be repeated", difference.name))?;
+        }
+        self.source.complete_write_back(&differences).await?;
+        ensure!(
+            self.read_lasting(scope).await? == copy,
+            "this cluster has changed meanwhile. Stop the clients that write, and repeat the command"
+        );
+        Ok(writeln!(self.cx.out, "Copied {} {} back", differences.len(), S::RECORDS)?)
+    }
+
+    /// The copy without its ephemeral nodes.
+    async fn read_lasting(&mut self, scope: &Scope) -> anyhow::Result<Records> {
+        let mut copy = self.read_copy(scope).await?;
+        copy.retain(|_, record| !matches!(record, Record::Node(node) if matches!(node.kind, Kind::Ephemeral(_))));
+        Ok(copy)
+    }
+
+    async fn changed_since(&mut self, mut position: u64) -> anyhow::Result<BTreeSet<Key>> {
+        let head = self.source.head().await?;
+        let mut names = BTreeSet::new();
+        while position < head
+            && let Some(changes) = self.source.poll(position).await?
+        {
+            position = changes.position;
+            names.extend(changes.transactions.into_iter().flat_map(|it| it.updates).map(|(name, _)| name));
+        }
+        Ok(names)
+    }
+}

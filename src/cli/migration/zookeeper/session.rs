@@ -1,0 +1,130 @@
+//! A session at the source, with its login. It pipelines requests, and collects the paths of events.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, bail, ensure};
+use quorate_node::zookeeper::client::{Client, Reply, sasl_response};
+use quorate_node::zookeeper::wire::{EVENT, Hello, Writer, opcode};
+
+use crate::cli::migration::{Login, fatal};
+use crate::client::address::Address;
+use crate::limits;
+use crate::state::zookeeper::{Code, EventKind, Identity, path};
+use crate::world::World;
+
+pub const LOG_IN: &str = "Set ZOOKEEPER_DIGEST or ZOOKEEPER_SASL to the user:password of its owner or of the superuser";
+const PERSISTENT_RECURSIVE: i32 = 1;
+
+pub struct Session {
+    world: World,
+    client: Client,
+    xid: i32,
+    /// The nodes whose Stats have changed, by the events so far.
+    pub changed: BTreeSet<String>,
+}
+
+impl Session {
+    pub async fn open(world: &World, address: &Address, logins: &[Login]) -> anyhow::Result<Session> {
+        let hello = Hello { timeout: 30_000, password: vec![0; 16], has_read_only: true, ..Hello::default() };
+        let connecting = async { Client::connect(quorate_node::dial(world, address, None).await?, 0, &hello).await };
+        let (client, _) = connecting.await.with_context(|| {
+            format!(
+                "cannot connect to {address}: is it the client port of a ZooKeeper with a quorum, and TLS on at both \
+                 ends or none?"
+            )
+        })?;
+        let mut session = Session { world: world.clone(), client, xid: 0, changed: BTreeSet::new() };
+        for login in logins {
+            match login {
+                Login::Digest(digest) => {
+                    session.queue(opcode::AUTH, |out| out.int(0).bytes(Identity::DIGEST).bytes(digest));
+                    session.receive("ZOOKEEPER_DIGEST").await?;
+                }
+                Login::Password { user, password } => {
+                    session.log_in(user, password).await.context("the source refuses the login of ZOOKEEPER_SASL")?;
+                }
+            }
+        }
+        Ok(session)
+    }
+
+    async fn log_in(&mut self, user: &str, password: &str) -> anyhow::Result<()> {
+        let challenge = self.exchange_sasl(b"").await?;
+        let response = sasl_response(&challenge, user, password, self.world.entropy.uuid());
+        let (response, proof) = response.context("it does not offer DIGEST-MD5")?;
+        ensure!(
+            self.exchange_sasl(response.as_bytes()).await? == proof.as_bytes(),
+            "it does not know this user and password"
+        );
+        Ok(())
+    }
+
+    async fn exchange_sasl(&mut self, token: &[u8]) -> anyhow::Result<Vec<u8>> {
+        self.queue(opcode::SASL, |out| out.bytes(token));
+        let reply = self.next_reply().await?;
+        ensure!(reply.error == 0, "it answers error {}", reply.error);
+        Ok(reply.fields().buffer()?.unwrap_or_default().into())
+    }
+
+    /// Watches a subtree. `false` for a server before 3.6, which then closes the connection.
+    pub async fn watch(&mut self, root: &str) -> bool {
+        self.queue(opcode::ADD_WATCH, |out| out.bytes(root).int(PERSISTENT_RECURSIVE));
+        self.next_reply().await.is_ok_and(|reply| reply.error == 0)
+    }
+
+    /// The newest zxid of the ensemble. All events up to it precede the reply.
+    pub async fn sync(&mut self) -> anyhow::Result<u64> {
+        self.queue(opcode::SYNC, |out| out.bytes(path::ROOT));
+        Ok(self.expect(path::ROOT).await?.zxid)
+    }
+
+    pub fn queue(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) {
+        // Negative ones have special meanings.
+        self.xid = self.xid % i32::MAX + 1;
+        self.client.queue(self.xid, opcode, fields);
+    }
+
+    /// The next reply, which is about `path`. `None` if there is no such node.
+    pub async fn receive(&mut self, path: &str) -> anyhow::Result<Option<Reply>> {
+        let reply = self.next_reply().await?;
+        match reply.error {
+            0 => Ok(Some(reply)),
+            code if code == Code::NoNode as i32 => Ok(None),
+            code if code == Code::NoAuth as i32 => {
+                Err(fatal(format!("the source denies access to {path:?}. {LOG_IN}")))
+            }
+            code => bail!("the source answers error {code} for {path:?}"),
+        }
+    }
+
+    /// [`Session::receive`] for a node that must exist.
+    pub async fn expect(&mut self, path: &str) -> anyhow::Result<Reply> {
+        self.receive(path).await?.with_context(|| format!("the source lacks {path:?} or its parent"))
+    }
+
+    pub async fn close(mut self) {
+        self.queue(opcode::CLOSE_SESSION, |out| out);
+        // Otherwise the session expires.
+        let _ = self.world.clone().timeout(limits::IMPORT_RETRY, self.next_reply()).await;
+    }
+
+    async fn next_reply(&mut self) -> anyhow::Result<Reply> {
+        loop {
+            let exchange = async {
+                self.client.flush().await?;
+                self.client.receive().await
+            };
+            let reply = self.world.timeout(limits::IMPORT_TIMEOUT, exchange).await;
+            let reply =
+                reply.context("the source does not answer")?.context("the connection to the source has failed")?;
+            if reply.xid != EVENT {
+                return Ok(reply);
+            }
+            let mut fields = reply.fields();
+            let kind = fields.int()?;
+            let path = fields.int().and_then(|_state| fields.text())?;
+            self.changed.extend(path::parent(&path).filter(|_| kind != EventKind::Changed as i32).map(str::to_owned));
+            self.changed.insert(path);
+        }
+    }
+}
