@@ -41,6 +41,7 @@ mod suggestions;
 mod targets;
 mod telemetry;
 mod upgrade;
+mod validation;
 mod watch;
 mod watches;
 mod zookeeper;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use clap::Args;
-use quorate_api::text;
+use quorate_cluster::validation::decode_text;
 use similar::{ChangeTag, TextDiff};
 
 use super::printable;
@@ -120,7 +120,12 @@ impl<'a> Changes<'a> {
             if secret && !detail.show_secrets {
                 writeln!(out, "  (secret; -show-secrets prints it)")?;
             } else {
-                lines(&mut out, old.map_or(&[], |value| &value.bytes), new.map_or(&[], |value| &value.bytes))?;
+                lines(
+                    &mut out,
+                    old.map_or(&[], |value| &value.bytes),
+                    new.map_or(&[], |value| &value.bytes),
+                    secrets.encoding(key),
+                )?;
             }
         }
         match self.is_empty() {
@@ -131,28 +136,20 @@ impl<'a> Changes<'a> {
     }
 }
 
-/// The text of a value, and the name of its encoding. The code page of other bytes is not known, so they are escaped.
-fn decoded(bytes: &[u8]) -> Option<(String, &'static str)> {
-    let escaped = || {
-        let chunks = bytes.utf8_chunks().map(|chunk| format!("{}{}", chunk.valid(), chunk.invalid().escape_ascii()));
-        (String::from_iter(chunks), "a code page")
-    };
-    let encoding = match bytes {
-        [0xff, 0xfe, ..] => "UTF-16LE",
-        [0xfe, 0xff, ..] => "UTF-16BE",
-        [0xef, 0xbb, 0xbf, ..] => "UTF-8 with a byte order mark",
-        _ => "UTF-8",
-    };
-    Some(text::decode(bytes).map_or_else(|_| escaped(), |text| (text, encoding)))
-        .filter(|(text, _)| !text.contains('\0'))
+/// The text of a value, and the name of its encoding.
+fn decoded(bytes: &[u8], encoding: &str) -> Option<(String, &'static str)> {
+    let (text, name) = decode_text(bytes, encoding)?;
+    Some((text.into(), if bytes.starts_with("\u{feff}".as_bytes()) { "UTF-8 with a byte order mark" } else { name }))
 }
 
-fn lines(out: &mut dyn Write, old: &[u8], new: &[u8]) -> io::Result<()> {
-    let (Some((before, was)), Some((after, is))) = (decoded(old), decoded(new)) else {
+fn lines(out: &mut dyn Write, old: &[u8], new: &[u8], encoding: &str) -> io::Result<()> {
+    let (Some((before, was)), Some((after, is))) = (decoded(old, encoding), decoded(new, encoding)) else {
         return writeln!(out, "  (not text: {} -> {} bytes)", old.len(), new.len());
     };
     if was != is && !old.is_empty() && !new.is_empty() {
         writeln!(out, "  encoding: {was} -> {is}")?;
+    } else if before == after && old != new {
+        writeln!(out, "  (the same text in other bytes)")?;
     }
     // A carriage return is shown only if some line lacks it.
     let is_crlf = |text: &str| text.matches('\n').count() == text.matches("\r\n").count();
@@ -177,7 +174,7 @@ fn lines(out: &mut dyn Write, old: &[u8], new: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// Knows which keys are secret, also those that do not exist yet.
+/// Knows which keys are secret and how they are encoded, also those that do not exist yet.
 pub struct Secrets(Vec<ExtendedRule>);
 
 impl Secrets {
@@ -186,6 +183,12 @@ impl Secrets {
         // The list can lack the rule of a folder above, which the token may not read.
         rules.extend(content.rule.clone().map(ExtendedRule::from));
         Ok(Secrets(rules))
+    }
+
+    /// The encoding that a rule names for a key, or nothing.
+    fn encoding(&self, key: &str) -> &str {
+        let files = applying(&self.0, key).into_iter().filter_map(|rule| rule.file(key));
+        files.map(|file| file.encoding.as_str()).find(|encoding| !encoding.is_empty()).unwrap_or_default()
     }
 
     fn covers(&self, key: &str) -> bool {

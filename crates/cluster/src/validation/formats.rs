@@ -10,6 +10,7 @@ use toml::de::{DeTable, DeValue};
 use toml_parser::parser::{Event, EventKind, RecursionGuard};
 
 use super::cost::{Budget, count};
+use super::scalar::Conversion;
 use super::schema::Schema;
 use super::tree::{FIELD_BYTES, ITEM_BYTES, Node, check_bounds};
 use super::{Invalid, yaml};
@@ -49,6 +50,16 @@ pub fn json(text: &str, schema: Option<&Schema>, budget: &mut Budget) -> Result<
         Some(yaml::documents(&text, budget).ok()?.first()?.line_of(path))
     };
     schema.map_or(Ok(()), |schema| schema.check(&value, budget, |path, budget| line_of(path, budget).unwrap_or(1)))
+}
+
+/// JSON with `//`, `/* */` and trailing commas.
+pub fn jsonc(text: &str, schema: Option<&Schema>, budget: &mut Budget) -> Result<(), Invalid> {
+    // The library would also blank what follows a `#`, which no program of these files does.
+    let masked = text.replace('#', "?");
+    let stripped = quorate_api::text::strict_json(&masked);
+    let restore = |(new, old): (u8, u8)| if new == b'?' || old == b'\n' { old } else { new };
+    let restored = Vec::from_iter(stripped.bytes().zip(text.bytes()).map(restore));
+    json(&String::from_utf8_lossy(&restored), schema, budget)
 }
 
 /// Each dot in a key makes a table, so two bytes can take more than a kilobyte. The events tell these dots from others.
@@ -126,7 +137,7 @@ pub fn properties(text: &str, budget: &mut Budget) -> Result<Node, Invalid> {
         let line = line.map_err(|error| Invalid::new(error.line_number().unwrap_or(1), cause))?;
         if let LineContent::KVPair(name, value) = line.content() {
             budget.allocate(FIELD_BYTES)?;
-            fields.insert(name.as_str().into(), Node::scalar(line.line_number(), value.as_str()));
+            fields.insert(name.as_str().into(), Node::convertible(line.line_number(), value, Conversion::Field));
         }
     }
     Node::map(1, fields)
@@ -217,7 +228,7 @@ fn table(text: &str, delimiter: Option<u8>, wants_rows: bool) -> Result<Node, In
         }
         if wants_rows {
             let filled = names.iter().zip(&record).filter(|(name, field)| !name.is_empty() || !field.is_empty());
-            let fields = filled.map(|(name, field)| (name.clone(), Node::scalar(line, field)));
+            let fields = filled.map(|(name, field)| (name.clone(), Node::convertible(line, field, Conversion::Field)));
             rows.push(Node::map(line, fields.collect())?);
         }
     }

@@ -5,6 +5,7 @@ use quorate_api::{filter, pattern};
 use quorate_testkit::memory::{Bound, CountingAllocator, Measurement};
 use serde_json::{Value, json};
 
+use super::tests::check_value;
 use super::*;
 use crate::acl;
 use crate::limits::{MAX_POLICY, MIB, VALIDATION_MEMORY};
@@ -41,11 +42,14 @@ fn a_value_takes_no_more_than_it_is_charged() {
     let tokens = ["a=[«1,»]", "a=[«[[[1]]],»]", "«\n»", "«=»", "«.»", "a={«,»}", "«[\n»"];
     let csv = ["a\n«1\n»", "a,b,c,d\n«1,,,\n»", "«§,»\n1", "«,»a\n"];
     for (format, templates) in [
-        (Format::Json, json.to_vec()),
-        (Format::Yaml, [&flow[..], &invalid, &block].concat()),
-        (Format::Toml, [&tables[..], &tokens].concat()),
-        (Format::Properties, vec!["«§\n»", "a=«\\\n»", "a=«bbbb»"]),
-        (Format::Csv, csv.to_vec()),
+        (Syntax::Json, json.to_vec()),
+        (Syntax::Yaml, [&flow[..], &invalid, &block].concat()),
+        (Syntax::Yaml11, [&flow[..], &invalid, &block, &["«%TAG !§! a\n»---", "[«!,»]"]].concat()),
+        (Syntax::Jsonc, vec!["[«1,/**/»]"]),
+        (Syntax::Xml, vec!["«<a>»", "<a« a§=''»/>", "<!DOCTYPE a [«<!ENTITY a§ ''>»]><a/>"]),
+        (Syntax::Toml, [&tables[..], &tokens].concat()),
+        (Syntax::Properties, vec!["«§\n»", "a=«\\\n»", "a=«bbbb»"]),
+        (Syntax::Csv, csv.to_vec()),
     ] {
         for template in templates {
             let run = |times| {
@@ -69,7 +73,7 @@ fn a_value_takes_no_more_than_it_is_charged() {
 fn long_dotted_keys_are_refused_before_their_tables_are_built() {
     let text = repeated(&format!("«§{}=1\n»", ".a".repeat(78)), 3_200);
     let measurement = Measurement::start();
-    let refusal = check_value(Format::Toml, None, text.as_bytes(), &mut Budget::full()).unwrap_err();
+    let refusal = check_value(Syntax::Toml, None, text.as_bytes(), &mut Budget::full()).unwrap_err();
     assert!(refusal.cause.contains("MiB of memory") && measurement.peak() < 32 * MIB, "{refusal:?}");
 }
 
@@ -77,10 +81,10 @@ fn long_dotted_keys_are_refused_before_their_tables_are_built() {
 fn ordinary_values_of_the_largest_size_fit() {
     let schema = Schema::compile("{}").unwrap();
     for (format, template) in [
-        (Format::Json, r#"[«{"id":§,"tags":["a","b"]},»1]"#),
-        (Format::Yaml, "«- id: §\n  tags: [web, eu-1]\n»"),
-        (Format::Toml, "«[hosts.web§]\naddress = \"10.0.0.1\"\nweight = 0.5\n»"),
-        (Format::Csv, "id,name,port\n«§,web,80\n»"),
+        (Syntax::Json, r#"[«{"id":§,"tags":["a","b"]},»1]"#),
+        (Syntax::Yaml, "«- id: §\n  tags: [web, eu-1]\n»"),
+        (Syntax::Toml, "«[hosts.web§]\naddress = \"10.0.0.1\"\nweight = 0.5\n»"),
+        (Syntax::Csv, "id,name,port\n«§,web,80\n»"),
     ] {
         // A part of the value is enough, because the charge is linear.
         let text = repeated(template, 2_000);
@@ -97,7 +101,7 @@ fn many_short_lists_of_yaml_are_not_charged_as_a_long_one() {
         let text = repeated(template, 34_000);
         let mut budget = Budget::full();
         let measurement = Measurement::start();
-        assert_eq!(check_value(Format::Yaml, None, text.as_bytes(), &mut budget).is_ok(), fits, "{template:?}");
+        assert_eq!(check_value(Syntax::Yaml, None, text.as_bytes(), &mut budget).is_ok(), fits, "{template:?}");
         assert!(measurement.peak() <= budget.allocated(), "{template:?}");
     }
 }
@@ -108,8 +112,8 @@ fn aliases_are_never_expanded() {
     let text = format!("a0: &a0 {{a: 1}}\n{}", String::from_iter((0..8).map(level)));
     let schema = Schema::compile(r##"{"items": {"$ref": "#"}, "additionalProperties": {"$ref": "#"}}"##).unwrap();
     let _bound = Bound::LINEAR.enforce(text.len());
-    check_value(Format::Yaml, Some(&schema), text.as_bytes(), &mut Budget::full()).unwrap();
-    check_value(Format::Yaml, None, format!("{text}*a8 : 1").as_bytes(), &mut Budget::full()).unwrap_err();
+    check_value(Syntax::Yaml, Some(&schema), text.as_bytes(), &mut Budget::full()).unwrap();
+    check_value(Syntax::Yaml, None, format!("{text}*a8 : 1").as_bytes(), &mut Budget::full()).unwrap_err();
 }
 
 #[test]

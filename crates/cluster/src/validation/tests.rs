@@ -5,7 +5,16 @@ use serde_json::{Value, json};
 
 use super::*;
 
-fn verdict(format: Format, schema: &str, value: impl AsRef<[u8]>) -> String {
+pub(super) fn check_value(
+    syntax: Syntax,
+    schema: Option<&Schema>,
+    value: &[u8],
+    budget: &mut Budget,
+) -> Result<(), Invalid> {
+    check_text(syntax, schema, &encoding::decode(value, Some(syntax), None)?, budget)
+}
+
+fn verdict(format: Syntax, schema: &str, value: impl AsRef<[u8]>) -> String {
     let schema = (!schema.is_empty()).then(|| Schema::compile(schema).unwrap());
     let checked = check_value(format, schema.as_ref(), value.as_ref(), &mut Budget::full());
     checked.map_or_else(|Invalid { line, cause }| format!("{line}: {cause}"), |()| "valid".into())
@@ -22,33 +31,33 @@ fn savings(text: &str) -> [Vec<u8>; 5] {
 #[test]
 fn a_mistake_has_its_line_however_the_file_is_saved() {
     for (format, text, expected) in [
-        (Format::Json, "{\n\t\"a\": \"ü\"\n}\n", "valid"),
-        (Format::Json, "{\n\"a\": 1,\n}", "3: trailing comma in column 1"),
-        (Format::Yaml, "a: &x {b: 1}\nc:\n  <<: *x\n  d: !Ref e\n---\n- 1\n", "valid"),
-        (Format::Yaml, "a: 1\nb: 2\na: 3\n", "3: this name is already in line 1"),
-        (Format::Yaml, "a: 1\nb: c: d\n", "2: mapping values are not allowed in this context"),
-        (Format::Toml, "a = 1\n[b]\nc = 1979-05-27\n", "valid"),
-        (Format::Toml, "a = 1\n\na = 2\n", "3: duplicate key"),
-        (Format::Properties, "# C:\\users\na = \\ud83d\\ude00 \\\n  b\nc: C:\\\\users\n", "valid"),
+        (Syntax::Json, "{\n\t\"a\": \"ü\"\n}\n", "valid"),
+        (Syntax::Json, "{\n\"a\": 1,\n}", "3: trailing comma in column 1"),
+        (Syntax::Yaml, "a: &x {b: 1}\nc:\n  <<: *x\n  d: !Ref e\n---\n- 1\n", "valid"),
+        (Syntax::Yaml, "a: 1\nb: 2\na: 3\n", "3: this name is already in line 1"),
+        (Syntax::Yaml, "a: 1\nb: c: d\n", "2: mapping values are not allowed in this context"),
+        (Syntax::Toml, "a = 1\n[b]\nc = 1979-05-27\n", "valid"),
+        (Syntax::Toml, "a = 1\n\na = 2\n", "3: duplicate key"),
+        (Syntax::Properties, "# C:\\users\na = \\ud83d\\ude00 \\\n  b\nc: C:\\\\users\n", "valid"),
         (
-            Format::Properties,
+            Syntax::Properties,
             "a = 1\nb = C:\\users\n",
             "2: \\u needs four hexadecimal digits; write a backslash as \\\\",
         ),
-        (Format::Csv, "name;price, net\n\"a\nb\";1,5\nc;2\n;\n", "valid"),
-        (Format::Csv, "sep=;\na;b\n1;2\n", "valid"),
-        (Format::Csv, "a\tb\n1\t2\t\n", "valid"),
-        (Format::Csv, "a,b\n1,2\n\n3\n", "4: the row has 1 fields, and the first has 2"),
-        (Format::Csv, "a,b\n1,\"2\n3,4\n", "2: a quote is not closed"),
+        (Syntax::Csv, "name;price, net\n\"a\nb\";1,5\nc;2\n;\n", "valid"),
+        (Syntax::Csv, "sep=;\na;b\n1;2\n", "valid"),
+        (Syntax::Csv, "a\tb\n1\t2\t\n", "valid"),
+        (Syntax::Csv, "a,b\n1,2\n\n3\n", "4: the row has 1 fields, and the first has 2"),
+        (Syntax::Csv, "a,b\n1,\"2\n3,4\n", "2: a quote is not closed"),
     ] {
         for value in savings(text) {
             assert_eq!(verdict(format, "", &value), expected, "{}", value.escape_ascii());
         }
     }
-    assert_eq!(verdict(Format::Csv, "", b"a;b\nK\xf6ln;1\n"), "valid");
-    assert!(verdict(Format::Json, "", b"[\n\"K\xf6ln\"]").starts_with("2: the text is neither"));
-    assert!(verdict(Format::Csv, "", b"PK\x03\x04\x14\0\xb5").ends_with("a workbook as CSV"));
-    assert!(verdict(Format::Properties, "", "# a comment\rb = C:\\users\r").starts_with("2: "));
+    assert_eq!(verdict(Syntax::Csv, "", b"a;b\nK\xf6ln;1\n"), "valid");
+    assert!(verdict(Syntax::Json, "", b"[\n\"K\xf6ln\"]").starts_with("2: the text is not UTF-8"));
+    assert!(verdict(Syntax::Csv, "", b"PK\x03\x04\x14\0\xb5").ends_with("a workbook as CSV"));
+    assert!(verdict(Syntax::Properties, "", "# a comment\rb = C:\\users\r").starts_with("2: "));
 }
 
 #[test]
@@ -58,22 +67,22 @@ fn a_schema_checks_every_format_and_quotes_no_value() {
     let prices = r#"{"items": {"anyOf": [{"type": "string"}, {"multipleOf": 0.01}]}}"#;
     let cents = r#"{"items": {"multipleOf": 0.01}}"#;
     for (format, schema, text, expected) in [
-        (Format::Json, prices, "[19.99, 0.07, 1.1, 4]", "valid"),
-        (Format::Json, cents, "[19.99,\n19.995]", "2: /1: must be a multiple of 0.01"),
+        (Syntax::Json, prices, "[19.99, 0.07, 1.1, 4]", "valid"),
+        (Syntax::Json, cents, "[19.99,\n19.995]", "2: /1: must be a multiple of 0.01"),
         (
-            Format::Json,
+            Syntax::Json,
             port,
             "{\"a\":\t\"\\ud83d\\ude00\",\n\"key\": \"\"}",
             "2: /key: does not match the pattern \"^k\"",
         ),
-        (Format::Properties, port, "key=secret\\", "1: /key: does not match the pattern \"^k\""),
-        (Format::Csv, r#"{"items": {"maxProperties": 2}}"#, "a;b;;\n1;2;;\n", "valid"),
-        (Format::Json, port, "{\n\"db\": {\n\"port\": 70000}}", "3: /db/port: must be at most 65535"),
-        (Format::Yaml, port, "x: &x\n  port: 70000\ndb:\n  <<: *x\n", "2: /db/port: must be at most 65535"),
-        (Format::Yaml, port, "db:\n  port: \"70000\"\n", "valid"),
-        (Format::Toml, port, "[db]\n\nport = 70_000\n", "3: /db/port: must be at most 65535"),
-        (Format::Properties, port, "a=1\nkey=secret\n", "2: /key: does not match the pattern \"^k\""),
-        (Format::Csv, rows, "key;b\nk;1\nsecret;2\n", "3: /1/key: does not match the pattern \"^k\""),
+        (Syntax::Properties, port, "key=secret\\", "1: /key: does not match the pattern \"^k\""),
+        (Syntax::Csv, r#"{"items": {"maxProperties": 2}}"#, "a;b;;\n1;2;;\n", "valid"),
+        (Syntax::Json, port, "{\n\"db\": {\n\"port\": 70000}}", "3: /db/port: must be at most 65535"),
+        (Syntax::Yaml, port, "x: &x\n  port: 70000\ndb:\n  <<: *x\n", "2: /db/port: must be at most 65535"),
+        (Syntax::Yaml, port, "db:\n  port: \"70000\"\n", "valid"),
+        (Syntax::Toml, port, "[db]\n\nport = 70_000\n", "3: /db/port: must be at most 65535"),
+        (Syntax::Properties, port, "a=1\nkey=secret\n", "2: /key: does not match the pattern \"^k\""),
+        (Syntax::Csv, rows, "key;b\nk;1\nsecret;2\n", "3: /1/key: does not match the pattern \"^k\""),
     ] {
         assert_eq!(verdict(format, schema, text), expected, "{text}");
     }
@@ -93,19 +102,19 @@ fn a_schema_reads_no_file() {
 fn small_texts_cannot_take_much_memory_or_stack() {
     let level = |n: usize| format!("a{}: &a{} [*a{n}, *a{n}, *a{n}, *a{n}]\n", n + 1, n + 1);
     let laughs = format!("a0: &a0 x\n{}", String::from_iter((0..40).map(level)));
-    assert!(verdict(Format::Yaml, "", laughs).contains("expands to more than"));
+    assert!(verdict(Syntax::Yaml, "", laughs).contains("expands to more than"));
     let keys = |levels| format!("- {}a{}\n", "{".repeat(levels), "}".repeat(levels));
-    assert_eq!(verdict(Format::Yaml, "", keys(2)), "valid");
-    assert!(verdict(Format::Yaml, "", keys(20)).contains("as a key has at most"));
+    assert_eq!(verdict(Syntax::Yaml, "", keys(2)), "valid");
+    assert!(verdict(Syntax::Yaml, "", keys(20)).contains("as a key has at most"));
     let errors = json!({"x".repeat(250_000): vec![1; 100_000]}).to_string();
-    let explained = verdict(Format::Json, r#"{"additionalProperties": {"items": {"type": "string"}}}"#, errors);
+    let explained = verdict(Syntax::Json, r#"{"additionalProperties": {"items": {"type": "string"}}}"#, errors);
     assert!(explained.starts_with("1: /xxx"), "{explained:.100}");
     let recursive = r##"{"items": {"$ref": "#"}}"##;
     for (format, text) in [
-        (Format::Json, "[".repeat(50_000) + &"]".repeat(50_000)),
-        (Format::Yaml, "- ".repeat(50_000)),
-        (Format::Toml, format!("a = {}", "[".repeat(50_000))),
-        (Format::Toml, format!("{}a = 1", "a.".repeat(50_000))),
+        (Syntax::Json, "[".repeat(50_000) + &"]".repeat(50_000)),
+        (Syntax::Yaml, "- ".repeat(50_000)),
+        (Syntax::Toml, format!("a = {}", "[".repeat(50_000))),
+        (Syntax::Toml, format!("{}a = 1", "a.".repeat(50_000))),
     ] {
         assert_ne!(verdict(format, recursive, text), "valid", "{format:?}");
     }
@@ -147,11 +156,11 @@ fn a_value_that_makes_its_schema_multiply_is_refused() {
         json!({"allOf": twice(json!({"$ref": "#"}))}),
         json!({"$id": "outer", "$dynamicAnchor": "a", "allOf": [inner, {"$ref": "inner"}]}),
     ] {
-        assert_eq!(verdict(Format::Json, &schema.to_string(), nested(5)), "valid");
-        assert!(verdict(Format::Json, &schema.to_string(), nested(60)).contains("too long"), "{schema}");
+        assert_eq!(verdict(Syntax::Json, &schema.to_string(), nested(5)), "valid");
+        assert!(verdict(Syntax::Json, &schema.to_string(), nested(60)).contains("too long"), "{schema}");
     }
     let regex = r#"{"$schema": "http://json-schema.org/draft-07/schema#", "format": "regex"}"#;
-    assert!(verdict(Format::Json, regex, json!("\\d".repeat(100_000)).to_string()).contains("too long"));
+    assert!(verdict(Syntax::Json, regex, json!("\\d".repeat(100_000)).to_string()).contains("too long"));
 }
 
 #[test]
@@ -162,10 +171,10 @@ fn a_large_value_and_a_deep_tree_of_many_kinds_are_within_the_bounds() {
     };
     let kinds = json!({"allOf": Vec::from_iter((0..30).map(kind))});
     let tree = (0..12).fold(json!({"kind": "0"}), |child, _| json!({"kind": "7", "children": [child]}));
-    assert_eq!(verdict(Format::Json, &kinds.to_string(), tree.to_string()), "valid");
+    assert_eq!(verdict(Syntax::Json, &kinds.to_string(), tree.to_string()), "valid");
     let rows = json!({"items": {"additionalProperties": {"anyOf": [{"type": "string"}, {"type": "null"}]}}});
     let table = "a,b,c,d\n".to_owned() + &"1,2,3,4\n".repeat(65_000);
-    assert_eq!(verdict(Format::Csv, &rows.to_string(), table), "valid");
+    assert_eq!(verdict(Syntax::Csv, &rows.to_string(), table), "valid");
 }
 
 #[test]
@@ -174,7 +183,7 @@ fn the_values_of_a_write_share_their_steps() {
     let (text, mut budget) = (format!("a0: &a0 x\n{}", String::from_iter((0..9).map(level))), Budget::full());
     let passes = |_: &usize| {
         budget.refill(text.len());
-        check_value(Format::Yaml, None, text.as_bytes(), &mut budget).is_ok()
+        check_value(Syntax::Yaml, None, text.as_bytes(), &mut budget).is_ok()
     };
     assert!((1..100).contains(&(0..100).take_while(passes).count()));
 }
@@ -183,17 +192,17 @@ fn the_values_of_a_write_share_their_steps() {
 fn the_deepest_checks_fit_into_the_stack_of_a_server() {
     let checks = || {
         let link = |next| json!({"$ref": format!("#/$defs/{next}")});
-        assert_eq!(verdict(Format::Json, &chain(390, link).to_string(), "1"), "valid");
+        assert_eq!(verdict(Syntax::Json, &chain(390, link).to_string(), "1"), "valid");
         assert!(refusal(&chain(2_000, link)).contains("inside of each other"));
         let nots = |depth| (0..depth).fold(json!({}), |inner, _| json!({"not": inner}));
-        assert_eq!(verdict(Format::Json, &nots(64).to_string(), "1"), "valid");
+        assert_eq!(verdict(Syntax::Json, &nots(64).to_string(), "1"), "valid");
         assert!(refusal(&nots(65)).contains("nested more than"));
         let objects = "{\"a\":".repeat(125) + "1" + &"}".repeat(125);
         let recursive = r##"{"anyOf": [{"type": "string"}, {"additionalProperties": {"$ref": "#"}}]}"##;
-        assert_eq!(verdict(Format::Json, recursive, &objects), "valid");
+        assert_eq!(verdict(Syntax::Json, recursive, &objects), "valid");
         let standard = r#"{"$ref": "https://json-schema.org/draft/2020-12/schema"}"#;
-        assert_eq!(verdict(Format::Json, standard, nots(78).to_string()), "valid");
-        assert!(verdict(Format::Json, standard, nots(120).to_string()).contains("inside of each other"));
+        assert_eq!(verdict(Syntax::Json, standard, nots(78).to_string()), "valid");
+        assert!(verdict(Syntax::Json, standard, nots(120).to_string()).contains("inside of each other"));
     };
     crate::world::real::block_on(|world| async move { world.blocking(checks).await }).unwrap().unwrap();
 }
@@ -202,8 +211,8 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn a_verdict_names_a_line_of_the_text(text in r#"(sep=|\\ud83d|\\ude00|<<|&a|\*a|[-\[\]{}:=,;"'\\#ua1ü \n]){0,24}"#) {
-        for format in Format::ALL {
+    fn a_verdict_names_a_line_of_the_text(text in r#"(sep=|\\ud83d|\\ude00|<<|&a|\*a|[-\[\]{}:=,;"'\\#!|<>ua1ü \n]){0,24}"#) {
+        for format in Syntax::ALL {
             if let Err(invalid) = check_value(format, None, text.as_bytes(), &mut Budget::full()) {
                 prop_assert!(invalid.line <= text.lines().count() + 1, "{format:?} {invalid:?}");
             }

@@ -9,6 +9,7 @@ use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Number, Value};
 
 use super::Invalid;
+use super::scalar::Conversion;
 use crate::limits::{MAX_DOCUMENT, MAX_DOCUMENT_DEPTH};
 
 /// The most memory of an item beside its text: in a list that doubles as it grows, and in the final copy of that.
@@ -21,7 +22,8 @@ pub const FIELD_BYTES: usize = 4 * size_of::<Field>() + 48;
 pub struct Node {
     pub line: usize,
     pub kind: Kind,
-    depth: u32,
+    conversion: Option<Conversion>,
+    depth: u16,
     size: u32,
 }
 
@@ -46,12 +48,22 @@ impl Node {
             Value::Number(number) => Kind::Number(number),
             _ => Kind::Null,
         };
-        Node { line, kind, depth: 0, size: size_of::<Value>() as u32 }
+        Node { line, kind, conversion: None, depth: 0, size: size_of::<Value>() as u32 }
     }
 
     pub fn text(line: usize, text: Arc<str>) -> Node {
         let size = u32::try_from(size_of::<Value>() + text.len()).unwrap_or(u32::MAX);
-        Node { line, kind: Kind::Text(text), depth: 0, size }
+        Node { line, kind: Kind::Text(text), conversion: None, depth: 0, size }
+    }
+
+    /// A text that programs can also read as another type.
+    pub fn convertible(line: usize, text: &str, conversion: Conversion) -> Node {
+        Node { conversion: Some(conversion), ..Node::text(line, text.into()) }
+    }
+
+    /// The number, truth value or null that such a text spells.
+    pub fn converted(&self) -> Option<Node> {
+        Some(Node::scalar(self.line, self.conversion?.apply(self.as_str()?)?))
     }
 
     pub fn list(line: usize, items: Vec<Node>) -> Result<Node, Invalid> {
@@ -63,7 +75,7 @@ impl Node {
     }
 
     fn bounded(line: usize, kind: Kind) -> Result<Node, Invalid> {
-        let node = Node { line, kind, depth: 0, size: 0 };
+        let node = Node { line, kind, conversion: None, depth: 0, size: 0 };
         let depth = 1 + node.children().map(|(_, child)| child.depth).max().unwrap_or(0);
         let sizes = node.children().map(|(name, child)| name.len() + child.size());
         let size = sizes.fold(size_of::<Value>(), usize::saturating_add);

@@ -112,7 +112,7 @@ impl AuthorizedStore {
     async fn check_values(&self, caller: &Caller, state: &State, command: &Command) -> Result<(), Error> {
         let (rules, mut values) = (state.rules(), Vec::<(Key, Bytes)>::new());
         let mut add = |key: &Key, value: &Bytes| {
-            if rules.of(key.as_bytes()).is_some_and(|(_, rule)| rule.format_of(key.as_bytes(), value).is_some()) {
+            if validation::is_checked(rules, key, value) {
                 values.push((key.clone(), value.clone()));
             }
         };
@@ -127,11 +127,12 @@ impl AuthorizedStore {
         });
         match command.folder_change() {
             Some(change)
-                if let Some((rule, _)) = change.new_rule()
-                    && !rule.schema.is_empty() =>
+                if let Some((rule, files)) = change.new_rule()
+                    && !(rule.schema.is_empty() && files.is_empty()) =>
             {
                 let schema = rule.schema.clone();
-                return self.parse(caller, move || validation::check_schema(&schema)).await?;
+                let files = files.to_vec();
+                return self.parse(caller, move || validation::check_rule(&schema, &files)).await?;
             }
             // The rules can have changed since the draft was stored.
             Some(FolderChange::Publish { prefix, name, .. }) => {
@@ -185,9 +186,7 @@ impl AuthorizedStore {
             _ => None,
         });
         let author = match (accessor, caller.address()) {
-            (Some(accessor), _) => {
-                state.acl().token(accessor).map_or(String::new(), |row| row.token.description.clone())
-            }
+            (Some(accessor), _) => state.acl().token(accessor).map_or(String::new(), |row| row.token.description.clone()),
             (None, Some(address)) if !address.is_loopback() => address.to_string(),
             // Every host has its own loopback address.
             (None, Some(address)) => format!("{address} on {}", caller.agent()),

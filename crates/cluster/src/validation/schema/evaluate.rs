@@ -44,7 +44,7 @@ pub fn first_violation<'a>(
     document: &Node,
     budget: &mut Budget,
 ) -> Result<Option<Box<Violation<'a>>>, Invalid> {
-    Evaluator { schema, budget, scope: Vec::new() }.attempt(0, document, &mut [])
+    Evaluator { schema, budget, scope: Vec::new(), spelling: None }.attempt(0, document, &mut [])
 }
 
 fn violated<'a>(keyword: &'a Keyword, value: &Node, detail: Option<Arc<str>>) -> Verdict<'a> {
@@ -57,6 +57,8 @@ struct Evaluator<'a, 'b> {
     budget: &'b mut Budget,
     /// The resources of the subschemas that are being applied, the outermost first.
     scope: Vec<usize>,
+    /// The text that the current value was converted from.
+    spelling: Option<Node>,
 }
 
 impl<'a> Evaluator<'a, '_> {
@@ -90,11 +92,22 @@ impl<'a> Evaluator<'a, '_> {
         }
     }
 
+    /// [`Evaluator::attempt`], and if a text does not fit, again with the value that it spells.
+    fn attempt_converted(&mut self, target: Target, value: &Node) -> Result<Option<Box<Violation<'a>>>, Invalid> {
+        let Some(violation) = self.attempt(target, value, &mut [])? else { return Ok(None) };
+        self.budget.spend(value.as_str().map_or(0, str::len) / COMPARED_BYTES)?;
+        let Some(converted) = value.converted() else { return Ok(Some(violation)) };
+        self.spelling = Some(value.clone());
+        let second = self.attempt(target, &converted, &mut []);
+        self.spelling = None;
+        Ok(second?.map(|second| if matches!(violation.keyword, Keyword::Type(_)) { second } else { violation }))
+    }
+
     /// Applies a subschema to the field or the item at a position.
     fn descend(&mut self, target: Target, parent: &Node, position: usize, evaluated: &mut [bool]) -> Verdict<'a> {
         let field = parent.fields().get(position);
         let child = field.map_or_else(|| &parent.items()[position], |(_, child)| child);
-        if let Some(mut violation) = self.attempt(target, child, &mut [])? {
+        if let Some(mut violation) = self.attempt_converted(target, child)? {
             violation.reversed_path.push(field.map_or_else(|| position.to_string().into(), |(name, _)| name.clone()));
             return Err(Failure::Violation(violation));
         }
@@ -237,6 +250,10 @@ impl<'a> Evaluator<'a, '_> {
 
     /// Applies the keywords without subschemas. A keyword for another type holds.
     fn assert(&mut self, keyword: &'a Keyword, value: &Node) -> Verdict<'a> {
+        // A conversion must not get a value past the keywords for texts.
+        let spelling = self.spelling.clone();
+        let is_for_text = matches!(keyword, Keyword::Format(..) | Keyword::Length(..) | Keyword::Pattern(..));
+        let value = spelling.as_ref().filter(|_| is_for_text).unwrap_or(value);
         let holds = match (keyword, &value.kind) {
             (Keyword::False, _) => false,
             (Keyword::Type(names), _) => {
@@ -249,7 +266,10 @@ impl<'a> Evaluator<'a, '_> {
             }
             (Keyword::Enum { values, size }, _) => {
                 self.budget.spend(value.size().min(*size) / COMPARED_BYTES)?;
-                values.binary_search_by(|allowed| allowed.compare(value)).is_ok()
+                spelling
+                    .iter()
+                    .chain([value])
+                    .any(|own| values.binary_search_by(|allowed| allowed.compare(own)).is_ok())
             }
             (Keyword::Format(name, format), Kind::Text(text)) => {
                 standard::has_format(text, name, *format, self.budget)?

@@ -51,6 +51,7 @@ static FILES: &[(&str, &[u8])] = files! {
     "drafts.js"
     "early.js"
     "editor.js"
+    "encoding.js"
     "entry.js"
     "etcd.js"
     "folder.js"

@@ -119,11 +119,13 @@ pub struct AppliedRule<'a> {
     pub prefix: &'a Key,
     pub rule: &'a Rule,
     pub extension: &'a RuleExtension,
+    /// Whether it was set from cluster version 10 on, where [`Format::Auto`] knows XML and JSON with comments.
+    pub knows_all_endings: bool,
 }
 
 impl<'a> AppliedRule<'a> {
     fn of((prefix, row): (&'a Key, &'a Arc<RuleRow>)) -> AppliedRule<'a> {
-        AppliedRule { prefix, rule: &row.rule, extension: &row.extension }
+        AppliedRule { prefix, rule: &row.rule, extension: &row.extension, knows_all_endings: row.knows_all_endings }
     }
 
     /// The settings for a key under this rule. Patterns see what follows the last `/` of the prefix.
@@ -143,16 +145,22 @@ pub(in crate::state) struct RuleRow {
     gaps: Vec<(Key, u64)>,
     #[serde(default)]
     extension: RuleExtension,
+    #[serde(default)]
+    knows_all_endings: bool,
 }
 
 impl RuleRow {
     /// If the gaps are too many, the oldest ones count for all keys.
-    fn new(rule: &Rule, extension: &RuleExtension, since: u64, gaps: impl IntoIterator<Item = (Key, u64)>) -> RuleRow {
+    fn new(
+        AppliedRule { rule, extension, knows_all_endings, .. }: AppliedRule<'_>,
+        since: u64,
+        gaps: impl IntoIterator<Item = (Key, u64)>,
+    ) -> RuleRow {
         let mut gaps = Vec::from_iter(gaps);
         gaps.sort_by_key(|(_, own)| *own);
         let since = gaps.iter().rev().nth(MAX_VERSION_GAPS).map_or(since, |(_, own)| since.max(*own));
         gaps.retain(|(_, own)| *own > since);
-        RuleRow { rule: rule.clone(), since, gaps, extension: extension.clone() }
+        RuleRow { rule: rule.clone(), since, gaps, extension: extension.clone(), knows_all_endings }
     }
 
     /// The gaps that concern keys with a prefix.
@@ -280,16 +288,20 @@ impl State {
         let since = versioned.map_or(step.revision, |(_, row)| row.since);
         let gaps = Vec::from_iter(versioned.into_iter().flat_map(|(_, row)| row.gaps_of(bytes)).cloned());
         let before = rules.versions_of(bytes);
+        let knows_all_endings = self.cluster_version() >= MERGE_VERSION;
         let rules = &mut self.tracking_mut().rules;
         rules.rows.remove(bytes);
         rules.sorted.remove(bytes);
         match (rule, rules.row_of(bytes)) {
-            (Some((rule, extension)), _) => rules.load(prefix.clone(), RuleRow::new(rule, extension, since, gaps)),
+            (Some((rule, extension)), _) => rules.load(
+                prefix.clone(),
+                RuleRow::new(AppliedRule { prefix, rule, extension, knows_all_endings }, since, gaps),
+            ),
             (None, Some((outer, row))) => {
                 let inner = gaps.into_iter().chain([(prefix.clone(), since)]).filter(|gap| !row.gaps.contains(gap));
                 rules.load(
                     outer.clone(),
-                    RuleRow::new(&row.rule, &row.extension, row.since, row.gaps.iter().cloned().chain(inner)),
+                    RuleRow::new(AppliedRule::of((outer, row)), row.since, row.gaps.iter().cloned().chain(inner)),
                 );
             }
             (None, None) => {}
@@ -299,7 +311,7 @@ impl State {
             let rules = &mut self.tracking_mut().rules;
             let begins_versions = before == 0 && rules.versions_of(heir.as_bytes()) > 0;
             if let Some(own) = rules.at(&heir).filter(|_| begins_versions) {
-                rules.load(heir.clone(), RuleRow::new(own.rule, own.extension, step.revision, []));
+                rules.load(heir.clone(), RuleRow::new(own, step.revision, []));
             }
             self.adapt_versions(&heir, before, &mut work, step)?;
         }

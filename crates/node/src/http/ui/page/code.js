@@ -11,11 +11,17 @@ const RULES = {
   hcl: /(?<note>#.*|\/\/.*|\/\*.*?(?:\*\/|$))|(?<name>^\s*[\w-]+|[\w-]+(?=\s*=[^=]))|(?<text>"(?:\\.|[^"\\])*"?)|(?<value>-?\d[\d.eE+-]*|\b(?:true|false|null)\b)/g,
 };
 
+RULES.jsonc = new RegExp(String.raw`(?<note>//.*|/\*.*?(?:\*/|$))|${RULES.json.source}`, 'g');
+
+/** Files whose programs allow comments and trailing commas. The servers know the same ones. */
+const JSONC = /\.jsonc$|(^|\/)(([tj]sconfig|appsettings|\.vscode\/)[^/]*|[^/]*devcontainer|\.eslintrc|tslint|deno)\.json$/;
+
 export const LANGUAGES = Object.keys(RULES);
 const ENDINGS = { json: 'json', yaml: 'yaml', yml: 'yaml', toml: 'toml', hcl: 'hcl', tf: 'hcl', nomad: 'hcl' };
 
 /** The format of a value, from the ending of its key or from its first characters. Empty for plain text. */
 export function languageOf(key, text) {
+  if (JSONC.test(key)) return 'jsonc';
   const named = ENDINGS[key.split('.').at(-1).toLowerCase()];
   if (named) return named;
   const start = text.slice(0, 200).trimStart();

@@ -1,15 +1,15 @@
 // Changes of keys before they are written: their differences, a message, and the choice to store them as a draft.
 
 import { Difference } from './difference.js';
-import { opened } from './entry.js';
+import { textOf } from './encoding.js';
 import { addToDraft, folderPath, push } from './folder.js';
 import { html, useMemo, useState } from './html.js';
 import { useOnce } from './live.js';
 import { Field, Grow, Question, Tick, say } from './parts.js';
 import { goLater } from './place.js';
-import { Secret, Unversioned, useRule } from './rules.js';
+import { Secret, useEncoding, Unversioned, useRule } from './rules.js';
 import { t } from './texts.js';
-import { bytes, number } from './time.js';
+import { number } from './time.js';
 
 /**
  * @typedef {import('./folder.js').Change} Change
@@ -105,7 +105,8 @@ function kindOf({ before, after }) {
 /** @param {{ change: Change, titles: string[] }} properties */
 function One({ change, titles }) {
   const { key, before, after } = change;
-  const [old, now] = useMemo(() => [before, after].map(textOf), [before, after]);
+  const encoding = useEncoding(key);
+  const [old, now] = useMemo(() => [before, after].map((entry) => (entry ? textOf(entry, encoding) : undefined)), [before, after, encoding]);
   const both = before && after;
   return html`<li>
     <p><span class="mono">${key}</span> <span class="faint">${t(`change.${kindOf(change)}`)}</span></p>
@@ -115,11 +116,4 @@ function One({ change, titles }) {
     <//>
     ${both && String(before.Flags) !== String(after.Flags) && html`<p class="faint">${t('flags', { flags: `${before.Flags} → ${after.Flags}` })}</p>`}
   </li>`;
-}
-
-/** @param {import('./folder.js').Entry} [entry] */
-function textOf(entry) {
-  if (!entry) return undefined;
-  const value = opened(entry);
-  return value.text ?? t('value.binary.short', { size: bytes(value.bytes.length) });
 }

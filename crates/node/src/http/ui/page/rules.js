@@ -2,6 +2,7 @@
 // because a waiting request would take one of its few connections.
 
 import { get, leaderless, query } from './api.js';
+import { encodingIn } from './encoding.js';
 import { html } from './html.js';
 import { repeat } from './live.js';
 import { link, place } from './place.js';
@@ -26,7 +27,7 @@ export function watchRules() {
 export async function loadRules() {
   let found;
   try {
-    found = (await get(query('/v1/folder/rules', { stale: leaderless.value }))).data;
+    found = (await get(query('/v1/folder/rules', { stale: leaderless.value, extended: true }))).data;
   } catch (error) {
     // Servers of an earlier release have no rules.
     if (error.status !== 404) throw error;
@@ -58,6 +59,15 @@ export function reveal(key) {
 export function useMasked(key, secret) {
   const rule = useRule(key);
   return !useShared(revealed).includes(key) && Boolean(secret || rule === undefined || rule?.Secret);
+}
+
+/**
+ * The encoding that the rules name for a key, if any.
+ * @param {string} key
+ */
+export function useEncoding(key) {
+  const enclosing = (useShared(rules) ?? []).filter(({ Prefix }) => key.startsWith(Prefix)).sort((a, b) => b.Prefix.length - a.Prefix.length);
+  return enclosing.filter((rule, depth) => depth === 0 || rule.Inherit).map((rule) => encodingIn(rule, key)).find(Boolean);
 }
 
 export const MASK = '••••••••';

@@ -2,6 +2,7 @@
 
 import { keyPath } from './api.js';
 import { Difference } from './difference.js';
+import { textOf } from './encoding.js';
 import { folderOf, opened, restored, write } from './entry.js';
 import { html, useState } from './html.js';
 import { arrows } from './list.js';
@@ -9,7 +10,7 @@ import { useOnce } from './live.js';
 import { Choices, Trouble, say } from './parts.js';
 import { refine } from './place.js';
 import { Proposal } from './proposal.js';
-import { Secret, useRule } from './rules.js';
+import { Secret, useEncoding, useRule } from './rules.js';
 import { t } from './texts.js';
 import { When, bytes as size, number } from './time.js';
 
@@ -21,6 +22,7 @@ export function Versions({ name, entry, search, fixed }) {
   const [against, setAgainst] = useState('now');
   const [proposed, setProposed] = useState();
   const rule = useRule(name);
+  const encoding = useEncoding(name);
   const rows = list.data?.Rows ?? [];
   const readable = (one) => one?.Exists && !one.Erased;
   const chosen = rows.findIndex((one, place) =>
@@ -47,8 +49,7 @@ export function Versions({ name, entry, search, fixed }) {
     if (rule !== null) setProposed({ changes: [{ key: name, before: entry, after: old }], write: insist });
     else say(await restored(put()));
   };
-  const text = (one) =>
-    one ? (opened(one).text ?? t('value.binary.short', { size: size(opened(one).bytes.length) })) : '';
+  const text = (one) => (one ? textOf(one, encoding) : '');
   const old = then.data && text(then.data[0]);
   return html`
     <div class="versions">
