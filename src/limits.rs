@@ -165,3 +165,9 @@ pub use quorate_node::limits::{
     WATCH_RECENT, WATCH_RETRY, WATCH_RETRY_CAP, WATCH_SCAN, WATCH_WAIT, WATCHES, WORST_ESTIMATE, WRITE_WAIT,
     ZOOKEEPER_LISTED_NODES, ZOOKEEPER_REAP_INTERVAL, admitted_bytes,
 };
+
+/// How long `quorate login` waits for a browser to start, and to return from the provider.
+pub(crate) const BROWSER_START: Duration = Duration::from_secs(10);
+pub(crate) const BROWSER_LOGIN: Duration = Duration::from_secs(10 * 60);
+/// The connections that it serves at once.
+pub(crate) const BROWSER_CONNECTIONS: usize = 64;

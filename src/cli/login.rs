@@ -1,5 +1,7 @@
 //! `quorate login` and `quorate logout`.
 
+mod browser;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -13,9 +15,10 @@ use crate::api::login as api;
 use crate::client::acl::Client;
 use crate::storage::small;
 
-/// Exchanges a JWT for a token, and writes its secret to a file
+/// Gets a token for a JWT or by a sign-in in a browser, and writes its secret to a file
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
+    quorate login -method=staff -token-sink-file=my.token\n  \
     quorate login -method=ci -bearer-token-file=job.jwt -token-sink-file=job.token\n  \
     quorate kv get -token-file=job.token web/port")]
 pub struct Login {
@@ -25,9 +28,12 @@ pub struct Login {
     /// Has no effect, because the server knows the type of the method
     #[arg(long = "type", hide = true)]
     _kind: Option<String>,
-    /// The file with the JWT
+    /// The file with the JWT. Without it, you sign in at the method's OIDC provider
     #[arg(long, value_name = "FILE")]
-    bearer_token_file: PathBuf,
+    bearer_token_file: Option<PathBuf>,
+    /// Where the OIDC provider sends the browser afterwards
+    #[arg(long, value_name = "HOST:PORT", default_value = "localhost:8550", conflicts_with = "bearer_token_file")]
+    oidc_callback_listen_addr: String,
     /// The file for the secret, which only you can read
     #[arg(long, value_name = "FILE")]
     token_sink_file: PathBuf,
@@ -51,19 +57,23 @@ fn pair(text: &str) -> Result<(String, String), &'static str> {
 }
 
 pub async fn login(cx: &mut Context, login: Login) -> anyhow::Result<ExitCode> {
-    let bearer_token = cx.text(&format!("@{}", login.bearer_token_file.display())).await?.trim().into();
-    let asked = api::Login { auth_method: login.method, bearer_token, meta: BTreeMap::from_iter(login.meta) };
     // A login needs no token, and its file may not exist yet.
     let is_sink = login.http.token_file(cx).as_ref() == Some(&login.token_sink_file);
     let token = if is_sink { None } else { login.http.token(cx).await? };
-    let acl = async |token| {
-        anyhow::Ok(Client::new(login.http.client_with(cx, token).await?, login.http.datacenter.clone(), false))
+    let acl = |http| Client::new(http, login.http.datacenter.clone(), false);
+    let client = acl(login.http.client_with(cx, token.as_deref()).await?);
+    let meta = BTreeMap::from_iter(login.meta);
+    let secret = match &login.bearer_token_file {
+        Some(file) => {
+            let bearer_token = cx.text(&format!("@{}", file.display())).await?.trim().into();
+            client.login(&api::Login { auth_method: login.method, bearer_token, meta }).await?.base.secret_id
+        }
+        None => Box::pin(browser::login(cx, &client, &login.method, meta, &login.oidc_callback_listen_addr)).await?,
     };
-    let secret = acl(token.as_deref()).await?.login(&asked).await?.base.secret_id;
     let written = small::replace(&cx.world, &login.token_sink_file, |_| secret.clone().into_bytes()).await;
     if written.is_err() {
         // Nobody would have the token. The first error is the cause.
-        let _ = acl(Some(&secret)).await?.logout().await;
+        let _ = acl(login.http.client_with(cx, Some(&secret)).await?).logout().await;
     }
     written.with_context(|| format!("cannot write {}", login.token_sink_file.display()))?;
     Ok(ExitCode::SUCCESS)

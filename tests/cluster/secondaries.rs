@@ -140,7 +140,7 @@ fn log_in(client: &Client) -> String {
         .put("/v1/acl/auth-method", json!({"Name": "ci", "Type": "jwt", "TokenLocality": "global", "Config": config}));
     client.put("/v1/acl/binding-rule", json!({"AuthMethod": "ci", "BindType": "service", "BindName": "web"}));
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
-    let (claims, key) = (json!({"iat": now, "exp": now + 600}), EncodingKey::from_ed_der(&private));
+    let (claims, key) = (json!({"sub": "job-1", "iat": now, "exp": now + 600}), EncodingKey::from_ed_der(&private));
     let jwt = jsonwebtoken::encode(&Header::new(Algorithm::EdDSA), &claims, &key).unwrap();
     let login = json!({"AuthMethod": "ci", "BearerToken": jwt}).to_string();
     client.with("").must("POST", "/v1/acl/login", login).json()["SecretID"].as_str().unwrap().to_owned()
@@ -171,6 +171,7 @@ fn a_promotion_of_a_secondary_with_digests_loses_no_secret_and_no_login_outlives
     assert_eq!([&former, &promoted].map(|client| client.write_status(&token.secret)), [200; 2]);
 
     assert_eq!(logged_in(), [200; 2]);
+    assert_eq!(promoted.with(&login).get("/v1/acl/token/self?subject")["Subject"], "job-1");
     former.must("DELETE", "/v1/acl/auth-method/ci", "");
     wait_for("the end of the login", [403; 2], logged_in);
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::support::{Agent, Response, wait_until, web_server};
 
 /// The public keys of the Ed25519 seeds that consist of ones and of twos.
-const PUBLIC: [&str; 2] =
+pub const PUBLIC: [&str; 2] =
     ["iojj3XQJ8ZX9UtstPLpdcspnCb8dlBIb83SIAbQPb1w", "gTl3Dqh9F19Wo1Rmw0x-zMuNipG07jeiXfYPW4_Js5Q"];
 const FIRST_PEM: &str = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEAiojj3XQJ8ZX9UtstPLpdcspnCb8dlBIb83SIAbQPb1w=\n-----END PUBLIC KEY-----";
 
@@ -18,7 +18,7 @@ fn now() -> u64 {
 }
 
 /// A valid JWT of the job `web`, with these changes.
-fn jwt(key: u8, changes: Value) -> String {
+pub fn jwt(key: u8, changes: Value) -> String {
     let pkcs8 = [&b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20"[..], &[key + 1; 32]].concat();
     let mut claims = json!({"aud": "store", "iat": now(), "exp": now() + 600, "job": "web"});
     claims.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
@@ -177,5 +177,42 @@ fn a_login_needs_no_token_file_and_leaves_no_token_that_nobody_has() {
         login.args(["login", "-method=ci", "-bearer-token-file=jwt", &format!("-token-sink-file={sink}")]);
         login.env("CONSUL_HTTP_ADDR", agent.http.to_string()).env("CONSUL_HTTP_TOKEN_FILE", sink).current_dir(&dir);
         assert_eq!((login.output().unwrap().status.success(), tokens()), (succeeds, usize::from(succeeds)));
+    }
+}
+
+#[test]
+fn neither_a_second_login_nor_a_clone_passes_its_own_review() {
+    let agent = agent_with(json!({"JWTValidationPubKeys": [FIRST_PEM]}));
+    let put = |path: &str, body: Value| agent.put(&format!("/v1/{path}?token=root"), body.to_string()).json();
+    put("acl/binding-rule", json!({"AuthMethod": "ci", "BindType": "policy", "BindName": "global-management"}));
+    put("folder/rule/app/", json!({"Review": true, "Versions": 5}));
+    let log_in = |claims: Value| login(&agent, &jwt(0, claims)).json();
+    let create = || put("acl/token", json!({"Description": "ci", "Policies": [{"Name": "global-management"}]}));
+    let clone = |of: &Value| put(&format!("acl/token/{}/clone", of["AccessorID"].as_str().unwrap()), json!({}));
+    let original = create();
+    let second = create();
+    let cases = [
+        (
+            [json!({"sub": "1", "email": "a@b"}), json!({"sub": "1"}), json!({"sub": "2", "email": "a@b"})].map(log_in),
+            "a@b (1)",
+        ),
+        (
+            [json!({"sub": "1", "iss": "a"}), json!({"sub": "1", "iss": "a"}), json!({"sub": "1", "iss": "b"})]
+                .map(log_in),
+            "1",
+        ),
+        ([json!({"jti": 1}), json!({"jti": 2}), json!({"job": "db"})].map(log_in), "token created via login"),
+        ([original.clone(), clone(&clone(&original)), create()], "ci"),
+        ([clone(&second), second, create()], "ci"),
+    ];
+    for (number, (tokens, name)) in cases.iter().enumerate() {
+        let [author, same, other] = tokens.each_ref().map(|token| token["SecretID"].as_str().unwrap());
+        let draft = json!({"Draft": "d", "Set": [{"Key": format!("app/{number}"), "Value": "dg=="}]});
+        assert_eq!(agent.put(&format!("/v1/folder/content/app/?token={author}"), draft.to_string()).status, 200);
+        let accessor = tokens[0]["AccessorID"].as_str().unwrap();
+        assert_eq!(agent.request("DELETE", &format!("/v1/acl/token/{accessor}?token=root"), b"").status, 200);
+        let publish = |secret| agent.put(&format!("/v1/folder/draft/app/?name=d&token={secret}"), "").status;
+        assert_eq!([same, other].map(publish), [403, 200], "case {number}");
+        assert_eq!(agent.get("/v1/folder/log/app/?token=root").json()[0]["Author"], *name);
     }
 }

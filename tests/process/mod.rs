@@ -30,6 +30,7 @@ mod login;
 mod managed;
 mod mesh;
 mod migration;
+mod oidc;
 mod orphans;
 mod phrases;
 mod policies;

@@ -325,6 +325,14 @@ pub(crate) const PROBE_HEAD: usize = MIB;
 /// The longest time for a request to an identity provider, and the largest answer.
 pub(crate) const LOGIN_FETCH: Duration = Duration::from_secs(5);
 pub(crate) const LOGIN_DOCUMENT: usize = MIB;
+/// How long a user may take at an OIDC provider.
+pub(crate) const OIDC_LOGIN: Duration = Duration::from_secs(10 * 60);
+/// The `state` in a provider's URL. Web servers commonly take request lines of 8 KiB.
+pub(crate) const OIDC_STATE: usize = 4096;
+/// The shortest nonce that may be the only secret of a login.
+pub(crate) const OIDC_NONCE_MIN: usize = 16;
+/// The characters of a subject, and of its name, that a token stores. OpenID Connect allows no longer subject.
+pub(crate) const SUBJECT_NAME: usize = 255;
 /// How many auth methods keep their keys in memory.
 pub(crate) const LOGIN_VERIFIERS: usize = 1024;
 /// The most keys that are tried for one JWT. `JWTValidationPubKeys` has no room for more.

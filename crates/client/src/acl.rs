@@ -11,7 +11,10 @@ use super::http::{Http, Reply, Request};
 use super::path::Path;
 use crate::api::acl::{Expanded, Policy, PolicyHead, Role, Token};
 use crate::api::json::{Style, to_vec};
-use crate::api::login::{AuthMethod, BindingRule, Extended, Login, Template, Variables};
+use crate::api::login::{
+    AuthMethod, BindingRule, Extended, Login, OidcAuthUrlRequest, OidcAuthUrlResponse, OidcCallbackRequest, Template,
+    Variables,
+};
 use crate::error::{Error, Result};
 
 /// Policies, roles and tokens: they have the same requests.
@@ -236,6 +239,16 @@ impl Client {
     /// Exchanges a credential for a token.
     pub async fn login(&self, login: &Login) -> Result<Extended<Token>> {
         self.ask(Method::POST, Path::new("/v1/acl/login".into()), written(login)).await
+    }
+
+    /// Begins a login with OIDC. The user opens the returned URL in a browser.
+    pub async fn oidc_auth_url(&self, request: &OidcAuthUrlRequest) -> Result<OidcAuthUrlResponse> {
+        self.ask(Method::POST, Path::new("/v1/acl/oidc/auth-url".into()), written(request)).await
+    }
+
+    /// Exchanges the provider's code for a token.
+    pub async fn oidc_callback(&self, request: &OidcCallbackRequest) -> Result<Extended<Token>> {
+        self.ask(Method::POST, Path::new("/v1/acl/oidc/callback".into()), written(request)).await
     }
 
     /// Deletes the token of this client, which is from a login.

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use quorate_node::state::acl::IdentityChange::CreateToken;
 use quorate_node::state::acl::{Change, Grants, TemplatedPolicy};
 use quorate_node::state::catalog::Status;
 use quorate_node::state::folder::{FolderChange, Outcome};
@@ -97,6 +98,8 @@ pub struct Write {
     pub resolved: Value,
     /// The description of its token, or the address of its client.
     pub author: String,
+    /// Whether its new token knows whom it stands for. An older cluster does not store that.
+    pub has_identity: bool,
     /// Whether it is a push that came in parts, and whether the state has refused it as out of date.
     pub is_staged: bool,
     pub is_conflict: bool,
@@ -203,9 +206,9 @@ fn tag(entry: &state::Entry) -> Option<String> {
         Command::SessionCreate { session, .. } => marked(session.name.as_bytes()),
         Command::SessionCreateWithin { session, .. } => marked(session.name.as_bytes()),
         Command::Acl(change) => match &**change {
-            Change::SetToken { token, .. } | Change::SetExtendedToken { token, .. } => {
-                marked(token.description.as_bytes())
-            }
+            Change::SetToken { token, .. }
+            | Change::SetExtendedToken { token, .. }
+            | Change::Identity(CreateToken { token, .. }) => marked(token.description.as_bytes()),
             Change::DropToken(accessor) => Some(format!("logout {accessor}")),
             _ => None,
         },
@@ -250,7 +253,10 @@ fn write(tag: String, entry: &state::Entry) -> Write {
                 write.id = id.to_string();
                 write.resolved = links(&role.grants, templates(change), false);
             }
-            Change::SetToken { accessor, token, .. } | Change::SetExtendedToken { accessor, token, .. } => {
+            Change::SetToken { accessor, token, .. }
+            | Change::SetExtendedToken { accessor, token, .. }
+            | Change::Identity(CreateToken { accessor, token, .. }) => {
+                write.has_identity = matches!(**change, Change::Identity(_));
                 (write.id, write.secret) = (accessor.to_string(), token.secret.0.clone());
                 write.resolved = links(&token.grants, templates(change), token.local);
             }
@@ -264,7 +270,9 @@ fn write(tag: String, entry: &state::Entry) -> Write {
 fn templates(change: &Change) -> &[TemplatedPolicy] {
     match change {
         Change::SetExtendedRole { templates, .. } => templates,
-        Change::SetExtendedToken { extension, .. } => &extension.templates,
+        Change::SetExtendedToken { extension, .. } | Change::Identity(CreateToken { extension, .. }) => {
+            &extension.templates
+        }
         _ => &[],
     }
 }

@@ -24,7 +24,7 @@ pub enum AuthMethods {
         quorate acl auth-method create -name=pods -type=kubernetes -kubernetes-host=https://10.0.0.1:6443 \\\n    \
         -kubernetes-ca-cert=@ca.crt -kubernetes-service-account-jwt=@reviewer.jwt")]
     Create {
-        /// jwt or kubernetes
+        /// jwt, kubernetes or oidc
         #[arg(long = "type", value_name = "TYPE")]
         kind: String,
         #[command(flatten)]

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use serde_json::Value;
 use tokio::sync::watch;
 
 use super::keys::KeySet;
@@ -30,9 +31,42 @@ pub struct Issuer {
 #[derive(Default)]
 struct Cache {
     keys: Option<(Instant, Arc<KeySet>)>,
+    /// The discovery document that has named the keys.
+    metadata: Arc<Value>,
     running: Option<Instant>,
     /// The last fetch that has ended, and whether it has succeeded.
     last: Option<(Instant, bool)>,
+}
+
+/// An issuer with its discovery document.
+pub struct Provider<'a> {
+    remote: &'a Remote,
+    pub metadata: Arc<Value>,
+}
+
+impl Provider<'_> {
+    pub fn endpoint(&self, name: &str) -> Result<&str, String> {
+        let allows_http = !self.metadata["issuer"].as_str().is_some_and(is_https);
+        let url =
+            self.metadata[name].as_str().filter(|url| is_https(url) || (allows_http && url.starts_with("http://")));
+        url.ok_or_else(|| format!("the provider's discovery document has no {name} with HTTPS"))
+    }
+
+    /// Posts the form, if there is one. The request has credentials, so it follows no redirect.
+    pub async fn request(
+        &self,
+        world: &World,
+        endpoint: &str,
+        authorization: Option<String>,
+        form: Option<String>,
+    ) -> Result<Value, String> {
+        let mut headers = self.remote.headers.clone();
+        headers.retain(|(name, _)| name != "Content-Type");
+        headers.extend(form.as_ref().map(|_| ("Content-Type".into(), "application/x-www-form-urlencoded".into())));
+        headers.extend(authorization.map(|value| ("Authorization".into(), value)));
+        let remote = Remote { tls: self.remote.tls.clone(), headers, redirects: false };
+        remote.json(world, self.endpoint(endpoint)?, form).await
+    }
 }
 
 impl Issuer {
@@ -63,6 +97,12 @@ impl Issuer {
             }
         }
         self.cached()
+    }
+
+    /// The discovery document is as fresh as the keys.
+    pub async fn provider<'a>(self: &'a Arc<Self>, world: &World) -> Result<Provider<'a>, String> {
+        self.keys(world, world.clock.now()).await?;
+        Ok(Provider { remote: &self.remote, metadata: self.cache.borrow().metadata.clone() })
     }
 
     /// The keys of the fetch that is running, if there is one and it succeeds.
@@ -114,13 +154,16 @@ impl Issuer {
         let keys = fetched.inspect_err(|error| tracing::warn!(%error, "cannot fetch the keys of an auth method")).ok();
         self.cache.send_modify(|cache| {
             (cache.running, cache.last) = (None, Some((begins, keys.is_some())));
-            cache.keys = keys.map(|keys| (begins, keys.into())).or(cache.keys.take());
+            if let Some((keys, metadata)) = keys {
+                cache.keys = Some((begins, keys.into()));
+                cache.metadata = metadata.into();
+            }
         });
     }
 
-    async fn fetch(&self, world: &World) -> Result<KeySet, String> {
-        let url = match &self.location {
-            Location::Jwks(url) => url.clone(),
+    async fn fetch(&self, world: &World) -> Result<(KeySet, Value), String> {
+        let (url, metadata) = match &self.location {
+            Location::Jwks(url) => (url.clone(), Value::Null),
             Location::Discovery(issuer) => {
                 let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
                 let document = self.remote.json(world, &url, None).await?;
@@ -131,10 +174,10 @@ impl Issuer {
                 if is_https(issuer) && !is_https(url) {
                     return Err("the issuer has HTTPS, and its jwks_uri has not: anybody could replace the keys".into());
                 }
-                url.into()
+                (url.into(), document)
             }
         };
-        KeySet::of_jwks(&self.remote.json(world, &url, None).await?)
+        Ok((KeySet::of_jwks(&self.remote.json(world, &url, None).await?)?, metadata))
     }
 }
 

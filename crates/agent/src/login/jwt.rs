@@ -8,9 +8,9 @@ use jsonwebtoken::{Algorithm, AlgorithmFamily};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::issuer::{Issuer, Location};
+use super::issuer::{Issuer, Location, Provider};
 use super::keys::KeySet;
-use super::{Remote, is_https};
+use super::{Remote, Verified, identity, is_https};
 use crate::api::duration::GoDuration;
 use crate::api::login::Claims;
 use crate::world::World;
@@ -30,7 +30,7 @@ pub struct Config {
     #[serde(rename = "JWKSCACert")]
     jwks_authorities: String,
     #[serde(rename = "OIDCDiscoveryURL")]
-    discovery_url: String,
+    pub discovery_url: String,
     #[serde(rename = "OIDCDiscoveryCACert")]
     discovery_authorities: String,
     #[serde(rename = "JWTSupportedAlgs")]
@@ -106,7 +106,15 @@ impl Verifier {
         Ok(Verifier { config, algorithms, keys })
     }
 
-    pub async fn verify(&self, world: &World, jwt: &str) -> Result<Claims, String> {
+    pub async fn provider(&self, world: &World) -> Result<Provider<'_>, String> {
+        match &self.keys {
+            Keys::Fetched(issuer) => issuer.provider(world).await,
+            Keys::Configured(_) => Err("the method has no OIDCDiscoveryURL".into()),
+        }
+    }
+
+    /// All claims of a valid JWT.
+    pub async fn claims(&self, world: &World, jwt: &str) -> Result<Value, String> {
         let (jwt, began) = (jwt.trim(), world.clock.now());
         let header = jsonwebtoken::decode_header(jwt).map_err(|_| "this is no signed JWT with a known algorithm")?;
         let is_allowed = self.algorithms.is_empty() || self.algorithms.contains(&header.alg);
@@ -137,7 +145,16 @@ impl Verifier {
         };
         self.check_times(&claims, world.clock.wall().0 as f64 / 1000.0)?;
         self.check_parties(&claims)?;
-        self.mapped(&claims)
+        Ok(claims)
+    }
+
+    pub fn verified(&self, claims: &Value) -> Result<Verified, String> {
+        Ok(Verified { claims: self.mapped(claims)?, identity: identity::of_claims(claims) })
+    }
+
+    pub fn lacks_mapped(&self, claims: &Value) -> bool {
+        let mut names = self.config.claim_mappings.keys().chain(self.config.list_claim_mappings.keys());
+        names.any(|name| find(claims, name).is_none())
     }
 
     fn check_times(&self, claims: &Value, now: f64) -> Result<(), String> {
@@ -188,8 +205,6 @@ impl Verifier {
     }
 
     fn mapped(&self, claims: &Value) -> Result<Claims, String> {
-        let find = |name: &str| if name.starts_with('/') { claims.pointer(name) } else { claims.get(name) };
-        let find = |name: &str| find(name).filter(|value| !value.is_null());
         let text = |name: &str, value: &Value| match value {
             Value::String(text) => Ok(text.clone()),
             // Some issuers write every number with a fraction.
@@ -203,11 +218,11 @@ impl Verifier {
         };
         let mut mapped = Claims::default();
         for (name, target) in &self.config.claim_mappings {
-            let Some(value) = find(name) else { continue };
+            let Some(value) = find(claims, name) else { continue };
             mapped.value.insert(target.clone(), text(name, value)?);
         }
         for (name, target) in &self.config.list_claim_mappings {
-            let Some(values) = find(name).map(list) else { continue };
+            let Some(values) = find(claims, name).map(list) else { continue };
             let texts: Result<Vec<String>, String> = values.iter().map(|value| text(name, value)).collect();
             mapped.list.insert(target.clone(), texts?.into_iter().filter(|text| !text.is_empty()).collect());
         }
@@ -215,8 +230,14 @@ impl Verifier {
     }
 }
 
+/// By its name, or by a JSON pointer.
+fn find<'a>(claims: &'a Value, name: &str) -> Option<&'a Value> {
+    let found = if name.starts_with('/') { claims.pointer(name) } else { claims.get(name) };
+    found.filter(|value| !value.is_null())
+}
+
 /// A single value counts as a list.
-fn list(value: &Value) -> &[Value] {
+pub fn list(value: &Value) -> &[Value] {
     match value {
         Value::Null => &[],
         Value::Array(list) => list,

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::Remote;
+use super::{Remote, Verified, identity};
 use crate::api::login::Claims;
 use crate::world::World;
 
@@ -41,7 +41,7 @@ impl Verifier {
         Ok(Verifier { remote, url: url.trim_end_matches('/').into() })
     }
 
-    pub async fn verify(&self, world: &World, token: &str) -> Result<Claims, String> {
+    pub async fn verify(&self, world: &World, token: &str) -> Result<Verified, String> {
         let review =
             json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token.trim()}});
         let url = format!("{}/apis/authentication.k8s.io/v1/tokenreviews", self.url);
@@ -64,12 +64,13 @@ impl Verifier {
         let values = [namespace, name, status["user"]["uid"].as_str().unwrap_or_default()];
         let serviceaccount =
             CLAIMS.into_iter().zip(values).map(|(claim, value)| (claim.into(), value.into())).collect();
-        Ok(Claims { serviceaccount, ..Claims::default() })
+        let identity = identity::of_claims(&json!({"iss": self.url, "sub": status["user"]["username"]}));
+        Ok(Verified { claims: Claims { serviceaccount, ..Claims::default() }, identity })
     }
 
     /// The client has no token, so it does not learn the URL.
     async fn request(&self, world: &World, url: &str, body: Option<Value>) -> Result<Value, String> {
-        self.remote.json(world, url, body).await.map_err(|error| {
+        self.remote.json(world, url, body.map(|body| body.to_string())).await.map_err(|error| {
             tracing::warn!(%error, "cannot ask Kubernetes about a login");
             "cannot ask Kubernetes about the token: the server's log says why".into()
         })

@@ -1,13 +1,15 @@
 //! Login: exchanges a credential of another system for a token.
 //!
 //! An auth method verifies the credential and returns its [`Claims`]. Its binding rules then turn the claims into
-//! rights (`binding.rs`). This module never writes to the state. Start with [`Verifiers::verify`].
+//! rights (`binding.rs`). This module never writes to the state. Start with [`Verifiers::authenticate`].
 
 pub mod binding;
+mod identity;
 mod issuer;
 mod jwt;
 mod keys;
 mod kubernetes;
+mod oidc;
 #[cfg(test)]
 mod tests;
 
@@ -19,18 +21,28 @@ use serde_json::Value;
 
 use crate::agent::probe::{self, Question};
 use crate::api::decode::{self, Unknown};
-use crate::api::login::Claims;
+use crate::api::login::{Claims, OidcAuthUrlRequest, OidcCallbackRequest};
 use crate::import::Report;
 use crate::limits;
 use crate::state::Acl;
-use crate::state::acl::{AuthMethod, Indexed};
+use crate::state::acl::{AuthMethod, Identity, Indexed};
 use crate::sync::{Mutex, MutexExt};
 use crate::tls::{self, Trust};
 use crate::world::World;
 
+const NOT_OIDC: &str = "the auth method is not of the type oidc: log in with a bearer token";
+
+/// What a credential proves.
+#[non_exhaustive]
+pub struct Verified {
+    pub claims: Claims,
+    pub identity: Identity,
+}
+
 enum Verifier {
     Jwt(Box<jwt::Verifier>),
     Kubernetes(kubernetes::Verifier),
+    Oidc(Box<oidc::Verifier>),
 }
 
 impl Verifier {
@@ -41,7 +53,8 @@ impl Verifier {
         match &*method.kind {
             "jwt" => Ok(Verifier::Jwt(jwt::Verifier::new(config(&method.config, unknown)?)?.into())),
             "kubernetes" => Ok(Verifier::Kubernetes(kubernetes::Verifier::new(config(&method.config, unknown)?)?)),
-            other => Err(format!("there is no type {other:?}: use jwt or kubernetes")),
+            "oidc" => Ok(Verifier::Oidc(oidc::Verifier::new(method, unknown)?.into())),
+            other => Err(format!("there is no type {other:?}: use jwt, kubernetes or oidc")),
         }
     }
 }
@@ -53,6 +66,7 @@ impl Verifier {
 pub fn check(method: &AuthMethod) -> Result<(), String> {
     match Verifier::new(method, Unknown::Refused)? {
         Verifier::Jwt(verifier) => verifier.config.check_authorities(),
+        Verifier::Oidc(verifier) => verifier.id_tokens.config.check_authorities(),
         Verifier::Kubernetes(_) => Ok(()),
     }
 }
@@ -65,8 +79,10 @@ fn is_https(url: &str) -> bool {
 /// method go with it, and because its operator can repair them.
 pub(crate) fn check_imported(acl: &Acl, report: &mut Report) {
     // The import itself reports other types.
-    let methods =
-        acl.all_auth_methods().map(|row| &row.value).filter(|method| ["jwt", "kubernetes"].contains(&&*method.kind));
+    let methods = acl
+        .all_auth_methods()
+        .map(|row| &row.value)
+        .filter(|method| ["jwt", "kubernetes", "oidc"].contains(&&*method.kind));
     let mut claims = BTreeMap::new();
     for method in methods {
         if let Err(strict) = check(method) {
@@ -113,10 +129,54 @@ impl Verifiers {
         method: &Indexed<AuthMethod>,
         credential: &str,
     ) -> Result<Claims, String> {
+        Ok(self.authenticate(world, method, credential).await?.claims)
+    }
+
+    /// [`Verifiers::verify`], with the identity of the bearer.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn authenticate(
+        &self,
+        world: &World,
+        method: &Indexed<AuthMethod>,
+        credential: &str,
+    ) -> Result<Verified, String> {
         match &*self.of(method)? {
-            Verifier::Jwt(verifier) => verifier.verify(world, credential).await,
+            Verifier::Jwt(verifier) => verifier.verified(&verifier.claims(world, credential).await?),
             Verifier::Kubernetes(verifier) => verifier.verify(world, credential).await,
+            Verifier::Oidc(_) => Err("an auth method of the type oidc takes no bearer token: leave it out".into()),
         }
+    }
+
+    /// Begins a login in a browser, and returns the provider's URL for it.
+    ///
+    /// # Errors
+    /// Why the request is refused.
+    pub async fn oidc_auth_url(
+        &self,
+        world: &World,
+        method: &Indexed<AuthMethod>,
+        request: &OidcAuthUrlRequest,
+    ) -> Result<String, String> {
+        let verifier = self.of(method)?;
+        let Verifier::Oidc(verifier) = &*verifier else { return Err(NOT_OIDC.into()) };
+        verifier.auth_url(world, request).await
+    }
+
+    /// Finishes a login that any server has begun. Also returns the `Meta` of the first request.
+    ///
+    /// # Errors
+    /// Why the login is refused. The text never contains the code.
+    pub async fn oidc_callback(
+        &self,
+        world: &World,
+        method: &Indexed<AuthMethod>,
+        request: &OidcCallbackRequest,
+    ) -> Result<(Verified, BTreeMap<String, String>), String> {
+        let verifier = self.of(method)?;
+        let Verifier::Oidc(verifier) = &*verifier else { return Err(NOT_OIDC.into()) };
+        verifier.exchange(world, request).await
     }
 
     fn of(&self, method: &Indexed<AuthMethod>) -> Result<Arc<Verifier>, String> {
@@ -165,8 +225,8 @@ impl Remote {
     }
 
     /// Posts the body, if there is one.
-    async fn json(&self, world: &World, url: &str, body: Option<Value>) -> Result<Value, String> {
-        let (method, body) = body.map_or(("GET", String::new()), |body| ("POST", body.to_string()));
+    async fn json(&self, world: &World, url: &str, body: Option<String>) -> Result<Value, String> {
+        let (method, body) = body.map_or(("GET", String::new()), |body| ("POST", body));
         let question =
             Question { url, method, headers: &self.headers, body: &body, redirects: self.redirects, tls: &self.tls };
         let answer = Box::pin(probe::fetch(world, &question, limits::LOGIN_FETCH, limits::LOGIN_DOCUMENT)).await?;

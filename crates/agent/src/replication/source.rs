@@ -231,7 +231,8 @@ impl Source {
         let (world, hashed) = (self.store.world(), subscription.hashed);
         // A replica deletes a token when its life is over. So a clock shortens that only for one that has no other way.
         let now = if subscription.describe { 0 } else { self.store.raft().time().0 };
-        let exported = updates.into_iter().map(move |update: Update| update.exported(hashed, now));
+        let readable = updates.into_iter().filter(|update: &Update| !update.is_identity());
+        let exported = readable.map(move |update: Update| update.exported(hashed, now));
         for (updates, last) in parts(exported, world.entropy.portion(limits::REPLICA_PART)) {
             send(stream, &if last { Message::Batch { updates, position, complete } } else { Message::Part(updates) })
                 .await?;

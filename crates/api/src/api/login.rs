@@ -16,7 +16,7 @@ use super::duration::GoDuration;
 #[serde(rename_all = "PascalCase", default)]
 pub struct AuthMethod {
     pub name: String,
-    /// `jwt` or `kubernetes`.
+    /// `jwt`, `kubernetes` or `oidc`.
     #[serde(rename = "Type")]
     pub kind: String,
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -76,6 +76,36 @@ pub struct Login {
     pub bearer_token: String,
     /// Goes into the description of the token.
     pub meta: BTreeMap<String, String>,
+}
+
+/// The body of `POST /v1/acl/oidc/auth-url`.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct OidcAuthUrlRequest {
+    pub auth_method: String,
+    /// Where the provider sends the browser afterwards.
+    #[serde(rename = "RedirectURI")]
+    pub redirect_uri: String,
+    /// A random secret. Only a caller that repeats it can finish the login.
+    pub client_nonce: String,
+    /// Goes into the description of the token.
+    pub meta: BTreeMap<String, String>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct OidcAuthUrlResponse {
+    #[serde(rename = "AuthURL")]
+    pub auth_url: String,
+}
+
+/// The body of `POST /v1/acl/oidc/callback`. The state and the code come from the provider's redirect.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct OidcCallbackRequest {
+    pub auth_method: String,
+    pub state: String,
+    pub code: String,
+    pub client_nonce: String,
 }
 
 /// The variables of a templated policy.

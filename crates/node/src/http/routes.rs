@@ -53,6 +53,7 @@ static FAMILIES: &[&[Route]] = &[
     v1::openapi::ROUTES,
     v1::acl::ROUTES,
     v1::acl::login::ROUTES,
+    v1::acl::oidc::ROUTES,
     v1::acl::templates::ROUTES,
 ];
 

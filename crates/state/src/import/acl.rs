@@ -129,8 +129,8 @@ impl Import<'_> {
 
     fn auth_method(&mut self, record: &Record) -> Result<(), String> {
         let method = AuthMethod::from(record.decode::<login::AuthMethod>()?);
-        if !["jwt", "kubernetes"].contains(&&*method.kind) {
-            let sentence = "auth methods refuse new logins: quorate has the types jwt and kubernetes";
+        if !["jwt", "kubernetes", "oidc"].contains(&&*method.kind) {
+            let sentence = "auth methods refuse new logins: quorate has the types jwt, kubernetes and oidc";
             self.report.note(sentence, Some(&|| record.label()));
         }
         self.change(Change::SetAuthMethod(method))

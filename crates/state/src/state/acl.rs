@@ -8,6 +8,7 @@
 
 mod copy;
 mod extension;
+mod identity;
 mod links;
 mod login;
 
@@ -20,6 +21,7 @@ use uuid::Uuid;
 
 pub(super) use copy::hashed_secret;
 pub use extension::{Extension, Owner, TemplatedPolicy};
+pub use identity::{IDENTITY_VERSION, Identity, IdentityChange};
 pub use links::Link;
 pub use login::{AuthMethod, BindingRule, Indexed};
 
@@ -265,6 +267,7 @@ pub enum Change {
         rule: BindingRule,
     },
     DropBindingRule(Uuid),
+    Identity(IdentityChange),
 }
 
 impl Change {
@@ -299,6 +302,7 @@ impl Change {
             | Change::DropAuthMethod(_)
             | Change::SetBindingRule { .. }
             | Change::DropBindingRule(_) => SETTINGS_VERSION,
+            Change::Identity(_) => IDENTITY_VERSION,
         }
     }
 
@@ -318,6 +322,7 @@ pub struct Acl {
     pub(super) policies: Table<PolicyRow>,
     pub(super) roles: Table<RoleRow>,
     pub(super) extensions: Table<Extension>,
+    pub(super) identities: Table<Identity>,
     pub(super) auth_methods: Table<Indexed<AuthMethod>>,
     pub(super) binding_rules: Table<Indexed<BindingRule>>,
     // Lookups that are computed from the rows, and not stored.
@@ -444,8 +449,9 @@ impl Acl {
         true
     }
 
-    /// Deletes a token with its extension.
+    /// Deletes a token with its extension and its identity.
     pub(super) fn drop_token(&mut self, accessor: Uuid) -> bool {
+        self.identities.remove(accessor.as_bytes());
         self.extend(Owner::Token(accessor), Extension::default());
         self.remove_token(accessor)
     }
@@ -536,6 +542,7 @@ impl State {
                 self.extend_token(*accessor, *new, extension)?;
                 self.set_token(*accessor, *new, token, *life, step)
             }
+            Change::Identity(change) => self.change_identity(change, step),
             Change::SetPolicy { id, new, policy } => self.set_policy(*id, *new, policy, step),
             Change::SetRole { id, new, role } => self.set_role(*id, *new, (role, &[]), step),
             Change::SetExtendedRole { id, new, role, templates } => self.set_role(*id, *new, (role, templates), step),

@@ -105,6 +105,7 @@ pub(super) mod id {
     /// The hosts that have joined with them.
     pub const HOSTS: u8 = 67;
     pub const RULE_CHANGES: u8 = 71;
+    pub const IDENTITIES: u8 = 74;
     /// The imports from etcd and ZooKeeper that are under way.
     pub const MIGRATIONS: u8 = 76;
     pub const USERS: u8 = 79;

@@ -171,8 +171,12 @@ impl Estimate<'_> {
 
     /// Only changes of single tokens are frequent. Others, such as the end of an auth method, can concern all tokens.
     fn acl(&self, change: &acl::Change) -> usize {
-        use acl::Change::{DropToken, SetExtendedToken, SetToken};
-        if matches!(change, SetToken { .. } | SetExtendedToken { .. } | DropToken(_)) { 1 } else { UNBOUNDED }
+        use acl::Change::{DropToken, Identity, SetExtendedToken, SetToken};
+        if matches!(change, SetToken { .. } | SetExtendedToken { .. } | Identity(_) | DropToken(_)) {
+            1
+        } else {
+            UNBOUNDED
+        }
     }
 
     fn etcd(&self, change: &etcd::Change) -> usize {

@@ -54,6 +54,7 @@ fn named<'a>(table: &'a Table, name: &str) -> Option<&'a Value> {
 /// A row as the API shows it. Links to what was deleted are left out.
 fn shown(model: &Model, row: &Value, with_secret: bool) -> Value {
     let mut row = row.clone();
+    row.as_object_mut().and_then(|fields| fields.remove("Subject"));
     if !row["Links"].is_null() {
         let links = row["Links"].take();
         for (field, table) in [("Policies", &model.tables.policies), ("Roles", &model.tables.roles)] {
@@ -215,6 +216,9 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<O
         _ => {
             row["SecretID"] = old.as_deref().unwrap_or(body)["SecretID"].as_str().unwrap_or(&write.secret).into();
             row["AuthMethod"] = text(&old.as_deref().unwrap_or(body)["AuthMethod"]).into();
+            // All logins have the same JWT.
+            let subject = json!(write.has_identity.then_some("the bearer of the JWT"));
+            row["Subject"] = old.as_ref().map_or(subject, |old| old["Subject"].clone());
         }
     }
     if request.route == "/v1/acl/login" {

@@ -186,7 +186,7 @@ impl AuthorizedStore {
             _ => None,
         });
         let author = match (accessor, caller.address()) {
-            (Some(accessor), _) => state.acl().token(accessor).map_or(String::new(), |row| row.token.description.clone()),
+            (Some(accessor), _) => state.acl().author(accessor).into(),
             (None, Some(address)) if !address.is_loopback() => address.to_string(),
             // Every host has its own loopback address.
             (None, Some(address)) => format!("{address} on {}", caller.agent()),

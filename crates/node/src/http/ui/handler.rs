@@ -35,6 +35,9 @@ pub async fn get(ui: &Ui, head: &Parts) -> Option<Response> {
             StatusCode::NOT_FOUND,
             "ui_config.dir has no readable index.html: correct it, or replace it by ui_config.enabled for the built-in page",
         )),
+        None if name == "oidc/callback" => {
+            Some(to(&format!("{}#/{name}?{}", ui.path(), head.uri.query().unwrap_or_default())))
+        }
         None => Some(to(&format!("{}#/{name}", ui.path()))),
     }
 }

@@ -68,6 +68,7 @@ static FILES: &[(&str, &[u8])] = files! {
     "log.js"
     "maintenance.js"
     "nodes.js"
+    "oidc.js"
     "overview.js"
     "parts.js"
     "place.js"

@@ -1,6 +1,7 @@
 //! `/v1/acl`: tokens, policies and roles. `login.rs` has auth methods and binding rules.
 
 pub mod login;
+pub(crate) mod oidc;
 mod primary;
 mod shown;
 pub mod templates;
@@ -31,7 +32,8 @@ use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::acl::{
-    ANONYMOUS, Change, Extension, Grants, Link, NodeIdentity, Owner, Policy, Role, ServiceIdentity, Token, TokenRow,
+    ANONYMOUS, Change, Extension, Grants, Identity, IdentityChange, Link, NodeIdentity, Owner, Policy, Role,
+    ServiceIdentity, Token, TokenRow,
 };
 use crate::state::refusal::TypedResponse;
 use crate::state::{Acl, Command, GuardedOrigin, Reply, State, Subject};
@@ -73,9 +75,13 @@ pub static ROUTES: &[Route] = &[
         boxed(set_token(call, body))
     })
     .in_primary(primary::token_change),
-    read_route("/v1/acl/token/self", "Shows the token of the request (blocking).", &[FRESH, WAIT], &[], |call, _| {
-        boxed(own_token(call))
-    })
+    read_route(
+        "/v1/acl/token/self",
+        "Shows the token of the request (blocking).",
+        &[FRESH, WAIT, &[flag("subject", "Adds the `Subject` of its login.")]],
+        &[],
+        |call, _| boxed(own_token(call)),
+    )
     .in_primary(primary::own_token),
     read_route(
         "/v1/acl/token/{*accessor}",
@@ -288,12 +294,14 @@ pub async fn tokens(call: ServerCall) -> Outcome {
 /// `GET /v1/acl/token/self`
 pub async fn own_token(call: ServerCall) -> Outcome {
     is_on(&call)?;
+    let wants_subject = call.query.switch("subject")?;
     let look = |state: &State, _: &Authorizer| {
         let acl = state.acl();
         let (id, row) = acl.borne(call.caller.token()).ok_or_else(no_token)?;
         let mut token = token_of(acl, id, row, false);
         token.secret_id = call.caller.token().into();
-        Ok(Found { value: Some(token), index: state.index_of(Subject::Acl) })
+        let shown = if wants_subject { shown::with_subject(acl, id, &token) } else { json_of(&token) };
+        Ok(Found { value: Some(shown), index: state.index_of(Subject::Acl) })
     };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;
     Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(&answer.value, call.style())))
@@ -387,8 +395,8 @@ fn publishes_a_secret(acl: &Acl, accessor: Uuid, secret: &str) -> bool {
 async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
     let api::Copied { description } = body::json(call, &read_bytes(call, body).await?, Unknown::Ignored)?;
     let (world, id) = (&call.edge.world, call.new_id()?);
-    let (row, extension) =
-        stored(call, |acl| (acl.token(of).cloned(), acl.extension(Owner::Token(of)).cloned())).await?;
+    let find = |acl: &Acl| (acl.token(of).cloned(), acl.extension(Owner::Token(of)).cloned(), acl.principal(of));
+    let (row, extension, principal) = stored(call, find).await?;
     let (row, extension) = (row.ok_or_else(no_token)?, extension.as_deref().cloned().unwrap_or_default());
     if extension.auth_method.is_some() {
         return Err(Failure::internal("A token from a login cannot be cloned: log in again"));
@@ -402,7 +410,9 @@ async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
         token.grants.policies.retain(|id| state.acl().policy(*id).is_some());
         token.grants.roles.retain(|id| state.acl().role(*id).is_some());
     });
-    store_token(call, Change::SetToken { accessor: id, new: true, token, life }.extended(extension), id).await
+    let identity = Identity::new(principal, String::new());
+    let change = IdentityChange::CreateToken { accessor: id, token, life, extension, identity };
+    store_token(call, change.for_version(call.store.unchecked().here(State::cluster_version)), id).await
 }
 
 async fn store_token(call: &ServerCall, change: Change, id: Uuid) -> Outcome {

@@ -61,6 +61,7 @@ impl Acl {
         for replaced in other.into_iter().chain([id]).map(Owner::Token) {
             if version >= FACTS_VERSION && !self.is_global(replaced) {
                 self.extend(replaced, Extension::default());
+                self.identities.remove(replaced.id().as_bytes());
             }
         }
         if let Some(other) = other {
@@ -133,6 +134,7 @@ impl Acl {
             Item::Policy(id) => self.remove_policy(id).then_some(id),
             Item::Role(id) => self.drop_role(id).then_some(id),
             Item::Extension(owner) => return self.copy_extension(owner, &Extension::default(), version, step),
+            Item::Identity(id) => return self.copy_identity(id, None, step),
             Item::Key(_) | Item::Config(..) => None,
         };
         if let Some(id) = removed {

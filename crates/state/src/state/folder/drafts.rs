@@ -277,8 +277,9 @@ impl State {
         }
         let stamp = Stamp::clone(&step.stamp.clone().unwrap_or_default());
         let mut authors = self.draft(prefix, &new.name).map_or(Vec::new(), |old| old.authors.clone());
-        authors.retain(|author| *author != stamp.client());
-        authors.insert(0, stamp.client());
+        let principal = self.principal(&stamp);
+        authors.retain(|author| *author != principal);
+        authors.insert(0, principal);
         authors.truncate(DRAFTS_PER_CLIENT);
         self.discard(prefix, &new.name, step);
         let Drafts { heads, counts, .. } = &self.folders.drafts;
@@ -309,7 +310,7 @@ impl State {
         }
         let edits = Vec::from_iter(self.edits_of(&draft).cloned());
         let publisher = step.stamp.clone().unwrap_or_default();
-        let is_own = draft.authors.contains(&publisher.client());
+        let is_own = draft.authors.contains(&self.principal(&publisher));
         if is_own && edits.iter().any(|edit| self.check_unreviewed(&edit.key).is_err()) {
             return Ok(Outcome::OwnDraft);
         }

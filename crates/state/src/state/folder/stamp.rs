@@ -19,7 +19,7 @@ use crate::state::{Command, Entry, FACTS_VERSION, LogTime, Reply, State, Step};
 pub struct Stamp {
     /// In milliseconds since 1970. 0 if it is not known.
     pub time: u64,
-    /// The description of the token, or the address of the client. Empty for the servers.
+    /// The subject or the description of the token, or the address of the client. Empty for the servers.
     pub author: String,
     pub accessor: Option<Uuid>,
     pub message: String,
@@ -77,6 +77,11 @@ impl Command {
 }
 
 impl State {
+    /// Tells people apart. The token of the stamp must still exist.
+    pub(super) fn principal(&self, stamp: &Stamp) -> String {
+        stamp.accessor.map_or_else(|| stamp.client(), |accessor| self.acl().principal(accessor).to_string())
+    }
+
     /// Whether a command that names no key can still make a version, so that the leader should add the time.
     pub fn needs_time(&self, command: &Command) -> bool {
         let ends_keys = matches!(

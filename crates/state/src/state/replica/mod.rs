@@ -304,7 +304,9 @@ impl State {
             }),
             Command::Config(_) => replicas.get(&Dataset::Config),
             Command::Acl(change) => replicas.acl().filter(|row| match &**change {
-                Change::SetToken { token, .. } | Change::SetExtendedToken { token, .. } => {
+                Change::SetToken { token, .. }
+                | Change::SetExtendedToken { token, .. }
+                | Change::Identity(super::acl::IdentityChange::CreateToken { token, .. }) => {
                     !token.local || row.source.hashed
                 }
                 Change::SetAuthMethod(_)

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Dataset;
-use crate::state::acl::{Acl, Extension, Grants, Owner, Policy, Role, Token, TokenRow, hashed_secret, id_of};
+use crate::state::acl::{Acl, Extension, Grants, Identity, Owner, Policy, Role, Token, TokenRow, hashed_secret, id_of};
 use crate::state::config::{ConfigTable, StoredEntry};
 use crate::state::lifecycle::{Records, Replication};
 use crate::state::refusal::{Refusal, Result};
@@ -27,6 +27,8 @@ pub enum Item {
     Extension(Owner),
     /// By kind and name.
     Config(String, String),
+    /// By the accessor of its token.
+    Identity(Uuid),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +48,7 @@ pub enum Record {
     Role(Uuid, Box<Role>),
     Extension(Owner, Box<Extension>),
     Config(Box<StoredEntry>),
+    Identity(Uuid, Box<Identity>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +69,7 @@ impl Record {
             Record::Policy(id, _) => Item::Policy(*id),
             Record::Role(id, _) => Item::Role(*id),
             Record::Extension(owner, _) => Item::Extension(*owner),
+            Record::Identity(accessor, _) => Item::Identity(*accessor),
             Record::Config(entry) => Item::Config(entry.kind.clone(), entry.name.clone()),
         }
     }
@@ -97,6 +101,10 @@ impl Update {
         self
     }
 
+    pub fn is_identity(&self) -> bool {
+        matches!(self, Update::Put(Record::Identity(..)) | Update::Delete(Item::Identity(_)))
+    }
+
     /// At least its encoded size in bytes.
     pub fn size(&self) -> usize {
         const FIELDS: usize = 96;
@@ -112,6 +120,7 @@ impl Update {
             Update::Put(Record::Config(entry)) => FIELDS + entry.name.len() + entry.fields.len(),
             Update::Delete(Item::Config(_, name)) => FIELDS + name.len(),
             Update::Delete(_) => FIELDS,
+            Update::Put(Record::Identity(_, identity)) => FIELDS + identity.name.len(),
             Update::Put(Record::Token { token, .. }) => {
                 FIELDS + token.secret.0.len() + token.description.len() + links(&token.grants)
             }
@@ -172,6 +181,15 @@ impl State {
         Some(Box::new(rows.filter_map(|(owner, row)| self.extension_record(owner, row))))
     }
 
+    pub(in crate::state) fn identity_records<'a>(&'a self, dataset: &Dataset) -> Option<Records<'a>> {
+        let rows = (*dataset == Dataset::Acl).then(|| self.acl.identities.prefix(b"", None))?;
+        Some(Box::new(rows.filter_map(|(key, row)| self.identity_record(id_of(key), row))))
+    }
+
+    fn identity_record(&self, accessor: Uuid, identity: &Identity) -> Option<Record> {
+        self.acl.is_global(Owner::Token(accessor)).then(|| Record::Identity(accessor, identity.clone().into()))
+    }
+
     /// Puts the secret in place of the digest in an update of a token whose secret this state has.
     pub fn keep_secret(&self, update: &mut Update) {
         if let Update::Put(Record::Token { accessor, token, .. }) = update
@@ -213,6 +231,9 @@ impl State {
         for owner in extended {
             push(Item::Extension(owner), acl.extension(owner).and_then(|row| self.extension_record(owner, row)));
         }
+        acl.identities.changes(&older.identities, &mut |key, row| {
+            push(Item::Identity(id_of(key)), row.and_then(|row| self.identity_record(id_of(key), row)));
+        });
         updates
     }
 
@@ -268,9 +289,12 @@ impl State {
                 Update::Put(Record::Extension(owner, extension)) if *dataset == Dataset::Acl => {
                     self.acl.copy_extension(*owner, extension, version, step);
                 }
-                Update::Delete(item @ (Item::Token(_) | Item::Policy(_) | Item::Role(_) | Item::Extension(_)))
-                    if *dataset == Dataset::Acl =>
-                {
+                Update::Put(Record::Identity(accessor, identity)) if *dataset == Dataset::Acl => {
+                    self.acl.copy_identity(*accessor, Some(identity), step);
+                }
+                Update::Delete(
+                    item @ (Item::Token(_) | Item::Policy(_) | Item::Role(_) | Item::Extension(_) | Item::Identity(_)),
+                ) if *dataset == Dataset::Acl => {
                     self.acl.delete_copy(item, version, step);
                 }
                 Update::Put(Record::Config(entry)) if *dataset == Dataset::Config => self.config.put(entry, step)?,

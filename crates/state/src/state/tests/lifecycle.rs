@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::*;
 use crate::coordinate::Coordinate;
 use crate::secret::Secret;
-use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, Policy, Role, Token};
+use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, Identity, IdentityChange, Policy, Role, Token};
 use crate::state::catalog::{Check, Node, Service};
 use crate::state::config::{ConfigChange, StoredEntry};
 use crate::state::declared::{Decisions, Declared, RestoreKind};
@@ -188,6 +188,16 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         (
             id::ACL_EXTENSIONS,
             acl(token(2).extended(Extension { auth_method: Some(name.clone()), templates: Vec::new() })),
+        ),
+        (
+            id::IDENTITIES,
+            acl(Change::Identity(IdentityChange::CreateToken {
+                accessor: uuid(mark, 74),
+                token: Token { secret: Secret(uuid(mark, 75).to_string()), ..Token::default() },
+                life: None,
+                extension: Extension::default(),
+                identity: Identity::new(uuid(mark, 0), name.clone()),
+            })),
         ),
         (id::CONFIG_ENTRIES, Command::Config(ConfigChange::Set { entry: defaults, cas: None }.into())),
         (id::USERS, add_user(mark, 4)),

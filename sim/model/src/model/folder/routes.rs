@@ -235,9 +235,10 @@ fn set_rule(model: &mut Model, request: &Request) {
     }
 }
 
-/// Who tells the authors of a draft apart: the token, or without access control the address.
+/// Who tells the authors of a draft apart: the subject of a login, the token, or without access control the address.
 fn client(model: &Model, request: &Request, write: &Write) -> Value {
-    if model.setup.management.is_some() { json!(request.token) } else { json!(write.author) }
+    let subject = model.token_with(&request.token).and_then(|token| token["Subject"].as_str());
+    if model.setup.management.is_some() { json!(subject.unwrap_or(&request.token)) } else { json!(write.author) }
 }
 
 fn push(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {

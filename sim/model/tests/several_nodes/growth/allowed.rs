@@ -12,6 +12,7 @@ pub const MAY_GROW: &[(&str, &[&str])] = &[
             "GET /v1/acl/policies",
             "GET /v1/acl/roles unless policy=",
             "GET /v1/acl/tokens unless policy= role= servicename= authmethod=",
+            "GET /v1/internal/ui/oidc-auth-methods",
             "GET /v1/agent/checks",
             "GET /v1/agent/services",
             "GET /v1/catalog/nodes unless node-meta=",

@@ -39,6 +39,7 @@ const VIEWS = {
   tokens: Access,
   policies: Access,
   roles: Access,
+  oidc: () => null,
 };
 
 /** What the menu shows, with the views that belong to each. */

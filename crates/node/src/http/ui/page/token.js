@@ -4,6 +4,7 @@ import { nameOf } from './acl.js';
 import { calm, get, leaderless, query, token } from './api.js';
 import { html, useEffect, useRef } from './html.js';
 import { sleep } from './live.js';
+import { Providers, finishLogin, logout } from './oidc.js';
 import { remembered, shared, useShared } from './shared.js';
 import { t } from './texts.js';
 
@@ -33,7 +34,7 @@ addEventListener('pageshow', ({ persisted }) => persisted && token.value !== loa
 async function identify() {
   for (;;) {
     try {
-      bearer.value = (await get(query('/v1/acl/token/self', { stale: leaderless.value }))).data;
+      bearer.value = (await get(query('/v1/acl/token/self', { stale: leaderless.value, subject: true }))).data;
       return;
     } catch (failure) {
       if (failure.status === 403) [refusal.value, bearer.value] = [failure, null];
@@ -55,13 +56,13 @@ export function Token() {
   const own = useShared(bearer);
   const signingIn = useSignIn();
   useEffect(() => {
-    identify();
+    finishLogin().then(identify);
   }, []);
 
   if (own === undefined || signingIn) return null;
   if (!own) return html`<button type="button" class="quiet" onClick=${() => (guest.value = '')}>${t('token.in')}</button>`;
-  return html`<p class="faint">${t('token.own', { name: nameOf(own) })}</p>
-    <button type="button" class="quiet" onClick=${() => become('')}>${t('token.out')}</button>`;
+  return html`<p class="faint">${t('token.own', { name: own.Subject ?? nameOf(own) })}</p>
+    <button type="button" class="quiet" onClick=${() => logout().then(() => become(''))}>${t('token.out')}</button>`;
 }
 
 export function SignIn() {
@@ -74,6 +75,7 @@ export function SignIn() {
   };
   return html`<form class="sign-in" onSubmit=${(event) => (event.preventDefault(), become(secret.current.value.trim()))}>
     <h1 tabindex="-1">${t('token.in')}</h1>
+    <${Providers} />
     <p class="empty">${t('token.lead')}</p>
     <label class="wide">${t('token.secret')}<input ref=${secret} type="password" autocomplete="current-password" required /></label>
     ${token.value !== '' && html`<p class="trouble" role="alert"><strong>${t('trouble.refused')}</strong> ${refusal.value?.message}</p>`}

@@ -1,5 +1,7 @@
 //! `/v1/acl/login` and `logout`, auth methods and binding rules.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -20,9 +22,12 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
+use crate::login::Verified;
 use crate::login::binding::{self, Bound};
 use crate::secret::Secret;
-use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, Link, Token};
+use crate::state::acl::{
+    AuthMethod, BindingRule, Change, Extension, IDENTITY_VERSION, IdentityChange, Indexed, Link, Token,
+};
 use crate::state::replica::Dataset;
 use crate::state::{Acl, Command, Reply, State};
 
@@ -91,18 +96,35 @@ pub static ROUTES: &[Route] = &[
 async fn login(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
     let api::Login { auth_method: name, bearer_token, meta } = read(&call, body).await?;
+    let row = usable_method(&call, &name).await?;
+    let verified = call.edge.verifiers.authenticate(&call.edge.world, &row, &bearer_token).await;
+    issue_token(&call, &row, verified.map_err(Failure::internal)?, &meta).await
+}
+
+/// The method of a login, if this datacenter can store its tokens.
+pub(super) async fn usable_method(call: &ServerCall, name: &str) -> Result<Arc<Indexed<AuthMethod>>, Failure> {
     let unknown = || Failure::new(StatusCode::FORBIDDEN, format!("ACL not found: auth method {name:?} not found"));
-    let row = stored(&call, |acl| acl.auth_method(&name).cloned()).await?.ok_or_else(unknown)?;
-    let (world, method) = (&call.edge.world, &row.value);
-    check_locality(&call, method)?;
-    check_copy(&call)?;
-    let claims = call.edge.verifiers.verify(world, &row, &bearer_token).await.map_err(Failure::internal)?;
+    let row = stored(call, |acl| acl.auth_method(name).cloned()).await?.ok_or_else(unknown)?;
+    check_locality(call, &row.value)?;
+    check_copy(call)?;
+    Ok(row)
+}
+
+/// Ends a login with a token that has the rights of the method's binding rules.
+pub(super) async fn issue_token(
+    call: &ServerCall,
+    row: &Indexed<AuthMethod>,
+    Verified { claims, identity, .. }: Verified,
+    meta: &BTreeMap<String, String>,
+) -> Outcome {
+    let world = &call.edge.world;
+    let method = &row.value;
     let datacenter = &call.edge.identity.datacenter;
     // The verification can take seconds.
     let is_current = |acl: &Acl| {
-        acl.auth_method(&name).is_some_and(|now| (now.create_index, &now.value) == (row.create_index, method))
+        acl.auth_method(&method.name).is_some_and(|now| (now.create_index, &now.value) == (row.create_index, method))
     };
-    let bound = stored(&call, |acl| is_current(acl).then(|| binding::bind(acl, method, &claims, datacenter))).await?;
+    let bound = stored(call, |acl| is_current(acl).then(|| binding::bind(acl, method, &claims, datacenter))).await?;
     let changed_meanwhile = || Failure::internal("The auth method has just changed: log in again");
     let bound = bound
         .ok_or_else(changed_meanwhile)?
@@ -112,7 +134,7 @@ async fn login(call: ServerCall, body: Body) -> Outcome {
     }
     let (id, created) = (world.entropy.uuid(), call.edge.access.time());
     let life = Some(method.max_token_ttl).filter(|life| !life.is_zero());
-    let meta = if meta.is_empty() { String::new() } else { format!(": {}", super::json_of(&meta)) };
+    let meta = if meta.is_empty() { String::new() } else { format!(": {}", super::json_of(meta)) };
     let token = Token {
         secret: Secret(world.entropy.uuid().to_string()),
         description: format!("token created via login{meta}"),
@@ -122,8 +144,9 @@ async fn login(call: ServerCall, body: Body) -> Outcome {
         ends: life.map(|life| created.saturating_add(u64::try_from(life.as_millis()).unwrap_or(u64::MAX))),
     };
     let extension = Extension { auth_method: Some(method.name.clone()), templates: bound.templates };
-    write_unchecked(&call, Change::SetToken { accessor: id, new: true, token, life }.extended(extension)).await?;
-    answer(&call, &made(&call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?)
+    let change = IdentityChange::CreateToken { accessor: id, token, life, extension, identity };
+    write_unchecked(call, change.for_version(call.store.unchecked().here(State::cluster_version))).await?;
+    answer(call, &made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?)
 }
 
 async fn logout(call: ServerCall) -> Outcome {
@@ -221,6 +244,10 @@ async fn set_method(call: ServerCall, body: Body) -> Outcome {
         return Err(invalid_method(
             "it has global tokens from before a promotion: delete it, and create it again".into(),
         ));
+    }
+    // An older server could not finish a login.
+    if method.kind == "oidc" && call.store.unchecked().here(State::cluster_version) < IDENTITY_VERSION {
+        return Err(invalid_method(format!("oidc needs cluster version {IDENTITY_VERSION}: finish the upgrade first")));
     }
     crate::login::check(&method).map_err(invalid_method)?;
     let name = method.name.clone();

@@ -43,6 +43,15 @@ pub(super) fn token_of(acl: &Acl, id: Uuid, row: &TokenRow, secret: bool) -> Ext
     extended(acl, Owner::Token(id), base)
 }
 
+/// A token for its bearer, who also learns the name that logs have for its login.
+pub(super) fn with_subject(acl: &Acl, id: Uuid, token: &Extended<api::Token>) -> Value {
+    let mut shown = json_of(token);
+    if let Some(identity) = acl.identity(id).filter(|identity| !identity.name.is_empty()) {
+        shown["Subject"] = identity.name.as_str().into();
+    }
+    shown
+}
+
 fn extended<T>(acl: &Acl, owner: Owner, base: T) -> Extended<T> {
     Extended { base, extension: acl.extension(owner).map(|own| Extension::clone(own).into()).unwrap_or_default() }
 }

@@ -1,0 +1,69 @@
+//! `/v1/acl/oidc`: login in a browser. The two requests of a login may reach different servers.
+
+use axum::body::Body;
+use http::Method;
+use serde_json::json;
+
+use super::login::{issue_token, usable_method};
+use super::{answer, is_on, read, read_route, stored};
+use crate::api::login::{OidcAuthUrlRequest, OidcAuthUrlResponse, OidcCallbackRequest};
+use crate::http::routes::{By, Content, Handler, Route, boxed};
+use crate::http::server::reply::Failure;
+use crate::http::{Outcome, ServerCall};
+use crate::state::Acl;
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::POST,
+        path: "/v1/acl/oidc/auth-url",
+        docs: "Begins a login with OIDC, and returns the provider's URL for a browser.",
+        parameters: &[],
+        body: Content::Json("The name of an `AuthMethod`, the `RedirectURI`, and a random `ClientNonce`."),
+        needs: &[],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(auth_url(call, body))),
+    },
+    Route {
+        method: Method::POST,
+        path: "/v1/acl/oidc/callback",
+        docs: "Exchanges the code of an OIDC provider for a token.",
+        parameters: &[],
+        body: Content::Json("The same `AuthMethod` and `ClientNonce`, and the provider's `State` and `Code`."),
+        needs: &[],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(callback(call, body))),
+    },
+    read_route(
+        "/v1/internal/ui/oidc-auth-methods",
+        "Lists the names of the auth methods for a login in a browser.",
+        &[],
+        &[],
+        |call, _| boxed(methods(call)),
+    ),
+];
+
+async fn auth_url(call: ServerCall, body: Body) -> Outcome {
+    is_on(&call)?;
+    let request: OidcAuthUrlRequest = read(&call, body).await?;
+    let method = usable_method(&call, &request.auth_method).await?;
+    let auth_url = call.edge.verifiers.oidc_auth_url(&call.edge.world, &method, &request).await;
+    answer(&call, &OidcAuthUrlResponse { auth_url: auth_url.map_err(Failure::internal)? })
+}
+
+async fn callback(call: ServerCall, body: Body) -> Outcome {
+    is_on(&call)?;
+    let request: OidcCallbackRequest = read(&call, body).await?;
+    let method = usable_method(&call, &request.auth_method).await?;
+    let exchanged = call.edge.verifiers.oidc_callback(&call.edge.world, &method, &request).await;
+    let (verified, meta) = exchanged.map_err(Failure::internal)?;
+    issue_token(&call, &method, verified, &meta).await
+}
+
+async fn methods(call: ServerCall) -> Outcome {
+    is_on(&call)?;
+    let names = |acl: &Acl| {
+        let methods = acl.all_auth_methods().map(|row| &row.value).filter(|method| method.kind == "oidc");
+        Vec::from_iter(methods.map(|method| json!({"Name": method.name, "DisplayName": method.display_name})))
+    };
+    answer(&call, &stored(&call, names).await?)
+}

@@ -1,0 +1,97 @@
+//! Whom a token stands for, so that a second login or a clone is no second person (C4).
+//!
+//! A token gets its identity when it is created, and never another one. A token without an identity stands for itself.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{Acl, Change, Extension, Owner, Token, bounded, key_of, touch};
+use crate::codec::stored;
+use crate::limits::MAX_DESCRIPTION;
+use crate::state::refusal::{Field, Result};
+use crate::state::table::{self, Row};
+use crate::state::{State, Step};
+
+/// The cluster version from which tokens have identities.
+pub const IDENTITY_VERSION: u8 = 10;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Identity {
+    /// A digest of the issuer and the subject of a login, or the accessor of the first token in a line of clones.
+    pub principal: Uuid,
+    /// The subject, for people. Empty for a clone, and for a credential that names none.
+    pub name: String,
+}
+
+impl Identity {
+    pub fn new(principal: Uuid, name: String) -> Identity {
+        Identity { principal, name }
+    }
+}
+
+stored!(Identity, "identity of a token", version 1);
+
+impl Row for Identity {
+    const TABLE: u8 = table::id::IDENTITIES;
+}
+
+/// Add new variants at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum IdentityChange {
+    CreateToken { accessor: Uuid, token: Token, life: Option<Duration>, extension: Extension, identity: Identity },
+}
+
+impl IdentityChange {
+    /// The change for a cluster of this version. An older cluster gets the token without its identity.
+    pub fn for_version(self, version: u8) -> Change {
+        if version >= IDENTITY_VERSION {
+            return Change::Identity(self);
+        }
+        let IdentityChange::CreateToken { accessor, token, life, extension, .. } = self;
+        Change::SetToken { accessor, new: true, token, life }.extended(extension)
+    }
+}
+
+impl Acl {
+    pub fn identity(&self, accessor: Uuid) -> Option<&Identity> {
+        self.identities.get(accessor.as_bytes()).map(|row| &**row)
+    }
+
+    /// The same for all logins of a subject, and for a token and its clones.
+    pub fn principal(&self, accessor: Uuid) -> Uuid {
+        self.identity(accessor).map_or(accessor, |identity| identity.principal)
+    }
+
+    /// What a log calls the bearer of a token: its subject, or else its description.
+    pub fn author(&self, accessor: Uuid) -> &str {
+        let subject = self.identity(accessor).map(|identity| &identity.name).filter(|name| !name.is_empty());
+        subject.or_else(|| Some(&self.token(accessor)?.token.description)).map_or("", String::as_str)
+    }
+
+    /// Follows the primary datacenter.
+    pub(in crate::state) fn copy_identity(&mut self, accessor: Uuid, identity: Option<&Identity>, step: &mut Step<'_>) {
+        if !self.is_global(Owner::Token(accessor)) || self.identity(accessor) == identity {
+            return;
+        }
+        match identity {
+            Some(identity) => drop(self.identities.insert(key_of(accessor), identity.clone())),
+            None => drop(self.identities.remove(accessor.as_bytes())),
+        }
+        touch(accessor, step);
+    }
+}
+
+impl State {
+    pub(super) fn change_identity(&mut self, change: &IdentityChange, step: &mut Step<'_>) -> Result<bool> {
+        let IdentityChange::CreateToken { accessor, token, life, extension, identity } = change;
+        bounded(Field::Description, &identity.name, MAX_DESCRIPTION)?;
+        self.extend_token(*accessor, true, extension)?;
+        self.set_token(*accessor, true, token, *life, step)?;
+        self.acl.identities.insert(key_of(*accessor), identity.clone());
+        Ok(true)
+    }
+}
