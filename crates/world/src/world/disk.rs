@@ -110,6 +110,14 @@ pub trait Disk: Send + Sync {
     async fn file_type(&self, _path: &Path) -> io::Result<FileType> {
         Err(io::ErrorKind::Unsupported.into())
     }
+    /// The permission bits of Unix. `None` on other platforms.
+    async fn mode(&self, _path: &Path) -> io::Result<Option<u32>> {
+        Ok(None)
+    }
+    /// Lets those execute a file who may read it.
+    async fn make_executable(&self, _path: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// The absolute path, without links.
     async fn canonicalize(&self, _path: &Path) -> io::Result<PathBuf> {
         Err(io::ErrorKind::Unsupported.into())

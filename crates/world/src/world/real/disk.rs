@@ -192,6 +192,14 @@ impl Disk for RealDisk {
         })
     }
 
+    async fn mode(&self, path: &Path) -> io::Result<Option<u32>> {
+        on_path(path, platform::mode).await
+    }
+
+    async fn make_executable(&self, path: &Path) -> io::Result<()> {
+        on_path(path, platform::make_executable).await
+    }
+
     async fn canonicalize(&self, path: &Path) -> io::Result<PathBuf> {
         on_path(path, |path| fs::canonicalize(path)).await
     }

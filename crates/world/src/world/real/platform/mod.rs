@@ -27,8 +27,8 @@ pub use linux::has_unsent;
 pub use portable::has_unsent;
 
 pub use own::files::{
-    create_private, create_private_dirs, create_private_files, created, is_file_name, make_private, open_lock,
-    other_owner, read_at, space, symlink, sync_dir, write_all_at,
+    create_private, create_private_dirs, create_private_files, created, is_file_name, make_executable, make_private,
+    mode, open_lock, other_owner, read_at, space, symlink, sync_dir, write_all_at,
 };
 pub use own::net::{
     bind_datagrams, connect_path, host_name, is_about_one_datagram, listen_path, prepare_listener, receive_request,

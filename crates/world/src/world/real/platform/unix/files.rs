@@ -59,6 +59,15 @@ pub fn make_private(path: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
+pub fn mode(path: &Path) -> io::Result<Option<u32>> {
+    Ok(Some(fs::metadata(path)?.mode() & 0o777))
+}
+
+pub fn make_executable(path: &Path) -> io::Result<()> {
+    let mode = fs::metadata(path)?.mode() & 0o777;
+    fs::set_permissions(path, fs::Permissions::from_mode(mode | ((mode & 0o444) >> 2)))
+}
+
 /// The id of the user who owns a file, if it exists and this process runs as another user.
 pub fn other_owner(path: &Path) -> Option<u32> {
     let owner = std::fs::metadata(path).ok()?.uid();

@@ -77,6 +77,15 @@ pub fn make_private(path: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
+pub fn mode(_path: &Path) -> io::Result<Option<u32>> {
+    Ok(None)
+}
+
+/// The ending of its name decides that.
+pub fn make_executable(_path: &Path) -> io::Result<()> {
+    Ok(())
+}
+
 /// The accounts that a list gives rights to. An entry is `(type;flags;rights;;;account)`, and the type `D` denies.
 fn allowed(sddl: &str) -> impl Iterator<Item = &str> {
     let entries = sddl.split(['(', ')']).filter(|entry| !entry.starts_with("D;"));
