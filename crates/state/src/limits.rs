@@ -173,6 +173,9 @@ pub(crate) const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// Reports of all hosts, and of one token or address. A whole fleet can share a token.
 pub(crate) const MAX_REPORTS: usize = 100_000;
 pub(crate) const REPORTS_PER_CLIENT: usize = 25_000;
+/// The failures and dropouts that rollouts remember, of all hosts and of one token or address. The oldest go first.
+pub(crate) const MAX_INCIDENTS: usize = 50_000;
+pub(crate) const INCIDENTS_PER_CLIENT: usize = 12_500;
 /// Longest error in a report, in bytes.
 pub const MAX_REPORT_ERROR: usize = 4 * KIB;
 /// A report ends after this time, in log time. `quorate kv sync` repeats its report every minute.

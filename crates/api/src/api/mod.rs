@@ -35,6 +35,7 @@ pub mod operator;
 pub mod phrase;
 pub mod query;
 pub mod register;
+pub mod rollout;
 pub mod session;
 pub mod sidecar;
 pub mod summary;

@@ -4,6 +4,7 @@
 //! A program that applies a folder needs a [`Follower`] and [`Http::folder_report`].
 
 mod follower;
+mod rollout;
 mod rules;
 
 use bytes::Bytes;

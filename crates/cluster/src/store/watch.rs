@@ -268,7 +268,11 @@ impl Scope {
                 true
             }
             Scope::Key(_, own) => *own == change.key,
-            Scope::Prefix(Subject::Folder, inner) if inner.as_bytes().starts_with(change.key.as_bytes()) => true,
+            Scope::Prefix(Subject::Folder | Subject::Report, inner)
+                if inner.as_bytes().starts_with(change.key.as_bytes()) =>
+            {
+                true
+            }
             Scope::Prefix(_, prefix) => change.key.as_bytes().starts_with(prefix.as_bytes()),
         };
         here && change.subject.watched() == self.subject()
@@ -287,7 +291,7 @@ impl Waiting {
         }
         let bytes = key.as_bytes();
         let nested: &[_] = match subject {
-            Subject::Folder => &[&self.prefixes],
+            Subject::Folder | Subject::Report => &[&self.prefixes],
             Subject::KvTree => &[&self.prefixes, &self.keys],
             _ => &[],
         };

@@ -10,12 +10,13 @@ use crate::acl::Access::{Read, Write};
 use crate::acl::{Denied, Resource, Rights};
 use crate::api::catalog::Mesh;
 use crate::api::config_entry;
+use crate::api::rollout::OPT_IN_FILTER;
 pub use crate::api::sidecar::PROXY;
 use crate::state::catalog::{Catalog, Check, Node, Service};
 use crate::state::folder::{Commit, Edit, FolderChange};
 use crate::state::session::SERF_HEALTH;
 use crate::state::txn::{CatalogVerb, Failure, KvVerb, Operation};
-use crate::state::{Command, Key, Registration, State};
+use crate::state::{Command, ISOLATION_VERSION, Key, Registration, State};
 
 /// The resource whose rules apply to config entries of a kind. Everybody may read those of the whole mesh.
 pub fn guarding(kind: &str) -> Resource {
@@ -199,10 +200,13 @@ fn on_folder(state: &State, rights: &Demands<'_>, change: &FolderChange) -> Resu
                 rights.demand(Resource::Key, prefix.as_bytes(), Write)?;
             }
             edits.iter().try_for_each(on_edit)?;
-            // A filter can select every host, and so would replace the review.
+            // A filter can select every host, and so would replace the review. Older servers do not enforce an opt-in.
+            let is_limited = |filter: &str| {
+                filter.is_empty() || (filter.starts_with(OPT_IN_FILTER) && state.cluster_version() >= ISOLATION_VERSION)
+            };
             let (rules, folder) = (state.rules(), prefix.as_bytes());
             let mut rules = rules.applying(folder).map(|it| (it.prefix, it.rule)).chain(rules.under(folder));
-            if draft.as_ref().is_some_and(|new| !new.canary.is_empty()) && rules.any(|(_, rule)| rule.review) {
+            if draft.as_ref().is_some_and(|new| !is_limited(&new.canary)) && rules.any(|(_, rule)| rule.review) {
                 rights.demand(Resource::Operator, "", Write)?;
             }
             let replaced = draft.as_ref().filter(|new| state.draft(prefix, &new.name).is_some());
@@ -210,7 +214,7 @@ fn on_folder(state: &State, rights: &Demands<'_>, change: &FolderChange) -> Resu
         }
         FolderChange::Publish { prefix, name, .. } | FolderChange::Discard { prefix, name } => on_draft(prefix, name),
         // Hosts must not be able to change the folder that they follow, so `read` is the permission to report.
-        FolderChange::Report { prefix, .. } => {
+        FolderChange::Report { prefix, .. } | FolderChange::RetireHost { prefix, .. } => {
             rights.exercise(|rights| rights.demand(Resource::Key, prefix.as_bytes(), Read))
         }
         // Only the server that has staged the parts proposes this.

@@ -49,7 +49,7 @@ pub enum Subject {
     EtcdLease,
     /// Rules and drafts, by prefix. A change also concerns the longer prefixes.
     Folder,
-    /// The reports of hosts, by prefix.
+    /// The reports of hosts, by prefix. A change also concerns the waits for longer prefixes.
     Report,
     /// The nodes of ZooKeeper's protocol, all with the empty key. Their events say which have changed.
     Znode,

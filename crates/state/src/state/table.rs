@@ -104,6 +104,7 @@ pub(super) mod id {
     pub const JOIN_TOKENS: u8 = 66;
     /// The hosts that have joined with them.
     pub const HOSTS: u8 = 67;
+    pub const INCIDENTS: u8 = 68;
     pub const RULE_CHANGES: u8 = 71;
     pub const IDENTITIES: u8 = 74;
     /// The imports from etcd and ZooKeeper that are under way.

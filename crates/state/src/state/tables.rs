@@ -611,6 +611,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &enrollment::CLUSTER_CA,
     &enrollment::JOIN_TOKENS,
     &enrollment::HOSTS,
+    &folder::INCIDENTS,
     &folder::RULE_CHANGES,
     &Rows {
         name: "identities of tokens",

@@ -32,7 +32,8 @@ impl Draw<'_> {
         let (set, delete): (Vec<_>, Vec<_>) = keys.partition(|_| self.chance(70));
         let row = |key| json!({"Key": key, "Value": base64(self.value()), "Flags": self.below(2)});
         let draft = if self.chance(45) { self.pick(DRAFTS) } else { "" };
-        let canaries = ["", r#"Host == "gen-h1""#, r#"Meta.zone == "1""#];
+        let canaries =
+            ["", r#"Host == "gen-h1""#, r#"Meta.zone == "1""#, r#"Meta.QuorateCanary == yes and Host == "gen-h2""#];
         self.request.body = json!({
             "Base": self.chance(40).then(|| self.index(&prefix)),
             "Message": self.value(),
@@ -50,7 +51,7 @@ impl Draw<'_> {
     pub fn read_folder(&mut self) {
         match self.below(8) {
             0 => self.maybe(100, "draft", DRAFTS),
-            1 | 2 => self.maybe(100, "host", HOSTS).maybe(50, "host-meta", &["zone:1"]),
+            1 | 2 => self.maybe(100, "host", HOSTS).maybe(50, "host-meta", &["zone:1", "QuorateCanary:yes"]),
             3 => self.maybe(100, "contains", &["ONE", "/x"]),
             _ => self,
         };
@@ -67,9 +68,17 @@ impl Draw<'_> {
         self.with(parameter, self.index(&format!("{}{draft}", self.request.name)))
     }
 
+    pub fn read_rollout(&mut self) {
+        match self.chance(30) {
+            true => self.maybe(100, "draft", DRAFTS),
+            false => self.with("revision", self.index(&self.request.name).max(1)),
+        };
+    }
+
     pub fn report(&mut self) {
-        let (host, revision) = (self.pick(HOSTS), self.index(&self.request.name) + u64::from(self.chance(20)));
+        let host = self.pick(HOSTS);
         let (draft, error) = (self.pick(&["", "", DRAFTS[0]]), self.pick(&["", "", "failed"]));
+        let revision = self.index(&format!("{}{draft}", self.request.name)) + u64::from(self.chance(20));
         self.request.body = json!({"Host": host, "Revision": revision, "Draft": draft, "Error": error});
     }
 }

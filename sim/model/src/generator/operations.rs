@@ -103,11 +103,12 @@ const FOLDER: &[Operation] = family! { d;
     GET "/v1/folder/drafts/{*prefix}" Blocking 1 { d.name(FOLDERS) }
     PUT "/v1/folder/draft/{*prefix}" Write 3 {
         let name = d.pick(DRAFTS);
-        d.name(FOLDERS).with("name", name).with_index("revision", name)
+        d.name(FOLDERS).with("name", name).with_index("revision", name).maybe(20, "force", &[""])
     }
     DELETE "/v1/folder/draft/{*prefix}" Write 1 { d.name(FOLDERS).maybe(100, "name", DRAFTS) }
-    PUT "/v1/folder/report/{*prefix}" Write 2 { d.name(FOLDERS).report() }
-    DELETE "/v1/folder/report/{*prefix}" Write 1 { d.name(FOLDERS).maybe(100, "host", HOSTS) }
+    PUT "/v1/folder/report/{*prefix}" Write 4 { d.name(FOLDERS).report() }
+    DELETE "/v1/folder/report/{*prefix}" Write 1 { d.name(FOLDERS).maybe(100, "host", HOSTS).maybe(30, "retire", &[""]) }
+    GET "/v1/folder/rollout/{*prefix}" Read 3 { d.name(FOLDERS).read_rollout() }
     GET "/v1/folder/status/{*prefix}" Blocking 1 { d.name(FOLDERS) }
 };
 

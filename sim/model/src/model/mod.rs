@@ -294,7 +294,10 @@ impl Model {
 
     /// Whether a write can take a revision although all rows end as they were.
     pub fn may_take_idle_revision(request: &Request) -> bool {
-        ["txn", "connect"].contains(&family(request)) || request.route == "/v3/kv/compaction" || request.has("expire")
+        ["txn", "connect"].contains(&family(request))
+            || request.route == "/v3/kv/compaction"
+            || request.has("expire")
+            || request.has("retire")
     }
 
     /// Executes an entry that no client has sent. The checker judges whether it had a cause.

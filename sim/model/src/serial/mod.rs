@@ -13,6 +13,7 @@ mod operator;
 mod quota;
 mod request_ids;
 mod rights;
+mod rollouts;
 mod tokens;
 mod watches;
 mod zookeeper;
@@ -76,6 +77,7 @@ impl Serial {
             Box::pin(erase::run(&mut self)).await,
             Box::pin(mesh::run(&mut self)).await,
             Box::pin(operator::run(&mut self)).await,
+            Box::pin(rollouts::run(&mut self)).await,
             Box::pin(request_ids::run(&mut self)).await,
             Box::pin(watches::run(&mut self)).await,
             Box::pin(edge_cases::run(&mut self)).await,

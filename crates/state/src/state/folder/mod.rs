@@ -1,4 +1,4 @@
-//! Folders: what the keys under a prefix can have beside their values (C1 to C5).
+//! Folders: what the keys under a prefix can have beside their values (C1 to C6).
 //!
 //! A [`Rule`] says what a folder keeps and demands. Versions and expiries follow every change of a key, so they live in
 //! the table of keys (`Tracking`). Drafts and reports only refer to keys (`Folders`). Nothing here parses a value:
@@ -8,9 +8,11 @@
 
 mod drafts;
 mod expiry;
+mod incidents;
 mod reports;
 mod review;
 mod revision;
+mod rollouts;
 mod rule_log;
 mod rules;
 mod stamp;
@@ -27,6 +29,7 @@ pub use drafts::{Commit, Draft, Edit, NewDraft};
 pub use reports::{Report, ReportRow};
 pub use review::{KeyWrite, REVIEW_REQUIRED};
 pub use revision::Unreachable;
+pub use rollouts::ExpectedHost;
 pub use rule_log::RuleChange;
 pub use rules::{AppliedRule, FileRule, Format, INVALID_VALUE, Rule, RuleExtension, Rules};
 pub use stamp::{Annotated, Stamp};
@@ -87,6 +90,11 @@ pub enum FolderChange {
         rule: Rule,
         extension: RuleExtension,
     },
+    /// Removes the report of a host, and all that rollouts remember of it.
+    RetireHost {
+        prefix: Key,
+        host: String,
+    },
 }
 
 impl FolderChange {
@@ -102,6 +110,7 @@ impl FolderChange {
             | FolderChange::Erase { .. }
             | FolderChange::Report { .. } => FACTS_VERSION,
             FolderChange::SetExtendedRule { .. } => MERGE_VERSION,
+            FolderChange::RetireHost { .. } => super::ISOLATION_VERSION,
         }
     }
 
@@ -178,6 +187,7 @@ pub(super) struct Folders {
     drafts: drafts::Drafts,
     uploads: drafts::Uploads,
     reports: reports::Reports,
+    incidents: incidents::Incidents,
 }
 
 impl State {
@@ -218,6 +228,10 @@ impl State {
                 FolderChange::Discard { prefix, name } => state.discard(prefix, name, step),
                 FolderChange::Erase { erasure, .. } => state.erase(erasure, step),
                 FolderChange::Report { prefix, host, report } => state.report(prefix, host, report.as_ref(), step)?,
+                FolderChange::RetireHost { prefix, host } => {
+                    state.report(prefix, host, None, step)?;
+                    state.forget_incidents(prefix, host, step);
+                }
             }
             Ok(Reply::Done(true))
         })
@@ -252,9 +266,8 @@ impl State {
         if self.folders_due().is_some_and(|due| due <= step.time) {
             self.expire_keys(step);
             self.continue_trim(step);
-            let Folders { uploads, reports, .. } = self.folders_mut();
-            uploads.drop_due(step.time);
-            reports.drop_due(step);
+            self.folders_mut().uploads.drop_due(step.time);
+            self.expire_reports(step);
         }
     }
 

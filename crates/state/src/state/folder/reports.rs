@@ -22,7 +22,7 @@ pub struct Report {
 }
 
 impl Report {
-    fn shortened(&self) -> Report {
+    pub(super) fn shortened(&self) -> Report {
         Report { error: self.error[..self.error.floor_char_boundary(MAX_NAME)].into(), ..self.clone() }
     }
 }
@@ -32,7 +32,7 @@ pub struct ReportRow {
     pub report: Report,
     /// When it was last sent, in milliseconds since 1970.
     pub time: u64,
-    client: String,
+    pub(super) client: String,
     until: LogTime,
 }
 
@@ -67,17 +67,23 @@ impl Reports {
     pub fn next_end(&self) -> Option<LogTime> {
         self.by_end.get_min().map(|(until, _)| *until)
     }
-
-    pub fn drop_due(&mut self, step: &mut Step<'_>) {
-        let due = self.by_end.iter().take_while(|(until, _)| *until <= step.time);
-        for key in Vec::from_iter(due.take(DUE_KEYS).map(|(_, key)| key.clone())) {
-            self.remove(&key);
-            step.touch(Subject::Report, split(&key).0);
-        }
-    }
 }
 
 impl State {
+    pub(super) fn expire_reports(&mut self, step: &mut Step<'_>) {
+        let due = self.folders.reports.by_end.iter().take_while(|(until, _)| *until <= step.time);
+        for key in Vec::from_iter(due.take(DUE_KEYS).map(|(_, key)| key.clone())) {
+            self.end_report(&key, step);
+        }
+    }
+
+    fn end_report(&mut self, key: &Key, step: &mut Step<'_>) {
+        let Some(last) = self.folders_mut().reports.remove(key) else { return };
+        let (prefix, host) = split(key);
+        self.track_departure(&prefix, &String::from_utf8_lossy(host), &last, step);
+        step.touch(Subject::Report, prefix);
+    }
+
     /// The reports about exactly this prefix, by host.
     pub fn reports<'a>(&'a self, prefix: &[u8]) -> impl Iterator<Item = (String, &'a ReportRow)> + use<'a> {
         let rows = self.folders.reports.rows.under(row_key(prefix, b""));
@@ -107,12 +113,12 @@ impl State {
         // A refusal would hide that the host has failed.
         let shortened =
             report.filter(|_| self.takes_only_short_rows(&self.folders.reports.rows)).map(Report::shortened);
-        let report = shortened.as_ref().or(report);
+        let Some(report) = shortened.as_ref().or(report) else {
+            self.end_report(&key, step);
+            return Ok(());
+        };
         let reports = &mut self.folders_mut().reports;
-        if reports.remove(&key).as_ref().map(|old| &old.report) != report {
-            step.touch(Subject::Report, prefix.clone());
-        }
-        let Some(report) = report else { return Ok(()) };
+        let is_new = reports.remove(&key).is_none_or(|old| old.report != *report);
         if report.error.len() > MAX_REPORT_ERROR || report.draft.len() > MAX_NAME {
             return Err(Refusal::ReportTooLarge);
         }
@@ -121,7 +127,12 @@ impl State {
         if reports.rows.len() >= MAX_REPORTS || reports.counts.get(&client).is_some_and(|n| *n >= REPORTS_PER_CLIENT) {
             return Err(Refusal::TooManyReports);
         }
-        reports.load(key, ReportRow { report: report.clone(), time: stamp.time, client, until });
+        let row = ReportRow { report: report.clone(), time: stamp.time, client, until };
+        if is_new {
+            step.touch(Subject::Report, prefix.clone());
+            self.track_report(prefix, host, &row, step);
+        }
+        self.folders_mut().reports.load(key, row);
         Ok(())
     }
 }

@@ -2,6 +2,7 @@
 
 use super::drafts::Part;
 use super::expiry::Expiry;
+use super::incidents::Incident;
 use super::rules::RuleRow;
 use super::trims::Trim;
 use super::{Draft, Edit, ReportRow, RuleChange, Stamp, Version};
@@ -148,6 +149,22 @@ pub(in crate::state) static REPORTS: Rows<ReportRow> = Rows {
         backup: Backup::Omitted(|state| state.folders_mut().reports = Default::default()),
         restore: Restore::Clear,
         rebuild: Rebuild::Agents,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Accepted,
+    },
+};
+
+pub(in crate::state) static INCIDENTS: Rows<Incident> = Rows {
+    name: "failures and dropouts of hosts",
+    kind: "Report",
+    of: |state| &state.folders.incidents.rows,
+    load: |state, key, row| state.folders_mut().incidents.load(key, row),
+    lifecycle: Lifecycle {
+        backup: Backup::Omitted(|state| state.folders_mut().incidents = Default::default()),
+        restore: Restore::Clear,
+        rebuild: Rebuild::Nobody,
         import: Import::Skipped,
         replication: Replication::Local,
         promotion: Promotion::Unchanged,

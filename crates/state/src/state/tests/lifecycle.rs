@@ -140,6 +140,15 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         (id::DRAFTS, draft("a")),
         (id::DRAFT_KEYS, draft("b")),
         (id::UPLOADS, FolderChange::Stage { upload: id, part: 0, edits }.into()),
+        (
+            id::INCIDENTS,
+            FolderChange::Report {
+                prefix: prefix.clone(),
+                host: "failed".into(),
+                report: Some(Report { error: name.clone(), ..Report::default() }),
+            }
+            .into(),
+        ),
         (id::REPORTS, FolderChange::Report { prefix, host: name.clone(), report: Some(Report::default()) }.into()),
         (id::FACTS, Command::Cluster(ClusterChange::RaiseAcl(AclMode::Allow))),
         (id::KV, set(mark, "v")),
@@ -374,6 +383,7 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::TOMBSTONES, "TRANSIENT_TABLE_BYTES"),
     (id::WAITERS, "TRANSIENT_TABLE_BYTES, and MAX_WAITERS short rows"),
     (id::REPORTS, "TRANSIENT_TABLE_BYTES, and MAX_REPORTS short rows"),
+    (id::INCIDENTS, "TRANSIENT_TABLE_BYTES, and MAX_INCIDENTS short rows"),
     (id::INCARNATIONS, "MAX_INCARNATIONS rows"),
     (id::ANSWERS, "MAX_ANSWER_BYTES"),
     (id::REVOCATIONS, "MAX_REVOCATIONS short rows"),

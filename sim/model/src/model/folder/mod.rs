@@ -2,6 +2,7 @@
 //!
 //! `routes.rs` has `/v1/folder` itself.
 
+mod rollouts;
 mod routes;
 
 use std::collections::BTreeMap;
@@ -26,6 +27,9 @@ pub struct Folders {
     /// These two by prefix and name.
     drafts: Table,
     reports: Table,
+    /// The last reports of the hosts that have left, and by host and draft those with an error.
+    dropouts: Table,
+    failures: Table,
 }
 
 /// By key, oldest first.
@@ -213,7 +217,7 @@ impl Model {
                 self.delete(key, None);
             }
         }
-        self.tables.folders.reports.retain(|name, _| reports[name] > now);
+        reports.iter().filter(|(_, until)| **until <= now).for_each(|(name, _)| self.set_report(name, None));
         self.timers.reports.retain(|_, until| *until > now);
     }
 
@@ -223,6 +227,8 @@ impl Model {
         self.timers = Timers { keys: backup.timers.keys.iter().map(left).collect(), ..Timers::default() };
         backup.tables.keys.iter().for_each(|(key, old)| self.track(key, Some(old)));
         self.tables.folders.reports.clear();
+        self.tables.folders.dropouts.clear();
+        self.tables.folders.failures.clear();
         for draft in self.tables.folders.drafts.values_mut().map(Arc::make_mut) {
             if draft["Folder"] == backup.indexes_under(text(&draft["Prefix"])) {
                 draft["Folder"].as_object_mut().into_iter().flatten().for_each(|(_, own)| *own = self.revision.into());

@@ -27,20 +27,20 @@ fn row_key(request: &Request) -> String {
 }
 
 /// The keys that a push or a draft writes, each with its row, or with null to delete it.
-fn edits(change: &Value) -> impl Iterator<Item = (&str, &Value)> {
+pub(super) fn edits(change: &Value) -> impl Iterator<Item = (&str, &Value)> {
     let deleted = list(&change["Delete"]).iter().map(|key| (text(key), &Value::Null));
     list(&change["Set"]).iter().map(|row| (text(&row["Key"]), row)).chain(deleted)
 }
 
 impl Model {
     /// The last change under a prefix. A server may name a later revision.
-    fn last_change(&self, prefix: &str) -> u64 {
+    pub(super) fn last_change(&self, prefix: &str) -> u64 {
         let changes = self.tables.folders.changed.iter().filter(|(key, _)| key.starts_with(prefix));
         changes.map(|(_, revision)| *revision).fold(self.tables.epoch, u64::max)
     }
 
     /// Null if there is none.
-    fn draft(&self, request: &Request) -> &Value {
+    pub(super) fn draft(&self, request: &Request) -> &Value {
         self.tables.folders.drafts.get(&row_key(request)).map_or(&Value::Null, |draft| draft)
     }
 
@@ -72,6 +72,7 @@ pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -
             Ok(ok(array(rows(&folders.rules).filter(is_seen))).shared())
         }
         (_, "content") => read_content(model, request, rights, past),
+        (_, "rollout") => super::rollouts::read(model, request, rights, past),
         (_, "log") => {
             let mut log: BTreeMap<u64, Value> = BTreeMap::new();
             for (key, versions) in folders.versions.iter().filter(|(key, _)| key.starts_with(prefix) && sees(key)) {
@@ -120,14 +121,7 @@ fn read_content(model: &Model, request: &Request, rights: &Rights, past: Past<'_
     require(if request.has("host") { sees(prefix) } else { rights.allows_some("key", prefix, Level::Read) }, 403)?;
     let mut keys =
         request.number("at").map_or_else(|| Ok(tables.keys.clone()), |at| model.keys_at(prefix, at, past))?;
-    let selects = |draft: &&Value| match text(&draft["Canary"]).split_once(" == ") {
-        Some(("Host", name)) => request.get("host") == Some(name.trim_matches('"')),
-        Some(_) => request.has("host") && request.has("host-meta"),
-        None => false,
-    };
-    let canaries = rows(&tables.folders.drafts).filter(|draft| draft["Prefix"] == prefix).filter(selects);
-    let canary = canaries.max_by_key(|draft| number(&draft["Revision"])).unwrap_or(&Value::Null);
-    let draft = if request.has("draft") { model.draft(request) } else { canary };
+    let draft = if request.has("draft") { model.draft(request) } else { model.canary_draft(request) };
     require(!request.has("draft") || !draft.is_null(), 404)?;
     for (key, row) in edits(draft) {
         let row =
@@ -180,12 +174,14 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()>
         }
         (_, "report") => rights.demand("key", prefix, Level::Read),
         ("DELETE", _) => authorize(draft),
-        (_, "draft") => authorize(draft).and_then(|()| validate(model, draft)),
+        (_, "draft") => {
+            authorize(draft).and_then(|()| model.check_canaries(request, draft)).and_then(|()| validate(model, draft))
+        }
         _ => {
             let mut allowed = authorize(&request.body).and(if draft.is_null() { Ok(()) } else { authorize(draft) });
             let mut rules =
                 under(&model.tables.folders.rules, prefix).map(|(_, rule)| rule).chain([model.rule(prefix)]);
-            if request.body["Canary"] != "" && rules.any(|rule| rule["Review"] == true) {
+            if model.is_unlimited(text(&request.body["Canary"])) && rules.any(|rule| rule["Review"] == true) {
                 allowed = allowed.and(rights.demand("operator", "", Level::Write));
             }
             // A push in parts ends with the first part that is refused.
@@ -210,10 +206,16 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<E
         (_, "draft") => drop(folders.drafts.remove(&name)),
         ("PUT", _) => {
             require(number(&request.body["Revision"]) < model.revision, 400)?;
-            folders.reports.insert(name.clone(), request.body.clone().into());
+            model.set_report(&name, Some(&request.body));
             model.timers.reports.insert(name, model.time + REPORT_TTL);
         }
-        _ => drop((folders.reports.remove(&name), model.timers.reports.remove(&name))),
+        _ => {
+            model.set_report(&name, None);
+            model.timers.reports.remove(&name);
+            if request.has("retire") {
+                model.retire_host(&name);
+            }
+        }
     }
     Ok(ok(true))
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::api::folder::Host;
+use crate::api::rollout::{OPT_IN_FILTER, OPT_IN_META};
 use crate::filter::{self, Filter};
 use crate::limits;
 use crate::lru::Lru;
@@ -26,7 +27,18 @@ impl Default for Canaries {
 impl Canaries {
     /// An empty filter selects no host.
     pub(super) fn selects(&self, text: &str, host: &Host) -> bool {
-        !text.is_empty() && self.compiled(text.to_owned()).is_some_and(|filter| filter.wants(host))
+        let (name, value) = OPT_IN_META;
+        // The filter alone would not do, because an `or` can follow.
+        let is_allowed = !text.starts_with(OPT_IN_FILTER) || host.meta.get(name).is_some_and(|own| own == value);
+        is_allowed && !text.is_empty() && self.compiled(text.to_owned()).is_some_and(|filter| filter.wants(host))
+    }
+
+    /// Whether a filter asks for the host with a name. Reports have no metadata, so a filter that uses it asks for none.
+    pub(super) fn by_name(&self, text: &str) -> impl Fn(&str) -> bool + use<> {
+        let text = text.strip_prefix(OPT_IN_FILTER).unwrap_or(text);
+        let uses_names = !text.is_empty() && filter::paths(text).iter().all(|path| path == "Host");
+        let filter = uses_names.then(|| self.compiled(text.to_owned())).flatten();
+        move |name| filter.as_ref().is_some_and(|filter| filter.wants(&Host { host: name.into(), ..Host::default() }))
     }
 
     fn compiled(&self, text: String) -> Compiled {

@@ -6,6 +6,7 @@ mod canaries;
 mod erase;
 mod log;
 mod read;
+mod rollout;
 mod write;
 
 use http::{Method, StatusCode};
@@ -98,7 +99,14 @@ pub static ROUTES: &[Route] = &[
         Method::PUT,
         ("/v1/folder/draft/{*prefix}", WRITE),
         "Publishes a draft as one revision.",
-        (&[&[DRAFT, number("revision", "The revision of the draft that was reviewed.")]], Content::Nothing),
+        (
+            &[&[
+                DRAFT,
+                number("revision", "The revision of the draft that was reviewed."),
+                flag("force", "Also if the draft has failed on a canary."),
+            ]],
+            Content::Nothing,
+        ),
         |call, _| boxed(write::publish(call)),
     ),
     change(
@@ -129,7 +137,13 @@ pub static ROUTES: &[Route] = &[
         Method::DELETE,
         ("/v1/folder/report/{*prefix}", READ),
         "Removes the report of a host.",
-        (&[&[text("host", "The name of the host.")]], Content::Nothing),
+        (
+            &[&[
+                text("host", "The name of the host."),
+                flag("retire", "Also removes the host from the rollouts that expect it."),
+            ]],
+            Content::Nothing,
+        ),
         |call, _| boxed(write::delete_report(call)),
     ),
     Route::summary(
@@ -138,6 +152,20 @@ pub static ROUTES: &[Route] = &[
         &[FRESH, WAIT],
         READ,
         |call, _| boxed(read::status(call)),
+    ),
+    Route::summary(
+        "/v1/folder/rollout/{*prefix}",
+        "Lists the hosts that must apply a revision or a draft, each with its state (blocking).",
+        &[
+            FRESH,
+            WAIT,
+            &[
+                number("revision", "A published revision. The default is the newest."),
+                text("draft", "The name of a draft."),
+            ],
+        ],
+        READ,
+        |call, _| boxed(rollout::get(call)),
     ),
 ];
 

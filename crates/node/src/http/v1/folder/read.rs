@@ -24,6 +24,8 @@ use crate::store::{Answer, Consistency, Found, ReadOptions, Scope};
 pub(super) enum Also {
     RulesAndDrafts,
     Reports,
+    /// The reports and the drafts of all overlapping folders.
+    Rollouts,
 }
 
 /// A state, and what the client may see of it.
@@ -43,6 +45,7 @@ async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(Seen, 
     let other = match also {
         Also::RulesAndDrafts => Scope::Prefix(Subject::Folder, prefix.clone()),
         Also::Reports => Scope::Key(Subject::Report, prefix.clone()),
+        Also::Rollouts => Scope::Prefix(Subject::Report, prefix.clone()),
     };
     let found = |state: &State, sight: &Authorizer| {
         call.edge.access.authorize_listing(sight, prefix.as_bytes())?;
@@ -52,10 +55,12 @@ async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(Seen, 
         Ok(Found { value: Some(Arc::new((state.clone(), sight.clone()))), index })
     };
     let keys = Box::pin(call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), &found));
+    let drafts = async { Box::pin(call.read(&options, Scope::Prefix(Subject::Folder, prefix.clone()), &found)).await };
     seen(tokio::select! {
         biased;
         answer = keys => answer?,
         answer = Box::pin(call.read(&options, other.clone(), &found)), if options.index > 0 => answer?,
+        answer = drafts, if options.index > 0 && matches!(also, Also::Rollouts) => answer?,
     })
 }
 
@@ -224,12 +229,8 @@ impl Selection {
         sizes.len() <= most
             && sizes.iter().sum::<usize>() <= limits::INLINE_CHANGE
             && state.deleted_within(prefix, since, most).is_some()
-            && self.own_drafts(state).nth(limits::INLINE_DRAFTS).is_none()
+            && state.drafts_around(prefix).nth(limits::INLINE_DRAFTS).is_none()
             && matches!(self.draft(state), Ok(None))
-    }
-
-    fn own_drafts<'a>(&self, state: &'a State) -> impl Iterator<Item = &'a Draft> {
-        state.drafts(self.prefix.as_bytes()).take_while(|draft| draft.prefix == self.prefix)
     }
 
     fn content(&self, state: &State, sight: &Authorizer) -> Result<api::Content, Failure> {
@@ -287,14 +288,15 @@ impl Selection {
         })
     }
 
-    /// The draft that the client names, or the newest of this folder whose canary selects the host.
+    /// The draft that the client names, or the newest with keys of this folder whose canary selects the host.
     fn draft<'a>(&self, state: &'a State) -> Result<Option<&'a Draft>, Failure> {
         if let Some(name) = &self.draft {
             return state.draft(&self.prefix, name).map(Some).ok_or_else(|| no_draft(&self.prefix, name));
         }
         let Some(host) = &self.host else { return Ok(None) };
-        let selects = |draft: &&Draft| self.canaries.selects(&draft.canary, host);
-        Ok(self.own_drafts(state).filter(selects).max_by_key(|draft| draft.revision))
+        let selects =
+            |draft: &&Draft| self.canaries.selects(&draft.canary, host) && state.draft_affects(draft, &self.prefix);
+        Ok(state.drafts_around(self.prefix.as_bytes()).filter(selects).max_by_key(|draft| draft.revision))
     }
 }
 

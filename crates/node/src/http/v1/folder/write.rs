@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use axum::body::Body;
 use http::{HeaderMap, StatusCode};
 
-use super::{no_draft, prefix};
+use super::{no_draft, prefix, rollout};
 use crate::api::decode::Unknown;
 use crate::api::{folder as api, json};
 use crate::filter::Filter;
@@ -15,7 +15,7 @@ use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
 use crate::state::folder::{self, Commit, Edit, FolderChange, Format, NewDraft, Report, Rule, Value};
-use crate::state::{Key, Reply};
+use crate::state::{ISOLATION_VERSION, Key, Reply};
 use crate::store::{ReadOptions, WriteOptions};
 
 async fn change(call: &ServerCall, change: FolderChange) -> Outcome {
@@ -157,6 +157,7 @@ pub async fn publish(call: ServerCall) -> Outcome {
             call.store.unchecked().glance(&ReadOptions::default(), newest).await?.value.unwrap_or(0)
         }
     };
+    rollout::check_canaries(&call, &prefix, &name).await?;
     let reply = call.write(FolderChange::Publish { prefix, name: name.clone(), revision }.into()).await?;
     written(&call, reply, &name)
 }
@@ -182,5 +183,15 @@ pub async fn report(call: ServerCall, body: Body) -> Outcome {
 
 /// `DELETE /v1/folder/report/:prefix`
 pub async fn delete_report(call: ServerCall) -> Outcome {
-    change(&call, FolderChange::Report { prefix: prefix(&call)?, host: required(&call, "host")?, report: None }).await
+    let prefix = prefix(&call)?;
+    let host = required(&call, "host")?;
+    // Below that version, rollouts remember nothing of a host without a report.
+    let retires = call.query.switch("retire")?
+        && call.store.unchecked().here(|state| state.cluster_version()) >= ISOLATION_VERSION;
+    let removal = if retires {
+        FolderChange::RetireHost { prefix, host }
+    } else {
+        FolderChange::Report { prefix, host, report: None }
+    };
+    change(&call, removal).await
 }

@@ -1,0 +1,87 @@
+//! The record of a rollout, and the refusal to publish a draft that has failed on a canary (C6).
+
+use http::StatusCode;
+
+use super::read::{Also, answer};
+use super::{date, no_draft, prefix};
+use crate::acl::{self, Access, Authorizer, Resource};
+use crate::api::rollout::{HostState, Rollout, RolloutHost};
+use crate::http::server::reply::Failure;
+use crate::http::{Outcome, ServerCall};
+use crate::state::folder::{ExpectedHost, FolderChange};
+use crate::state::{Key, State};
+use crate::store::ReadOptions;
+
+/// `GET /v1/folder/rollout/:prefix`
+pub async fn get(call: ServerCall) -> Outcome {
+    call.query.check_exclusive(&["revision", "draft"])?;
+    let prefix = prefix(&call)?;
+    let folder = prefix.clone();
+    let revision = call.query.index("revision")?;
+    let draft = call.query.text("draft").filter(|name| !name.is_empty()).map(String::from);
+    let canaries = call.edge.canaries.clone();
+    let rollout = move |state: &State, authorizer: &Authorizer| {
+        authorizer.demand(Resource::Key, folder.as_bytes(), Access::Read)?;
+        let newest = state.revision().max(1);
+        if let Some(revision) = revision.filter(|revision| *revision > newest) {
+            return Err(Failure::bad_request(format!(
+                "revision {revision} is ahead of the store, which is at {newest}"
+            )));
+        }
+        let mut rollout = Rollout::default();
+        rollout.folder_revision = state.folder_revision(folder.as_bytes());
+        let hosts = if let Some(name) = &draft {
+            let draft = state.draft(&folder, name).ok_or_else(|| no_draft(&folder, name))?;
+            rollout.revision = draft.revision;
+            state.draft_rollout(draft, &canaries.by_name(&draft.canary))
+        } else {
+            rollout.revision = revision.unwrap_or(rollout.folder_revision);
+            state.rollout(&folder, rollout.revision)
+        };
+        // The name of a folder above is a part of the one that the client has named.
+        let is_visible = |host: &ExpectedHost<'_>| host.prefix <= folder || may_read(authorizer, &host.prefix);
+        rollout.hosts = hosts.into_iter().filter(is_visible).map(|host| encode(host, authorizer)).collect();
+        Ok(rollout)
+    };
+    answer(&call, (&prefix, Also::Rollouts), rollout).await
+}
+
+fn may_read(authorizer: &Authorizer, prefix: &Key) -> bool {
+    authorizer.rights().allows(Resource::Key, prefix.as_bytes(), Access::Read)
+}
+
+fn encode(expected: ExpectedHost<'_>, authorizer: &Authorizer) -> RolloutHost {
+    let report = expected.row.report.clone();
+    let mut host = RolloutHost::default();
+    host.host = expected.host;
+    host.prefix = expected.prefix.to_string();
+    host.state = expected.state;
+    host.revision = report.revision;
+    host.draft = report.draft;
+    host.time = date(expected.row.time);
+    // An error can quote any file of the host.
+    let is_readable = report.error.is_empty() || may_read(authorizer, &expected.prefix);
+    host.error = if is_readable { report.error } else { "(the token may not read the folder of this host)".into() };
+    host
+}
+
+/// Refuses a draft that has failed on a canary, unless the request has `force`.
+pub async fn check_canaries(call: &ServerCall, prefix: &Key, name: &str) -> Result<(), Failure> {
+    if call.query.switch("force")? {
+        return Ok(());
+    }
+    let check = |state: &State, authorizer: &Authorizer| {
+        let Some(draft) = state.draft(prefix, name).filter(|draft| !draft.canary.is_empty()) else { return Ok(()) };
+        let canaries = state.draft_rollout(draft, &|_| false);
+        let Some(failed) = canaries.into_iter().find(|host| host.state == HostState::Failed) else { return Ok(()) };
+        let publish = FolderChange::Publish { prefix: prefix.clone(), name: name.into(), revision: draft.revision };
+        acl::permit(state, authorizer.rights(), &publish.into())?;
+        let RolloutHost { host, error, .. } = encode(failed, authorizer);
+        let cure = "Correct the draft, or publish it with -force (?force)";
+        Err(Failure::new(
+            StatusCode::CONFLICT,
+            format!("The draft {name:?} has failed on {host:?}. {cure}. The error: {error:?}"),
+        ))
+    };
+    Box::pin(call.store.glance(&call.caller, &ReadOptions::default(), check)).await.map(drop)
+}

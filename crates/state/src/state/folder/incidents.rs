@@ -1,0 +1,127 @@
+//! What a rollout must remember after a report is replaced or has ended: who has failed, and who has dropped out.
+//!
+//! A host has at most one dropout, one failure with the published keys, and one failure for each name of a draft.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Report, ReportRow, row_key, split};
+use crate::codec::stored;
+use crate::limits::{INCIDENTS_PER_CLIENT, MAX_INCIDENTS};
+use crate::state::index::{OrdMap, OrdSet};
+use crate::state::table::{Row, Table, id};
+use crate::state::{ISOLATION_VERSION, Key, State, Step, Subject};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::state) struct Incident {
+    pub host: String,
+    /// Otherwise it is a failure.
+    pub is_dropout: bool,
+    pub last: ReportRow,
+    /// The revision of the store at which it happened.
+    revision: u64,
+}
+
+stored!(Incident, "incident of a rollout", version ISOLATION_VERSION);
+
+impl Row for Incident {
+    const TABLE: u8 = id::INCIDENTS;
+
+    fn changed(&self) -> u64 {
+        self.revision
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Default)]
+pub(super) struct Incidents {
+    /// By prefix, host and kind.
+    pub rows: Table<Incident>,
+    // Derived from the rows, not stored.
+    by_client: OrdMap<String, OrdSet<(u64, Key)>>,
+    by_age: OrdSet<(u64, Key)>,
+}
+
+/// It is also the beginning of the keys of the host's failures. No name has a control character.
+fn dropout_key(prefix: &Key, host: &str) -> Key {
+    row_key(prefix.as_bytes(), format!("{host}\0").as_bytes())
+}
+
+fn failure_key(prefix: &Key, host: &str, draft: &str) -> Key {
+    row_key(prefix.as_bytes(), format!("{host}\0\0{draft}").as_bytes())
+}
+
+impl Incidents {
+    pub fn load(&mut self, key: Key, row: Incident) {
+        self.by_client.entry(row.last.client.clone()).or_default().insert((row.revision, key.clone()));
+        self.by_age.insert((row.revision, key.clone()));
+        self.rows.insert(key, row);
+    }
+
+    fn remove(&mut self, key: &Key, step: &mut Step<'_>) {
+        let Some(row) = self.rows.remove(key.as_bytes()) else { return };
+        let position = (row.revision, key.clone());
+        self.by_age.remove(&position);
+        match self.by_client.get_mut(&row.last.client) {
+            Some(own) if own.len() > 1 => drop(own.remove(&position)),
+            _ => drop(self.by_client.remove(&row.last.client)),
+        }
+        step.touch(Subject::Report, split(key).0);
+    }
+
+    /// At a limit, the oldest incident goes, because a refusal would hide the newest.
+    fn insert(&mut self, key: Key, row: Incident, step: &mut Step<'_>) {
+        self.remove(&key, step);
+        let own = self.by_client.get(&row.last.client).filter(|own| own.len() >= INCIDENTS_PER_CLIENT);
+        let full = own.or((self.rows.len() >= MAX_INCIDENTS).then_some(&self.by_age));
+        if let Some((_, oldest)) = full.and_then(|rows| rows.get_min()).cloned() {
+            self.remove(&oldest, step);
+        }
+        self.load(key, row);
+    }
+}
+
+impl State {
+    /// Follows a report that differs from the host's last one.
+    pub(super) fn track_report(&mut self, prefix: &Key, host: &str, row: &ReportRow, step: &mut Step<'_>) {
+        let Report { revision, draft, error } = &row.report;
+        let incidents = &mut self.folders_mut().incidents;
+        incidents.remove(&dropout_key(prefix, host), step);
+        if !error.is_empty() {
+            return self.record_incident(prefix, host, false, row, step);
+        }
+        // A successful retry ends a failure. A later published revision does not: the failure is part of its past.
+        let key = failure_key(prefix, host, draft);
+        let failed = incidents.rows.get(key.as_bytes()).map(|failure| failure.last.report.revision);
+        if failed.is_some_and(|failed| failed == *revision || (failed < *revision && !draft.is_empty())) {
+            incidents.remove(&key, step);
+        }
+    }
+
+    /// Follows the end of a report. A host that leaves with nothing to apply leaves no trace.
+    pub(super) fn track_departure(&mut self, prefix: &Key, host: &str, last: &ReportRow, step: &mut Step<'_>) {
+        let Report { revision, draft, error } = &last.report;
+        let is_current = draft.is_empty() && error.is_empty() && *revision >= self.folder_revision(prefix.as_bytes());
+        if !is_current || self.drafts_around(prefix.as_bytes()).next().is_some() {
+            self.record_incident(prefix, host, true, last, step);
+        }
+    }
+
+    fn record_incident(&mut self, prefix: &Key, host: &str, is_dropout: bool, last: &ReportRow, step: &mut Step<'_>) {
+        let fits = self.check_name_fits(&self.folders.incidents.rows, prefix).is_ok();
+        if self.cluster_version() < ISOLATION_VERSION || !fits {
+            return;
+        }
+        let key = if is_dropout { dropout_key(prefix, host) } else { failure_key(prefix, host, &last.report.draft) };
+        let mut last = last.clone();
+        last.report = last.report.shortened();
+        let incident = Incident { host: host.into(), is_dropout, last, revision: step.revision };
+        self.folders_mut().incidents.insert(key, incident, step);
+    }
+
+    pub(super) fn forget_incidents(&mut self, prefix: &Key, host: &str, step: &mut Step<'_>) {
+        step.touch(Subject::Report, prefix.clone());
+        let incidents = &mut self.folders_mut().incidents;
+        for (key, _) in incidents.rows.clone().under(dropout_key(prefix, host)) {
+            incidents.remove(key, step);
+        }
+    }
+}
