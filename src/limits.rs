@@ -38,7 +38,14 @@ pub(crate) const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(300);
 pub(crate) const ROLLOUT_POLL: Duration = Duration::from_millis(50);
 /// How long one of them waits. The end of a draft may not wake it.
 pub(crate) const ROLLOUT_QUERY: Duration = Duration::from_secs(5);
-/// The hosts that one line names.
+/// How often `-rollback-on-failure` tries, while other keys of the folder change.
+pub(crate) const ROLLBACK_ATTEMPTS: usize = 10;
+/// How long git may take to list the files of a checkout.
+pub(crate) const GIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// The keys of an import, and the bytes of their JSON, that fit into one push.
+pub(crate) const IMPORT_PUSH_KEYS: usize = 10_000;
+pub(crate) const IMPORT_PUSH_BYTES: usize = 16 * MIB;
+/// The hosts or files that one line names.
 pub(crate) const ROLLOUT_NAMES: usize = 5;
 /// How often `kv sync` checks its files and repeats its report.
 pub(crate) const SYNC_INTERVAL: Duration = Duration::from_secs(60);

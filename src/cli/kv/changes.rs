@@ -9,6 +9,7 @@ use similar::{ChangeTag, TextDiff};
 
 use super::printable;
 use crate::api::folder::{Content, Entry, ExtendedRule, Push, Set, applying};
+use crate::api::rollout::EXECUTABLE_FLAGS;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
 use crate::client::lock::{LOCK_FLAGS, SEMAPHORE_FLAGS};
@@ -114,7 +115,9 @@ impl<'a> Changes<'a> {
             }
             let flags = |value: &Option<&Value>| value.map_or(0, |value| value.flags);
             if new.is_some() && flags(old) != flags(new) {
-                writeln!(out, "  flags: {} -> {}", flags(old), flags(new))?;
+                let named =
+                    |flags: u64| if flags == EXECUTABLE_FLAGS { "executable".into() } else { flags.to_string() };
+                writeln!(out, "  flags: {} -> {}", named(flags(old)), named(flags(new)))?;
             }
             let secret = old.iter().chain(new).any(|value| value.secret) || secrets.covers(key);
             if secret && !detail.show_secrets {
@@ -191,7 +194,7 @@ impl Secrets {
         files.map(|file| file.encoding.as_str()).find(|encoding| !encoding.is_empty()).unwrap_or_default()
     }
 
-    fn covers(&self, key: &str) -> bool {
+    pub fn covers(&self, key: &str) -> bool {
         applying(&self.0, key).iter().any(|rule| rule.secret)
     }
 }

@@ -44,6 +44,9 @@ pub struct Diff {
     /// Compare with the files of this directory
     #[arg(long, group = "sides", conflicts_with_all = ["to", "to_prefix", "to_datacenter", "draft"])]
     dir: Option<PathBuf>,
+    /// Leave out the files of -dir that git ignores
+    #[arg(long, requires = "dir")]
+    gitignore: bool,
     /// Exit with 2 if there are differences
     #[arg(long)]
     exit_code: bool,
@@ -66,7 +69,7 @@ pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
     let new = match &diff.dir {
         Some(dir) => {
             old.retain(|name, value| !is_marker(name, &value.bytes));
-            let mut new = directory::read(cx, dir, &old).await?;
+            let mut new = directory::read(cx, dir, &mut old, diff.gitignore).await?.values;
             leave_out_locks(&mut old, &mut new);
             new
         }

@@ -1,77 +1,195 @@
 //! Reads the files of a directory, for `kv push` and `kv diff`.
 
-use std::io::ErrorKind;
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use super::changes::{Value, Values};
-use super::sync::RESERVED;
+use super::changes::{Secrets, Value, Values};
+use super::checkout::Checkout;
+use super::printable;
+use super::rollout::some;
+use super::sync::{RESERVED, parents};
+use crate::api::rollout::EXECUTABLE_FLAGS;
 use crate::cli::context::Context;
 use crate::limits;
-use crate::world::FileType;
+use crate::world::{FileType, World};
 
 /// These belong to version control, at any depth.
 const LEFT_OUT: [&str; 3] = [".git", ".hg", ".svn"];
 
-/// All files below `root`. A file has the flags of its key in `folder`, because it cannot have its own.
-///
-/// Links are followed only inside `root`. Otherwise a link in a repository could publish any file of this machine.
-pub async fn read(cx: &Context, root: &Path, folder: &Values) -> anyhow::Result<Values> {
-    let disk = &cx.world.disk;
-    let inside = disk.canonicalize(root).await.with_context(|| unreadable(root))?;
-    let (mut values, mut dirs) = (Values::new(), vec![String::new()]);
-    let (mut entries, mut bytes) = (0, 0);
-    while let Some(dir) = dirs.pop() {
-        let listed = disk.list(&root.join(&dir)).await.with_context(|| unreadable(&root.join(&dir)))?;
-        let names =
-            listed.into_iter().filter(|name| !LEFT_OUT.contains(&name.as_str())).map(|name| format!("{dir}{name}"));
-        let reads = names.filter(|name| !name.starts_with(RESERVED)).map(|name| entry(cx, root, &inside, name));
-        let mut reads = stream::iter(reads).buffered(limits::DIRECTORY_READS);
-        while let Some((name, content)) = reads.try_next().await? {
-            match content {
-                None => dirs.push(format!("{name}/")),
-                Some(content) => {
-                    bytes += content.len();
-                    let flags = folder.get(&name).map_or(0, |value| value.flags);
-                    values.insert(name, Value { bytes: content, flags, secret: false });
-                }
-            }
-            entries += 1;
-            if entries > limits::DIRECTORY_ENTRIES || bytes > limits::MAX_INPUT {
-                let (most, size) = (limits::DIRECTORY_ENTRIES, limits::MAX_INPUT / limits::MIB);
-                bail!("{} has more than {most} entries or {size} MiB: name a smaller directory", root.display());
-            }
-        }
-    }
-    Ok(values)
+/// The files of a directory.
+#[derive(Default)]
+pub struct Source {
+    /// Those that git ignores and the private ones are marked as secret, so that no diff prints them.
+    pub values: Values,
+    /// The files that only their owner can read.
+    private: Vec<String>,
+    /// The files and directories that git ignores.
+    ignored: BTreeSet<String>,
 }
 
-/// The name again, and the content of a file. A directory has none.
-async fn entry(cx: &Context, root: &Path, inside: &Path, name: String) -> anyhow::Result<(String, Option<Vec<u8>>)> {
-    let (disk, path) = (&cx.world.disk, root.join(&name));
-    let target = match disk.canonicalize(&path).await {
-        Err(error) if error.kind() == ErrorKind::NotFound && name.contains(char::REPLACEMENT_CHARACTER) => {
-            bail!("the name of {} is not UTF-8, so it cannot be a key: rename it", path.display())
+struct Found {
+    name: String,
+    is_ignored: bool,
+    content: Content,
+}
+
+enum Content {
+    LeftOut,
+    /// With its path without links.
+    Dir(PathBuf),
+    File {
+        bytes: Vec<u8>,
+        mode: Option<u32>,
+    },
+}
+
+struct Reader<'a> {
+    world: &'a World,
+    root: &'a Path,
+    /// `root` without links.
+    inside: PathBuf,
+    checkout: Option<Checkout>,
+    gitignore: bool,
+}
+
+/// All files below `root`, or with `gitignore` those that git does not ignore. `folder` has the present keys.
+///
+/// Links are followed only inside `root`. Otherwise a link in a repository could publish any file of this machine.
+pub async fn read(cx: &mut Context, root: &Path, folder: &mut Values, gitignore: bool) -> anyhow::Result<Source> {
+    let world = &cx.world;
+    let inside = world.disk.canonicalize(root).await.with_context(|| unreadable(root))?;
+    let checkout = Checkout::read(world, &inside).await;
+    let is_known = checkout.is_ok();
+    let checkout = match checkout {
+        Ok(None) if gitignore => bail!("-gitignore: {} is not in a checkout of git", root.display()),
+        Err(error) if !gitignore => {
+            writeln!(cx.err, "Warning: cannot tell which files git ignores, so none is printed: {error:#}")?;
+            Some(Checkout::unknown())
         }
-        target => target.with_context(|| unreadable(&path))?,
+        checkout => checkout.context("-gitignore: cannot tell which files git ignores")?,
     };
-    let Ok(below) = target.strip_prefix(inside) else {
-        bail!("the link {} leaves {}: copy its target there, or remove it", path.display(), root.display());
-    };
-    // `.git/config` of a build job can have its credentials.
-    if let Some(name) = LEFT_OUT.iter().find(|name| below.iter().any(|part| part == **name)) {
-        bail!("the link {} leads into {name}, which is never pushed: remove it", path.display());
+    let source = Box::pin(Reader { world, root, inside, checkout, gitignore }.walk(folder, &mut *cx.err)).await?;
+    // An earlier push may have published such a file, and its deletion would print it.
+    for (name, value) in folder {
+        value.secret |= parents(name).chain([&**name]).any(|name| source.ignored.contains(name));
     }
-    match disk.file_type(&target).await.with_context(|| unreadable(&path))? {
-        FileType::Dir => Ok((name, None)),
-        FileType::File => {
-            // Still more than any value may have.
-            let content = disk.read_all(&path, limits::MAX_INPUT / limits::DIRECTORY_READS).await;
-            Ok((name, Some(content.with_context(|| unreadable(&path))?)))
+    if is_known && !source.ignored.is_empty() {
+        let names = printable(&Vec::from_iter(source.ignored.iter().cloned()).join(", "));
+        match gitignore {
+            true => writeln!(cx.err, "Left out, because git ignores them: {names}")?,
+            false => writeln!(cx.err, "Warning: git ignores these, and only -gitignore leaves them out: {names}")?,
         }
-        _ => bail!("{} is neither a file nor a directory: remove it", path.display()),
+    }
+    Ok(source)
+}
+
+impl Source {
+    /// Hosts would give these files to all their users.
+    pub fn warn_of_private_files(&self, cx: &mut Context, prefix: &str, secrets: &Secrets) -> io::Result<()> {
+        let exposed = self.private.iter().filter(|name| !secrets.covers(&format!("{prefix}{name}")));
+        match &*some(exposed.cloned(), ", ") {
+            "" => Ok(()),
+            names => writeln!(
+                cx.err,
+                "Warning: these files are private here, but not on hosts without kv rule set -secret: {names}"
+            ),
+        }
+    }
+}
+
+/// The flags of a file's key. Those that another program has set stay.
+fn flags(present: u64, is_executable: Option<bool>) -> u64 {
+    match (present, is_executable) {
+        (0, Some(true)) => EXECUTABLE_FLAGS,
+        (EXECUTABLE_FLAGS, Some(false)) => 0,
+        _ => present,
+    }
+}
+
+impl Reader<'_> {
+    async fn walk(&self, folder: &Values, warnings: &mut (dyn Write + Send)) -> anyhow::Result<Source> {
+        let mut source = Source::default();
+        let mut dirs = vec![(String::new(), self.inside.clone())];
+        let mut entries = 0;
+        let mut size = 0;
+        while let Some((dir, real)) = dirs.pop() {
+            let mut listed = self.world.disk.list(&real).await.with_context(|| unreadable(&self.root.join(&dir)))?;
+            listed
+                .retain(|name| !(LEFT_OUT.contains(&name.as_str()) || (dir.is_empty() && name.starts_with(RESERVED))));
+            let reads = listed.into_iter().map(|name| self.entry(format!("{dir}{name}"), real.join(name)));
+            let mut reads = stream::iter(reads).buffered(limits::DIRECTORY_READS);
+            while let Some(Found { name, is_ignored, content }) = reads.try_next().await? {
+                match content {
+                    Content::LeftOut => drop(source.ignored.insert(name)),
+                    Content::Dir(real) => dirs.push((format!("{name}/"), real)),
+                    Content::File { bytes, mode } => {
+                        size += bytes.len();
+                        let is_executable = mode.map(|mode| mode & 0o100 != 0);
+                        let flags = flags(folder.get(&name).map_or(0, |value| value.flags), is_executable);
+                        if is_executable == Some(true) && flags != EXECUTABLE_FLAGS {
+                            writeln!(
+                                warnings,
+                                "Warning: {name:?} is not executable on hosts, because its key has flags"
+                            )?;
+                        }
+                        let is_private = mode.is_some_and(|mode| mode & 0o044 == 0);
+                        source.private.extend(is_private.then(|| name.clone()));
+                        source.ignored.extend(is_ignored.then(|| name.clone()));
+                        source.values.insert(name, Value { bytes, flags, secret: is_ignored || is_private });
+                    }
+                }
+                entries += 1;
+                if entries > limits::DIRECTORY_ENTRIES || size > limits::MAX_INPUT {
+                    let (most, size) = (limits::DIRECTORY_ENTRIES, limits::MAX_INPUT / limits::MIB);
+                    bail!(
+                        "{} has more than {most} entries or {size} MiB: name a smaller directory",
+                        self.root.display()
+                    );
+                }
+            }
+        }
+        Ok(source)
+    }
+
+    /// `real` is the path of the entry without links in its directories.
+    async fn entry(&self, name: String, real: PathBuf) -> anyhow::Result<Found> {
+        let Reader { root, inside, .. } = self;
+        let disk = &self.world.disk;
+        let path = root.join(&name);
+        let ignores = |path: &Path| self.checkout.as_ref().is_some_and(|checkout| checkout.ignores(path));
+        if self.gitignore && ignores(&real) {
+            return Ok(Found { name, is_ignored: true, content: Content::LeftOut });
+        }
+        let target = match disk.canonicalize(&path).await {
+            Err(error) if error.kind() == ErrorKind::NotFound && name.contains(char::REPLACEMENT_CHARACTER) => {
+                bail!("the name of {} is not UTF-8, so it cannot be a key: rename it", path.display())
+            }
+            target => target.with_context(|| unreadable(&path))?,
+        };
+        let Ok(below) = target.strip_prefix(inside) else {
+            bail!("the link {} leaves {}: copy its target there, or remove it", path.display(), root.display());
+        };
+        // `.git/config` of a build job can have its credentials.
+        if let Some(name) = LEFT_OUT.iter().find(|name| below.iter().any(|part| part == **name)) {
+            bail!("the link {} leads into {name}, which is never pushed: remove it", path.display());
+        }
+        let is_ignored = ignores(&real) || ignores(&target);
+        let content = match disk.file_type(&target).await.with_context(|| unreadable(&path))? {
+            _ if self.gitignore && is_ignored => Content::LeftOut,
+            FileType::Dir => Content::Dir(target),
+            FileType::File => {
+                // Still more than any value may have.
+                let bytes = disk.read_all(&path, limits::MAX_INPUT / limits::DIRECTORY_READS).await;
+                let mode = disk.mode(&path).await.with_context(|| unreadable(&path))?;
+                Content::File { bytes: bytes.with_context(|| unreadable(&path))?, mode }
+            }
+            _ => bail!("{} is neither a file nor a directory: remove it", path.display()),
+        };
+        Ok(Found { name, is_ignored, content })
     }
 }
 

@@ -57,6 +57,9 @@ pub struct Publish {
     /// Publish only if the draft still has this revision, which `kv diff -draft` has printed
     #[arg(long)]
     revision: Option<u64>,
+    /// Publish it although it has failed on a canary
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     wait: Wait,
     #[command(flatten)]
@@ -116,7 +119,10 @@ async fn publish(cx: &mut Context, publish: Publish) -> anyhow::Result<ExitCode>
     let secrets = Secrets::read(&client, &now, &options).await?;
     let changes = Changes::between(&prefix, &old, &new);
     changes.print(&mut cx.out, &publish.detail, &secrets)?;
-    let revision = super::busy(cx, "publishing", client.folder_publish(&prefix, &name, reviewed)).await?;
+    let revision = match publish.force {
+        true => super::busy(cx, "publishing", client.folder_force_publish(&prefix, &name, reviewed)).await?,
+        false => super::busy(cx, "publishing", client.folder_publish(&prefix, &name, reviewed)).await?,
+    };
     writeln!(cx.out, "Success! Published revision {revision} of {prefix}")?;
     publish.wait.run(cx, &client, &prefix, &Target { revision, change: changes.request() }).await
 }

@@ -1,6 +1,6 @@
 //! `quorate kv import`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
@@ -8,14 +8,17 @@ use clap::Args;
 use indicatif::ProgressBar;
 
 use super::export::Entry;
+use crate::api::folder::{Push, Set};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
-use crate::client::kv::PutOptions;
+use crate::client::http::Http;
+use crate::client::kv::{PutOptions, ReadOptions};
+use crate::limits;
 
 /// Writes keys from the output of `export` or of the HTTP API
 ///
-/// Keys are written one after the other. If the command fails, the printed keys have been written. A slash at the
-/// beginning of a key is left out.
+/// If a key has a rule, all keys are written as one revision, or none. Otherwise they are written one after the other:
+/// if the command fails, the printed keys have been written. A slash at the beginning of a key is left out.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv import @all.json\n  \
@@ -55,14 +58,29 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
         if let Some(other) = sources.insert(key.clone(), entry.key.clone()).filter(|other| *other != entry.key) {
             bail!("{other:?} and {:?} would both become {key:?}, so nothing was written: rename one", entry.key);
         }
-        rows.push((key, value, entry.flags));
+        rows.push(Set { key, value, flags: entry.flags });
     }
     let (client, under) = (import.http.client(cx).await?, import.under.named(cx)?);
+    if has_rule(&client, &rows, &import.http.read_options()).await? {
+        let parts = parts(&rows);
+        // A push has no fence.
+        let is_atomic = parts.len() == 1 && under.is_none();
+        for set in parts {
+            let push = Push { set, dry_run: !is_atomic, ..Push::default() };
+            super::busy(cx, "importing", client.folder_push("", &push)).await.context("Failed writing data")?;
+        }
+        if is_atomic {
+            rows.iter().try_for_each(|row| writeln!(cx.out, "Imported: {}", row.key))?;
+            return Ok(ExitCode::SUCCESS);
+        }
+        let cause = if under.is_some() { "is under a lock" } else { "is too large for one revision" };
+        writeln!(cx.err, "Warning: all keys are valid, but are written one by one, because the import {cause}")?;
+    }
     let bar = match cx.watched && rows.len() >= WORTH_A_BAR {
         true => ProgressBar::new(rows.len() as u64),
         false => ProgressBar::hidden(),
     };
-    for (key, value, flags) in rows {
+    for Set { key, value, flags } in rows {
         let datacenter = import.http.datacenter.clone();
         let options = PutOptions { flags, under: under.clone(), datacenter, ..PutOptions::default() };
         let done = client.kv_put(&key, value.into(), &options).await;
@@ -74,6 +92,36 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
     }
     bar.finish_and_clear();
     Ok(ExitCode::SUCCESS)
+}
+
+async fn has_rule(client: &Http, rows: &[Set], options: &ReadOptions) -> anyhow::Result<bool> {
+    let rules = match client.folder_rules(options).await {
+        // Consul has no rules.
+        Err(error) if error.http_status() == Some(404) => return Ok(false),
+        rules => rules.context("Failed reading the rules of folders")?.data,
+    };
+    let keys = BTreeSet::from_iter(rows.iter().map(|row| &*row.key));
+    Ok(rules.iter().any(|rule| keys.range(&*rule.prefix..).next().is_some_and(|key| key.starts_with(&rule.prefix))))
+}
+
+/// The last value of each key, in parts that fit into a push.
+fn parts(rows: &[Set]) -> Vec<Vec<Set>> {
+    let mut parts = Vec::<Vec<Set>>::new();
+    let mut size = 0;
+    for row in BTreeMap::from_iter(rows.iter().map(|row| (&row.key, row))).into_values() {
+        let encoded = row.key.len() + row.value.len() / 3 * 4;
+        size += encoded;
+        match parts.last_mut() {
+            Some(part) if size <= limits::IMPORT_PUSH_BYTES && part.len() < limits::IMPORT_PUSH_KEYS => {
+                part.push(row.clone())
+            }
+            _ => {
+                size = encoded;
+                parts.push(vec![row.clone()]);
+            }
+        }
+    }
+    parts
 }
 
 /// Joins both parts as a path, but keeps a trailing slash, because many tools use such keys as folders.

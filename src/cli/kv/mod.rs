@@ -1,6 +1,7 @@
 //! `quorate kv …`: keys and values, with Consul's output and exit codes; and folders of configuration.
 
 mod changes;
+mod checkout;
 mod delete;
 mod diff;
 mod directory;

@@ -25,13 +25,16 @@ use crate::client::http::Http;
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv push -dry-run ./config app/\n  \
-    quorate kv push -prune -message='a larger pool' -wait ./config app/\n  \
+    quorate kv push -gitignore -prune -message='a larger pool' -wait ./config app/\n  \
     quorate kv push -draft=pool-size ./config app/    for a review\n  \
     quorate kv push -draft=pool-size -canary='Host == \"web-1\"' -wait ./config app/")]
 pub struct Push {
     /// Delete the keys that have no file
     #[arg(long)]
     prune: bool,
+    /// Leave out the files that git ignores [default: push them with a warning]
+    #[arg(long)]
+    gitignore: bool,
     #[command(flatten)]
     submit: Submit,
     /// The directory
@@ -94,7 +97,10 @@ pub async fn push(cx: &mut Context, push: Push) -> anyhow::Result<ExitCode> {
     let now = push.submit.base(&client, &prefix, &push.http).await?;
     let mut all = values(&prefix, &now);
     all.retain(|name, value| !is_marker(name, &value.bytes));
-    let (mut old, mut new) = (all.clone(), directory::read(cx, &push.dir, &all).await?);
+    let source = directory::read(cx, &push.dir, &mut all, push.gitignore).await?;
+    source.warn_of_private_files(cx, &prefix, &Secrets::read(&client, &now, &push.http.read_options()).await?)?;
+    let mut old = all.clone();
+    let mut new = source.values;
     leave_out_locks(&mut old, &mut new);
     if new.is_empty() {
         bail!("{} has no files: to empty a folder, use kv delete -recurse", push.dir.display());
@@ -160,7 +166,7 @@ fn check_collisions<'a>(
 impl Submit {
     /// The folder as it is now.
     async fn base(&self, client: &Http, prefix: &str, http: &HttpFlags) -> anyhow::Result<Content> {
-        if self.wait.wait && self.draft.is_some() && self.canary.is_none() {
+        if self.wait.watch.wait && self.draft.is_some() && self.canary.is_none() {
             bail!("no host applies a draft without -canary, so -wait would never end");
         }
         let now = client.folder_content(prefix, &Selection::default(), &http.read_options()).await?.data;
@@ -189,9 +195,9 @@ impl Submit {
             }
             // A job that is repeated still learns whether the hosts have the folder.
             let change = Changes::between(prefix, &Values::new(), new).request();
-            return self.wait.run(cx, client, prefix, &Target { revision: now.revision, change }).await;
+            return self.wait.watch.run(cx, client, prefix, &Target { revision: now.revision, change }).await;
         }
-        let change = api::Push {
+        let mut change = api::Push {
             base: Some(now.revision),
             message: self.message.unwrap_or_default(),
             draft: self.draft.unwrap_or_default(),
@@ -199,6 +205,7 @@ impl Submit {
             dry_run: self.dry_run,
             ..changes.request()
         };
+        super::rollout::limit_canaries(cx, client, prefix, &mut change).await?;
         let revision = super::busy(cx, "writing", client.folder_push(prefix, &change)).await?;
         match (change.dry_run, &change.draft) {
             (true, _) => writeln!(cx.out, "Valid, and not written. The folder has revision {}.", now.revision)?,

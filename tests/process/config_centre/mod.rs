@@ -1,6 +1,8 @@
 //! The commands for folders of configuration, with a real agent and real directories.
 
+mod files;
 mod rights;
+mod rollouts;
 mod sync;
 
 use std::fs;

@@ -16,10 +16,10 @@ use super::{Desk, has};
 use crate::support::{Agent, wait_until};
 
 /// Is killed when it is dropped. Its output is in the file `log`.
-struct Running(Child);
+pub struct Running(pub Child);
 
 impl Running {
-    fn start(desk: &Desk, line: &str) -> Running {
+    pub fn start(desk: &Desk, line: &str) -> Running {
         let log = File::create(desk.path("log")).unwrap();
         Running(desk.command(line).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap())
     }

@@ -17,9 +17,10 @@ pub struct Failure {
 }
 
 /// A single word is a line for the shell. Several are a program and its arguments. Their output goes to `out`.
+/// Errors call them by their `role`.
 pub async fn run(
     world: &World,
-    words: &[String],
+    (role, words): (&str, &[String]),
     variables: Vec<(String, String)>,
     timeout: Duration,
     out: &mut (dyn Write + Send),
@@ -32,10 +33,10 @@ pub async fn run(
     let given = Given { variables, ..Given::default() };
     let cause = match world.timeout(timeout, attend(world, &words, &given, out, &mut tail)).await {
         Some(Ok(Some(0))) => return Ok(()),
-        Some(Ok(Some(code))) => format!("the command exited with {code}"),
-        Some(Ok(None)) => "a signal ended the command".into(),
+        Some(Ok(Some(code))) => format!("the {role} exited with {code}"),
+        Some(Ok(None)) => format!("a signal ended the {role}"),
         Some(Err(error)) => format!("cannot run {}: {error}", words[0]),
-        None => format!("the command was killed after {timeout:?} (-command-timeout)"),
+        None => format!("the {role} was killed after {timeout:?} (-command-timeout)"),
     };
     let output = String::from_utf8_lossy(&tail).split_whitespace().collect::<Vec<_>>().join(" ");
     Err(Failure { cause, output })

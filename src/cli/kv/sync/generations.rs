@@ -4,11 +4,13 @@
 //! DIR/app.json   -> ..data/app.json
 //! DIR/..data     -> ..gen-812-3fa9c1d2
 //! DIR/..gen-812-3fa9c1d2/app.json     a generation: the files of one revision
-//! DIR/..gen-812-3fa9c1d2.json         its manifest: which of them we wrote
+//! DIR/..gen-812-3fa9c1d2.manifest     its manifest: which of them we wrote
 //! ```
 //!
 //! One rename of `..data` switches all files. Everything before it is invisible, and [`Directory::tidy`] repeats
 //! everything after it. So the process can die at any point. Only files that a manifest names are ever deleted.
+//!
+//! With `-only-current`, every generation but the current one is in the *annex*, a directory beside this one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
@@ -29,12 +31,21 @@ const LOCK: &str = "..lock";
 /// Names the generation and the command that has succeeded with it.
 const APPLIED: &str = "..applied";
 const GENERATION: &str = "..gen-";
-const MANIFEST: &str = ".json";
+/// Names the generation that [`Directory::revert`] undoes, because its command has not succeeded yet.
+const PENDING: &str = "..pending";
+/// The fingerprint of the files that were reverted, and in the next line why.
+const REJECTED: &str = "..rejected";
+/// No program takes a file with this ending for its configuration.
+const MANIFEST: &str = ".manifest";
+/// The ending in earlier releases.
+const OLD_MANIFEST: &str = ".json";
 
+#[derive(Hash)]
 pub struct File<'a> {
     pub bytes: &'a [u8],
     /// Whether only the owner may read it.
     pub private: bool,
+    pub executable: bool,
 }
 
 /// By their names below the directory, with `/` between the parts.
@@ -48,6 +59,8 @@ struct Manifest {
     previous: Option<String>,
     /// Whether each file is private.
     files: BTreeMap<String, bool>,
+    #[serde(default)]
+    executables: BTreeSet<String>,
 }
 
 struct Generation {
@@ -55,16 +68,26 @@ struct Generation {
     manifest: Manifest,
 }
 
+/// A generation whose files are on the disk.
+pub struct Staged {
+    name: String,
+    pub path: PathBuf,
+    /// Otherwise it is the current one.
+    pub is_new: bool,
+}
+
 pub struct Directory {
     world: World,
     root: PathBuf,
     prefix: String,
+    annex: PathBuf,
+    only_current: bool,
     _lock: Box<dyn Lock>,
 }
 
 impl Directory {
     /// Creates and locks the directory, and finishes what a killed process has begun.
-    pub async fn open(world: &World, root: &Path, prefix: &str) -> anyhow::Result<Directory> {
+    pub async fn open(world: &World, root: &Path, prefix: &str, only_current: bool) -> anyhow::Result<Directory> {
         world.disk.create_shared_dir_all(root).await.with_context(|| failed("create", root))?;
         let root = world.disk.canonicalize(root).await.with_context(|| failed("read", root))?;
         let lock = match world.disk.lock(&root.join(LOCK)).await {
@@ -73,12 +96,40 @@ impl Directory {
             }
             lock => lock.with_context(|| failed("lock", &root))?,
         };
-        let directory = Directory { world: world.clone(), root, prefix: prefix.into(), _lock: lock };
+        let annex = root.with_file_name(format!(".{}.kv-sync", root.file_name().unwrap_or_default().display()));
+        let directory =
+            Directory { world: world.clone(), root, prefix: prefix.into(), annex, only_current, _lock: lock };
+        directory.rename_old_manifests().await?;
+        if only_current {
+            let cure = "-only-current needs a writable directory beside DIR, in the same mount";
+            directory.create_annex().await.context(cure)?;
+        }
         if let Some(other) = directory.current().await?.map(|now| now.manifest.prefix).filter(|other| other != prefix) {
             bail!("{} has the files of {other:?}: use another directory, or remove it", directory.root.display());
         }
         directory.tidy().await?;
         Ok(directory)
+    }
+
+    async fn rename_old_manifests(&self) -> anyhow::Result<()> {
+        for name in self.world.disk.list(&self.root).await.with_context(|| failed("read", &self.root))? {
+            if let Some(generation) = name.strip_suffix(OLD_MANIFEST).filter(|_| name.starts_with(GENERATION)) {
+                self.rename(&self.root.join(&name), &self.root.join(format!("{generation}{MANIFEST}"))).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// It is private, because the mode of the directory may be all that protects the files.
+    async fn create_annex(&self) -> anyhow::Result<()> {
+        let Directory { world, root, annex, .. } = self;
+        world.disk.create_dir_all(annex).await.with_context(|| failed("create", annex))?;
+        world.disk.make_private(annex).await.with_context(|| failed("protect", annex))?;
+        self.sync_dir(annex.parent().unwrap_or(annex)).await?;
+        // Fails now, and not at the first change, if generations cannot move.
+        self.set_marker(NEXT, Vec::new()).await?;
+        self.rename(&root.join(NEXT), &annex.join(NEXT)).await?;
+        self.remove(&annex.join(NEXT)).await
     }
 
     /// The revision at which the files last changed. `None` before the first one.
@@ -90,9 +141,8 @@ impl Directory {
         Ok(self.current().await?.is_some_and(|now| !now.manifest.files.is_empty()))
     }
 
-    /// Makes the directory show these files, and returns the path of their generation. After an error it shows either
-    /// these or the former ones.
-    pub async fn show(&self, revision: u64, files: &Files<'_>) -> anyhow::Result<PathBuf> {
+    /// Finds or writes the generation with these files. Call [`Directory::tidy`] afterwards, also after an error.
+    pub async fn stage(&self, revision: u64, files: &Files<'_>) -> anyhow::Result<Staged> {
         names::check(&self.prefix, files.keys())?;
         let current = self.current().await?;
         if let Some(now) = &current {
@@ -106,19 +156,69 @@ impl Directory {
             }
         }
         let unchanged = self.unchanged(current.as_ref(), files).await;
-        let name = match &current {
-            Some(now) if unchanged.len() == files.len() && now.manifest.files.len() == files.len() => now.name.clone(),
-            _ => match self.switch(current.as_ref(), revision, files, &unchanged).await {
-                Ok(name) => name,
-                Err(error) => {
-                    // Frees the space of the unfinished generation. The first error is the cause.
-                    let _ = self.tidy().await;
-                    return Err(error);
-                }
-            },
+        match current {
+            Some(now) if unchanged.len() == files.len() && now.manifest.files.len() == files.len() => {
+                Ok(Staged { path: self.root.join(&now.name), name: now.name, is_new: false })
+            }
+            _ => self.write_generation(current.as_ref(), revision, files, &unchanged).await,
+        }
+    }
+
+    /// Makes the directory show a generation, and returns its path. After an error it shows either these files or the
+    /// former ones. A switch that is `tentative` can be reverted until it is confirmed.
+    pub async fn show(&self, staged: &Staged, tentative: bool) -> anyhow::Result<PathBuf> {
+        if staged.is_new {
+            if tentative {
+                self.set_marker(PENDING, staged.name.clone().into()).await?;
+            }
+            self.switch(&staged.name).await?;
+        }
+        Ok(self.root.join(&staged.name))
+    }
+
+    /// Keeps the current generation, and forgets the last rejection.
+    pub async fn confirm(&self) -> anyhow::Result<()> {
+        for path in [PENDING, REJECTED].map(|name| self.root.join(name)) {
+            if self.file_type(&path).await?.is_some() {
+                self.remove(&path).await?;
+                self.sync_dir(&self.root).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Undoes a tentative switch, also that of a killed process. Returns whether there was one.
+    pub async fn revert(&self) -> anyhow::Result<bool> {
+        let pending = self.marker(PENDING).await;
+        let Some(now) = self.current().await?.filter(|now| Some(&now.name) == pending.as_ref()) else {
+            return Ok(false);
         };
+        // The program may have read the other files.
+        self.remove(&self.root.join(APPLIED)).await?;
+        match &now.manifest.previous {
+            Some(previous) => self.switch(previous).await?,
+            None => {
+                self.remove(&self.root.join(DATA)).await?;
+                self.sync_dir(&self.root).await?;
+            }
+        }
         self.tidy().await?;
-        Ok(self.root.join(name))
+        Ok(true)
+    }
+
+    /// The path of the current generation, and its revision.
+    pub async fn shown(&self) -> anyhow::Result<Option<(PathBuf, u64)>> {
+        Ok(self.current().await?.map(|now| (self.root.join(now.name), now.manifest.revision)))
+    }
+
+    pub async fn set_rejected(&self, fingerprint: u64, cause: &str) -> anyhow::Result<()> {
+        self.set_marker(REJECTED, format!("{fingerprint:x}\n{cause}").into()).await?;
+        self.sync_dir(&self.root).await
+    }
+
+    /// Why the files with this fingerprint were reverted, also by an earlier process.
+    pub async fn rejection(&self, fingerprint: u64) -> Option<String> {
+        self.marker(REJECTED).await?.strip_prefix(&format!("{fingerprint:x}\n")).map(String::from)
     }
 
     /// Whether this command has succeeded with this generation, also in an earlier process.
@@ -129,9 +229,25 @@ impl Directory {
 
     pub async fn set_applied(&self, generation: &Path, command: &[String]) -> anyhow::Result<()> {
         // A torn file equals nothing, so the command runs again.
-        let path = self.root.join(APPLIED);
+        self.set_marker(APPLIED, applied(generation, command)).await
+    }
+
+    async fn marker(&self, name: &str) -> Option<String> {
+        String::from_utf8(self.world.disk.read_all(&self.root.join(name), limits::MAX_INPUT).await.ok()?).ok()
+    }
+
+    async fn set_marker(&self, name: &str, bytes: Vec<u8>) -> anyhow::Result<()> {
+        let path = self.root.join(name);
         self.remove(&path).await?;
-        self.write(&path, applied(generation, command), true).await
+        self.write(&path, &File { bytes: &bytes, private: true, executable: false }).await
+    }
+
+    /// The path of a generation. An earlier process may have had other flags.
+    async fn locate(&self, name: &str) -> PathBuf {
+        let outside = self.annex.join(name);
+        let inside = self.root.join(name);
+        let disk = &self.world.disk;
+        if disk.file_type(&inside).await.is_err() && disk.file_type(&outside).await.is_ok() { outside } else { inside }
     }
 
     async fn current(&self) -> anyhow::Result<Option<Generation>> {
@@ -177,22 +293,30 @@ impl Directory {
             let (disk, path) = (&self.world.disk, self.root.join(&now.name).join(name));
             let is_equal = disk.read_all(&path, file.bytes.len()).await.is_ok_and(|stored| stored == file.bytes);
             let is_file = disk.file_type(&path).await.is_ok_and(|found| found == FileType::File);
-            if is_equal && is_file && (!file.private || disk.make_private(&path).await.is_ok()) {
+            let has_mode =
+                disk.mode(&path).await.is_ok_and(|mode| mode.is_none_or(|mode| !file.executable || mode & 0o100 != 0));
+            let was_executable = now.manifest.executables.contains(name);
+            if is_equal
+                && is_file
+                && has_mode
+                && was_executable == file.executable
+                && (!file.private || disk.make_private(&path).await.is_ok())
+            {
                 unchanged.insert(name.clone());
             }
         }
         unchanged
     }
 
-    async fn switch(
+    async fn write_generation(
         &self,
         current: Option<&Generation>,
         revision: u64,
         files: &Files<'_>,
         unchanged: &BTreeSet<String>,
-    ) -> anyhow::Result<String> {
+    ) -> anyhow::Result<Staged> {
         if let Some(now) = current {
-            let (entries, _) = self.walk(&now.name).await?;
+            let (entries, _) = self.walk(&self.root.join(&now.name)).await?;
             let mut foreign = entries.iter().filter(|name| !now.manifest.files.contains_key(*name));
             if let Some(name) = foreign.find(|name| names::collides(name, files)) {
                 let path = self.root.join(name);
@@ -206,12 +330,15 @@ impl Directory {
             revision,
             previous: current.map(|now| now.name.clone()),
             files: files.iter().map(|(name, file)| (name.clone(), file.private)).collect(),
+            executables: files.iter().filter(|(_, file)| file.executable).map(|(name, _)| name.clone()).collect(),
         };
         // The manifest comes first. Without it, the files of a killed process would count as foreign.
-        self.write(&self.root.join(format!("{name}{MANIFEST}")), serde_json::to_vec(&manifest)?, false).await?;
+        let manifest = File { bytes: &serde_json::to_vec(&manifest)?, private: false, executable: false };
+        self.write(&self.root.join(format!("{name}{MANIFEST}")), &manifest).await?;
         self.sync_dir(&self.root).await?;
 
-        let (new, old) = (self.root.join(&name), current.map(|now| self.root.join(&now.name)));
+        let new = if self.only_current { &self.annex } else { &self.root }.join(&name);
+        let old = current.map(|now| self.root.join(&now.name));
         let parents = files.keys().flat_map(|name| names::parents(name)).chain([""]).collect::<BTreeSet<_>>();
         for dir in parents.iter().map(|parent| new.join(parent)) {
             disk.create_shared_dir_all(&dir).await.with_context(|| failed("create", &dir))?;
@@ -227,27 +354,32 @@ impl Directory {
         let syncs: Vec<_> = parents.iter().map(|parent| self.sync_dir(new.join(parent))).collect();
         stream::iter(syncs).buffer_unordered(limits::SYNC_WRITES).try_collect::<()>().await?;
 
+        Ok(Staged { name, path: new, is_new: true })
+    }
+
+    async fn switch(&self, name: &str) -> anyhow::Result<()> {
+        let disk = &self.world.disk;
+        self.rename(&self.locate(name).await, &self.root.join(name)).await?;
         // The links of new names lead nowhere until the switch.
-        self.link_names(&name).await?;
+        self.link_names(name).await?;
         let (next, data) = (self.root.join(NEXT), self.root.join(DATA));
         self.remove(&next).await?;
-        disk.symlink(Path::new(&name), &next, FileType::Dir).await.with_context(|| failed("create the link", &next))?;
+        disk.symlink(Path::new(name), &next, FileType::Dir).await.with_context(|| failed("create the link", &next))?;
         self.sync_dir(&self.root).await?;
         disk.rename(&next, &data).await.with_context(|| failed("replace", &data))?;
-        self.sync_dir(&self.root).await?;
-        Ok(name)
+        self.sync_dir(&self.root).await
     }
 
     /// An unchanged file keeps its inode and its time, if the file system has hard links.
     async fn link_or_write(&self, same: Option<PathBuf>, path: PathBuf, file: &File<'_>) -> anyhow::Result<()> {
         match same {
             Some(same) if self.world.disk.hard_link(&same, &path).await.is_ok() => Ok(()),
-            _ => self.write(&path, file.bytes.to_vec(), file.private).await,
+            _ => self.write(&path, file).await,
         }
     }
 
     /// Removes old generations and the links of deleted names.
-    async fn tidy(&self) -> anyhow::Result<()> {
+    pub async fn tidy(&self) -> anyhow::Result<()> {
         let current = self.current().await?;
         let listed = self.world.disk.list(&self.root).await.with_context(|| failed("read", &self.root))?;
         let generations = listed.iter().filter_map(|name| name.strip_suffix(MANIFEST));
@@ -270,10 +402,10 @@ impl Directory {
 
     /// Moves the foreign files of a generation to the current one. Then removes it, unless it is the previous one.
     async fn retire(&self, name: &str, current: Option<&Generation>) -> anyhow::Result<()> {
-        let (disk, old) = (&self.world.disk, self.root.join(name));
+        let (disk, old) = (&self.world.disk, self.locate(name).await);
         let written = self.manifest(name).await?.map(|manifest| manifest.files).unwrap_or_default();
         let stays = current.is_some_and(|now| now.manifest.previous.as_deref() == Some(name));
-        let (entries, dirs) = self.walk(name).await?;
+        let (entries, dirs) = self.walk(&old).await?;
         // A foreign directory moves as a whole, and so keeps its mode and its owner.
         let own_dirs = BTreeSet::from_iter(written.keys().flat_map(|name| names::parents(name)).chain([""]));
         for dir in dirs.iter().map(|dir| dir.trim_end_matches('/')).filter(|dir| !own_dirs.contains(dir)) {
@@ -296,7 +428,8 @@ impl Directory {
             }
         }
         if stays {
-            return Ok(());
+            let moves = self.only_current && self.file_type(&old).await?.is_some();
+            return if moves { self.rename(&old, &self.annex.join(name)).await } else { Ok(()) };
         }
         for dir in dirs.iter().rev() {
             // Fails if a foreign file is left.
@@ -344,8 +477,8 @@ impl Directory {
     }
 
     /// The names in a generation: all but directories, and the directories with parents first. It follows no link.
-    async fn walk(&self, generation: &str) -> anyhow::Result<(Vec<String>, Vec<String>)> {
-        let (top, mut entries, mut dirs) = (self.root.join(generation), Vec::new(), vec![String::new()]);
+    async fn walk(&self, top: &Path) -> anyhow::Result<(Vec<String>, Vec<String>)> {
+        let (mut entries, mut dirs) = (Vec::new(), vec![String::new()]);
         let mut next = 0;
         while let Some(dir) = dirs.get(next).cloned() {
             let path = top.join(&dir);
@@ -362,15 +495,28 @@ impl Directory {
         Ok((entries, dirs))
     }
 
-    async fn write(&self, path: &Path, bytes: Vec<u8>, private: bool) -> anyhow::Result<()> {
+    async fn write(&self, path: &Path, content: &File<'_>) -> anyhow::Result<()> {
         let disk = &self.world.disk;
         let written = async {
-            let file =
-                if private { disk.open(path, OpenMode::Create).await? } else { disk.create_shared(path).await? };
-            file.write_at(0, bytes).await?;
+            let file = if content.private {
+                disk.open(path, OpenMode::Create).await?
+            } else {
+                disk.create_shared(path).await?
+            };
+            if content.executable {
+                disk.make_executable(path).await?;
+            }
+            file.write_at(0, content.bytes.to_vec()).await?;
             file.sync().await
         };
         written.await.with_context(|| failed("write", path))
+    }
+
+    async fn rename(&self, from: &Path, to: &Path) -> anyhow::Result<()> {
+        if from == to {
+            return Ok(());
+        }
+        self.world.disk.rename(from, to).await.with_context(|| format!("{} to {}", failed("move", from), to.display()))
     }
 
     /// Removes a file or a link, if it exists.

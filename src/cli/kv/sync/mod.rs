@@ -8,7 +8,8 @@ mod generations;
 mod names;
 pub mod simulate;
 
-use std::path::PathBuf;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -16,12 +17,13 @@ use anyhow::{Context as _, bail};
 use clap::Args;
 use quorate_base::backoff::Backoff;
 
-pub use names::{RESERVED, collides};
+pub use names::{RESERVED, collides, parents};
 
 use super::changes::{is_lock, is_marker};
 use super::{folder, printable};
 use crate::api::duration::GoDuration;
 use crate::api::folder::{self as api, Entry, Report};
+use crate::api::rollout::{EXECUTABLE_FLAGS, OPT_IN_META};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::folder::Follower;
@@ -34,14 +36,14 @@ use generations::{Directory, File, Files};
 ///
 /// All files change at once. Without a cluster, the last files stay. Files that it has not written are never deleted.
 /// It reports each revision and the result of the command, for `kv status`. A command that has failed runs again every
-/// minute.
+/// minute, unless -revert has undone its files.
 ///
 /// A COMMAND of one word is a line for the shell. It gets QUORATE_SYNC_REVISION, QUORATE_SYNC_DRAFT, and
 /// QUORATE_SYNC_DIR with the files of exactly this revision.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
-    quorate kv sync app/ /etc/app systemctl reload app\n  \
-    quorate kv sync -meta=ring:canary nginx/ /etc/nginx/conf.d 'nginx -t && nginx -s reload'\n  \
+    quorate kv sync -only-current -revert app/ /etc/app systemctl reload app\n  \
+    quorate kv sync -check='nginx -t -c $QUORATE_SYNC_DIR/nginx.conf' -revert nginx/ /etc/nginx nginx -s reload\n  \
     quorate kv sync -once app/ ./config\n\n\
     With -once, it exits with 2 if the cluster does not answer but DIR has the files of an earlier run.")]
 pub struct Sync {
@@ -54,13 +56,25 @@ pub struct Sync {
     /// Meta in the filters of canaries; can be repeated
     #[arg(long, value_name = "KEY:VALUE", value_parser = pair)]
     meta: Vec<(String, String)>,
-    /// Kill the command after this time
+    /// Accept drafts before their review, from everybody who may write the folder
+    #[arg(long)]
+    canary: bool,
+    /// A line for the shell that tests new files in QUORATE_SYNC_DIR; if it fails, DIR does not change
+    #[arg(long, value_name = "COMMAND", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    check: Option<String>,
+    /// If the command fails, bring the former files back, and run it for these
+    #[arg(long, requires = "command")]
+    revert: bool,
+    /// Keep former and untested files beside DIR, for programs that read all its subdirectories
+    #[arg(long)]
+    only_current: bool,
+    /// Kill the command or the check after this time
     #[arg(long, default_value = "2m", value_name = "DURATION")]
     command_timeout: GoDuration,
     /// Let the umask decide who reads the files of secret keys, too [default: only the owner]
     #[arg(long)]
     share_secrets: bool,
-    /// Delete all files if the folder is empty [default: keep them, and report an error]
+    /// Accept an empty folder, and delete all files [default: keep them, and report an error]
     #[arg(long)]
     allow_empty: bool,
     /// The folder
@@ -86,9 +100,13 @@ pub async fn run(cx: &mut Context, sync: Sync) -> anyhow::Result<ExitCode> {
     let timeout = timeout.context("-command-timeout must be above 0")?;
     let (http, prefix) = (sync.http.client(cx).await?, folder(&sync.prefix));
     let name = sync.host.clone().unwrap_or_else(|| cx.world.net.host_name());
-    let identity = api::Host { host: name.clone(), meta: sync.meta.iter().cloned().collect() };
+    let opt_in = sync.canary.then(|| (OPT_IN_META.0.into(), OPT_IN_META.1.into()));
+    let identity = api::Host { host: name.clone(), meta: sync.meta.iter().cloned().chain(opt_in).collect() };
     let follower = Follower::new(&http, &prefix, identity, sync.http.read_options().consistency);
-    let directory = Directory::open(&cx.world, &sync.dir, &prefix).await?;
+    let directory = Directory::open(&cx.world, &sync.dir, &prefix, sync.only_current).await?;
+    if sync.revert && directory.revert().await? {
+        writeln!(cx.err, "Warning: the command has not succeeded with the last change, so the former files are back")?;
+    }
     let mut host = Host { sync, timeout, prefix, http, follower, directory, is_first_draft: false };
     let ended = (cx.ended)();
     if host.sync.once {
@@ -178,7 +196,7 @@ impl Host {
 
     async fn apply(&mut self, cx: &mut Context) -> Report {
         let mut report = self.follower.report();
-        if let Err(error) = self.try_apply(cx, &report).await {
+        if let Err(error) = Box::pin(self.try_apply(cx, &report)).await {
             report.error = format!("{error:#}");
             report.error.truncate(report.error.floor_char_boundary(limits::SYNC_ERROR));
         }
@@ -186,26 +204,86 @@ impl Host {
     }
 
     async fn try_apply(&mut self, cx: &mut Context, report: &Report) -> anyhow::Result<()> {
-        let (files, revision, words) = (self.files(), self.follower.revision(), &self.sync.command);
-        let has_published = !self.is_first_draft && self.directory.has_files().await?;
+        let files = self.files();
+        let has_files = self.directory.has_files().await?;
+        let has_published = !self.is_first_draft && has_files;
+        let is_missing = files.is_empty() && !self.sync.allow_empty;
         // A new cluster, the wrong backup and a mistyped deletion all look like this.
-        if files.is_empty() && has_published && !self.sync.allow_empty {
+        if is_missing && has_published {
             bail!("the folder is empty, so the files stay: push it, restore a backup, or use -allow-empty");
         }
-        let generation = self.directory.show(revision, &files).await?;
+        if is_missing && !has_files {
+            bail!("there is no file under {:?}: check the name, push the folder, or use -allow-empty", self.prefix);
+        }
+        let fingerprint = self.sync.revert.then(|| fingerprint(&files, &self.sync.command));
+        if let Some(fingerprint) = fingerprint {
+            // Finishes a revert that an error of the disk has interrupted.
+            self.directory.revert().await?;
+            if let Some(cause) = self.directory.rejection(fingerprint).await {
+                bail!("{cause} (reverted)");
+            }
+        }
+        let generation = self.switch(cx, &files, report).await;
+        let tidied = self.directory.tidy().await;
+        let generation = generation?;
+        tidied?;
+        let outcome = self.run_command(cx, &generation, report).await;
+        if let (Err(cause), Some(fingerprint)) = (&outcome, fingerprint)
+            && self.directory.revert().await.with_context(|| format!("{cause:#}; cannot revert"))?
+        {
+            match self.reapply_former(cx, fingerprint, &format!("{cause:#}")).await {
+                Ok(()) => bail!("{cause:#} (reverted)"),
+                Err(error) => bail!("{cause:#} (reverted, and then {error:#})"),
+            }
+        }
         let mut keys = self.follower.keys().iter();
         let is_drafted = keys.all(|(key, entry)| entry.modify_index == report.revision || !is_file(key, entry));
         self.is_first_draft = !has_published && !report.draft.is_empty() && is_drafted;
-        if words.is_empty() || self.directory.is_applied(&generation, words).await {
+        outcome?;
+        self.directory.confirm().await
+    }
+
+    /// Shows the files if they pass the check, and returns their generation.
+    async fn switch(&self, cx: &mut Context, files: &Files<'_>, report: &Report) -> anyhow::Result<PathBuf> {
+        let staged = self.directory.stage(self.follower.revision(), files).await?;
+        if staged.is_new && self.sync.check.is_some() {
+            self.execute(cx, ("check", self.sync.check.as_slice()), &staged.path, report).await?;
+        }
+        self.directory.show(&staged, self.sync.revert).await
+    }
+
+    /// Runs the command for the files that a revert has brought back, because a failed restart leaves the program
+    /// stopped. Only its success shows that the other files were the cause, so only then are they never tried again.
+    async fn reapply_former(&self, cx: &mut Context, rejected: u64, cause: &str) -> anyhow::Result<()> {
+        let Some((generation, revision)) = self.directory.shown().await? else { return Ok(()) };
+        self.run_command(cx, &generation, &Report { revision, ..Report::default() }).await?;
+        self.directory.set_rejected(rejected, cause).await
+    }
+
+    /// Runs the command, unless it has succeeded with this generation.
+    async fn run_command(&self, cx: &mut Context, generation: &Path, report: &Report) -> anyhow::Result<()> {
+        let words = &self.sync.command;
+        if words.is_empty() || self.directory.is_applied(generation, words).await {
             return Ok(());
         }
+        self.execute(cx, ("command", words), generation, report).await?;
+        self.directory.set_applied(generation, words).await
+    }
+
+    async fn execute(
+        &self,
+        cx: &mut Context,
+        command: (&str, &[String]),
+        generation: &Path,
+        report: &Report,
+    ) -> anyhow::Result<()> {
         let variables = vec![
             ("QUORATE_SYNC_REVISION".into(), report.revision.to_string()),
             ("QUORATE_SYNC_DRAFT".into(), report.draft.clone()),
             ("QUORATE_SYNC_DIR".into(), generation.display().to_string()),
         ];
-        match command::run(&cx.world, words, variables, self.timeout, &mut *cx.out).await {
-            Ok(()) => self.directory.set_applied(&generation, words).await,
+        match command::run(&cx.world, command, variables, self.timeout, &mut *cx.out).await {
+            Ok(()) => Ok(()),
             Err(failure) if failure.output.is_empty() => bail!("{}", failure.cause),
             // Programs quote the line that they cannot read.
             Err(failure) if self.follower.keys().values().any(|entry| entry.secret) => {
@@ -220,10 +298,24 @@ impl Host {
             self.follower.keys().iter().filter_map(|(key, entry)| Some((key.strip_prefix(&self.prefix)?, entry)));
         let keys = keys.filter(|(name, entry)| is_file(name, entry));
         keys.map(|(name, entry)| {
-            (name.to_owned(), File { bytes: &entry.value, private: entry.secret && !self.sync.share_secrets })
+            (
+                name.to_owned(),
+                File {
+                    bytes: &entry.value,
+                    private: entry.secret && !self.sync.share_secrets,
+                    executable: entry.flags == EXECUTABLE_FLAGS,
+                },
+            )
         })
         .collect()
     }
+}
+
+/// Another release may compute another number, and then tries the files once more.
+fn fingerprint(files: &Files<'_>, command: &[String]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (files, command).hash(&mut hasher);
+    hasher.finish()
 }
 
 fn is_file(name: &str, entry: &Entry) -> bool {

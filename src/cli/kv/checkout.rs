@@ -1,0 +1,74 @@
+//! Which files of a checkout git ignores. Only git knows: it depends on the index and on the user's configuration.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, ensure};
+use tokio::io::AsyncReadExt;
+
+use super::printable;
+use crate::limits;
+use crate::world::{Given, World};
+
+/// The paths that git does not ignore, with their directories. So a file that git has not seen counts as ignored.
+pub struct Checkout(BTreeSet<PathBuf>);
+
+impl Checkout {
+    /// `None` outside a checkout. `root` has no links.
+    pub async fn read(world: &World, root: &Path) -> anyhow::Result<Option<Checkout>> {
+        let mut is_inside = false;
+        for dir in root.ancestors() {
+            is_inside |= is_repository(world, dir).await;
+        }
+        if !is_inside {
+            return Ok(None);
+        }
+        let mut paths = BTreeSet::new();
+        let mut repositories = vec![root.to_owned()];
+        while let Some(dir) = repositories.pop() {
+            let listed = world.timeout(limits::GIT_TIMEOUT, list(world, &dir)).await.context("git does not end")?;
+            for path in listed? {
+                let may_be_nested = world.disk.read_link(&path).await.is_err() && path != dir;
+                // git does not look into submodules.
+                if may_be_nested && is_repository(world, &path).await {
+                    repositories.push(path.clone());
+                }
+                paths.extend(path.ancestors().take_while(|part| *part != root).map(Path::to_owned));
+            }
+        }
+        Ok(Some(Checkout(paths)))
+    }
+
+    /// Stands for a checkout that git cannot read.
+    pub fn unknown() -> Checkout {
+        Checkout(BTreeSet::new())
+    }
+
+    pub fn ignores(&self, path: &Path) -> bool {
+        !self.0.contains(path)
+    }
+}
+
+async fn is_repository(world: &World, dir: &Path) -> bool {
+    world.disk.file_type(&dir.join(".git")).await.is_ok()
+}
+
+async fn list(world: &World, dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    // A monitor would be a program that the checkout names.
+    let words = ["git", "-C", &dir.to_string_lossy(), "-c", "core.fsmonitor=false", "ls-files"].map(String::from);
+    let flags = ["-z", "-t", "--cached", "--others", "--exclude-standard"].map(String::from);
+    let words = Vec::from_iter(words.into_iter().chain(flags));
+    let mut git = world.spawn.program(&words, &Given::default()).await.context("cannot run git")?;
+    let mut output = Vec::new();
+    (&mut git).take(limits::MAX_INPUT as u64).read_to_end(&mut output).await?;
+    ensure!(output.len() < limits::MAX_INPUT, "git lists too many files");
+    let output = String::from_utf8_lossy(&output);
+    // The errors of git arrive in the same pipe. Only a name follows a tag of one letter.
+    let path = |record: &str| {
+        let name = record.get(1..).and_then(|rest| rest.strip_prefix(' '));
+        name.map(|name| dir.join(name)).with_context(|| printable(record.lines().next().unwrap_or_default()))
+    };
+    let paths = output.split_terminator('\0').map(path).collect::<anyhow::Result<_>>()?;
+    ensure!(git.end().await? == Some(0), "git ls-files has failed");
+    Ok(paths)
+}

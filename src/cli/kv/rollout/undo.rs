@@ -1,0 +1,74 @@
+//! `-rollback-on-failure`: gives the keys of one change their former values. It never undoes another change.
+
+use std::collections::BTreeMap;
+
+use anyhow::{bail, ensure};
+
+use super::Target;
+use crate::api::folder::{Push, Set};
+use crate::cli::context::Context;
+use crate::client::folder::Selection;
+use crate::client::http::Http;
+use crate::client::kv::ReadOptions;
+use crate::limits;
+
+pub struct Undo<'a> {
+    http: &'a Http,
+    prefix: &'a str,
+    target: &'a Target,
+    /// Empty for a draft.
+    inverse: Push,
+}
+
+impl<'a> Undo<'a> {
+    pub async fn prepare(http: &'a Http, prefix: &'a str, target: &'a Target) -> anyhow::Result<Undo<'a>> {
+        let message = format!("Roll back the failed rollout of revision {}", target.revision);
+        let mut inverse = Push { message, ..Push::default() };
+        if target.change.draft.is_empty() {
+            let before = Selection { at: Some(target.revision.saturating_sub(1)), ..Selection::default() };
+            let keys = http.folder_content(prefix, &before, &ReadOptions::default()).await?.data.keys;
+            let mut keys = BTreeMap::from_iter(keys.into_iter().map(|entry| (entry.key.clone(), entry)));
+            for (key, _) in target.edits() {
+                match keys.remove(key) {
+                    Some(old) => inverse.set.push(Set { key: old.key, value: old.value, flags: old.flags }),
+                    None => inverse.delete.push(key.clone()),
+                }
+            }
+        }
+        Ok(Undo { http, prefix, target, inverse })
+    }
+
+    /// Returns the revision that it has published, if any.
+    pub async fn run(mut self, cx: &mut Context) -> anyhow::Result<Option<Target>> {
+        let Undo { http, prefix, target, .. } = self;
+        let name = &target.change.draft;
+        if !name.is_empty() {
+            let drafts = http.folder_drafts(prefix, &ReadOptions::default()).await?.data;
+            ensure!(drafts.iter().any(|draft| draft.revision == target.revision), "somebody has changed the draft");
+            http.folder_discard(prefix, name).await?;
+            writeln!(cx.out, "Discarded the draft {name:?} of {prefix}")?;
+            return Ok(None);
+        }
+        for _ in 0..limits::ROLLBACK_ATTEMPTS {
+            let now = http.folder_content(prefix, &Selection::default(), &ReadOptions::default()).await?.data;
+            target.check_intact(&now)?;
+            self.inverse.base = Some(now.revision);
+            match http.folder_push(prefix, &self.inverse).await {
+                Ok(revision) => {
+                    writeln!(cx.out, "Rolled back: revision {revision} of {prefix} undoes {}", target.revision)?;
+                    return Ok(Some(Target { revision, change: self.inverse }));
+                }
+                // Another key of the folder has changed.
+                Err(error) if error.http_status() == Some(409) => {}
+                // A rollback needs a review like any change. Every other cause refuses the draft too.
+                Err(error) if error.http_status() == Some(400) => {
+                    self.inverse.draft = format!("rollback-{}", target.revision);
+                    http.folder_push(prefix, &self.inverse).await?;
+                    bail!("it needs a review: ask a colleague to run kv draft publish {prefix} {}", self.inverse.draft);
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        bail!("the folder changes too often: use kv rollback")
+    }
+}

@@ -1,0 +1,212 @@
+//! `-wait`: follows a rollout until all its hosts have applied it, one has failed, or the time is over.
+
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+
+use super::undo::Undo;
+use super::{FAILED, read, some, summary, with_state};
+use crate::api::duration::GoDuration;
+use crate::api::folder::{Content, Push};
+use crate::api::rollout::{HostState, RolloutHost};
+use crate::cli::context::Context;
+use crate::cli::kv::printable;
+use crate::client::folder::Selection;
+use crate::client::http::Http;
+use crate::client::kv::ReadOptions;
+use crate::limits;
+
+/// The flags of a command that writes.
+#[derive(Args)]
+pub struct Wait {
+    #[command(flatten)]
+    pub watch: Watch,
+    /// Undo the change if a host fails, or if the wait times out
+    #[arg(long, requires = "wait")]
+    rollback_on_failure: bool,
+}
+
+#[derive(Args)]
+pub struct Watch {
+    /// Wait until all hosts have applied it; exit with 2 as soon as one has failed
+    #[arg(long)]
+    pub wait: bool,
+    /// Wait for at least this many hosts, also if fewer have reported so far [default: 1]
+    #[arg(long, requires = "wait", value_name = "NUMBER")]
+    hosts: Option<usize>,
+    /// Also wait for the hosts that run a draft, until it is published or discarded [default: warn of them]
+    #[arg(long, requires = "wait")]
+    all_hosts: bool,
+    /// How long to wait [default: 5m]
+    #[arg(long, requires = "wait", value_name = "DURATION")]
+    timeout: Option<GoDuration>,
+}
+
+/// What the hosts should apply.
+pub struct Target {
+    pub revision: u64,
+    /// The change that has made the revision, as a draft or published.
+    pub change: Push,
+}
+
+enum Outcome {
+    Applied,
+    Failed,
+    /// With what is missing.
+    TimedOut(String),
+}
+
+impl Wait {
+    /// For a change that this command has written. Returns at once without `-wait`.
+    pub async fn run(&self, cx: &mut Context, http: &Http, prefix: &str, target: &Target) -> anyhow::Result<ExitCode> {
+        if self.rollback_on_failure && target.edits().next().is_some() {
+            return Box::pin(self.run_or_undo(cx, http, prefix, target)).await;
+        }
+        self.watch.run(cx, http, prefix, target).await
+    }
+
+    async fn run_or_undo(
+        &self,
+        cx: &mut Context,
+        http: &Http,
+        prefix: &str,
+        target: &Target,
+    ) -> anyhow::Result<ExitCode> {
+        let stays = || format!("cannot roll back, so revision {} stays", target.revision);
+        // Before the wait, which can outlast the history.
+        let undo = Undo::prepare(http, prefix, target).await.with_context(stays)?;
+        match self.watch.follow(cx, http, prefix, target).await? {
+            Outcome::Applied => Ok(ExitCode::SUCCESS),
+            Outcome::Failed => {
+                if let Some(rollback) = undo.run(cx).await.with_context(stays)? {
+                    self.watch.run(cx, http, prefix, &rollback).await?;
+                }
+                Ok(FAILED.into())
+            }
+            Outcome::TimedOut(missing) => {
+                undo.run(cx).await.with_context(|| format!("{missing}; {}", stays()))?;
+                bail!("{missing}")
+            }
+        }
+    }
+}
+
+impl Watch {
+    /// Never undoes anything. Returns at once without `-wait`.
+    pub async fn run(&self, cx: &mut Context, http: &Http, prefix: &str, target: &Target) -> anyhow::Result<ExitCode> {
+        if !self.wait {
+            return Ok(ExitCode::SUCCESS);
+        }
+        match Box::pin(self.follow(cx, http, prefix, target)).await? {
+            Outcome::Applied => Ok(ExitCode::SUCCESS),
+            Outcome::Failed => Ok(FAILED.into()),
+            Outcome::TimedOut(missing) => bail!("revision {} stays, but {missing}", target.revision),
+        }
+    }
+
+    async fn follow(&self, cx: &mut Context, http: &Http, prefix: &str, target: &Target) -> anyhow::Result<Outcome> {
+        let timeout = self.timeout.map_or(limits::ROLLOUT_TIMEOUT, |timeout| timeout.to_std().unwrap_or_default());
+        let deadline = cx.world.clock.now() + timeout;
+        let least = self.hosts.unwrap_or(1);
+        let draft = &target.change.draft;
+        let mut options = ReadOptions::default();
+        let mut printed = String::new();
+        let mut checked = target.revision;
+        loop {
+            let left = deadline.since(cx.world.clock.now());
+            options.wait = Some(left.clamp(limits::ROLLOUT_POLL, limits::ROLLOUT_QUERY));
+            let response = async {
+                let rollout = read(http, prefix, Some(target.revision), draft, &options).await?;
+                let mut content = None;
+                if draft.is_empty() && rollout.data.folder_revision != checked && target.edits().next().is_some() {
+                    content = Some(http.folder_content(prefix, &Selection::default(), &ReadOptions::default()).await?);
+                }
+                Ok::<_, crate::error::Error>((rollout, content))
+            };
+            let mut missing = String::new();
+            let line = match response.await {
+                Ok((rollout, content)) => {
+                    content.iter().try_for_each(|content| target.check_intact(&content.data))?;
+                    if rollout.data.revision != target.revision {
+                        bail!("somebody has replaced the draft {draft:?}");
+                    }
+                    options.index = rollout.index;
+                    checked = rollout.data.folder_revision;
+                    let hosts = target.affected(rollout.data.hosts);
+                    let summary = summary(&hosts, target, least);
+                    missing = some(hosts.iter().filter(|host| self.awaits(host)).map(|host| host.host.clone()), ", ");
+                    let has_failed = with_state(&hosts, HostState::Failed).next().is_some();
+                    if has_failed || (missing.is_empty() && with_state(&hosts, HostState::Applied).count() >= least) {
+                        warn_of_canaries(cx, &hosts)?;
+                        writeln!(cx.out, "{summary}")?;
+                        return Ok(if has_failed { Outcome::Failed } else { Outcome::Applied });
+                    }
+                    summary
+                }
+                Err(error) if error.may_pass() => error.to_string(),
+                Err(error) => return Err(error).context("cannot read the reports of the hosts"),
+            };
+            if left.is_zero() {
+                let missing =
+                    if missing.is_empty() { "is kv sync running?".into() } else { format!("missing: {missing}") };
+                return Ok(Outcome::TimedOut(format!("the wait has ended after {timeout:?}: {line}; {missing}")));
+            }
+            if line != printed {
+                writeln!(cx.err, "Waiting: {line}")?;
+                printed = line;
+            }
+            // Each report wakes the query, and its response has all hosts.
+            cx.world.sleep(limits::ROLLOUT_POLL).await;
+        }
+    }
+
+    /// A lost host may only be restarting, so it gets until the timeout.
+    fn awaits(&self, host: &RolloutHost) -> bool {
+        host.state != HostState::Applied && (self.all_hosts || host.state != HostState::Canary)
+    }
+}
+
+fn warn_of_canaries(cx: &mut Context, hosts: &[RolloutHost]) -> std::io::Result<()> {
+    with_state(hosts, HostState::Canary).try_for_each(|RolloutHost { host, draft, error, .. }| {
+        let text = match &**error {
+            "" => format!("{host} runs the draft {draft:?}, which can hide this change: publish or discard it"),
+            error => format!("{host} has failed with the draft {draft:?}: {error}"),
+        };
+        writeln!(cx.err, "Warning: the canary {}", printable(&text))
+    })
+}
+
+impl Target {
+    pub fn published(revision: u64) -> Target {
+        Target { revision, change: Push::default() }
+    }
+
+    /// The keys of the change, each with its value and flags unless it is deleted.
+    pub(super) fn edits(&self) -> impl Iterator<Item = (&String, Option<(&Vec<u8>, u64)>)> {
+        let written = self.change.set.iter().map(|set| (&set.key, Some((&set.value, set.flags))));
+        written.chain(self.change.delete.iter().map(|key| (key, None)))
+    }
+
+    /// Fails if the folder no longer has a key as it was published. Hosts with a later revision lack the change.
+    pub(super) fn check_intact(&self, now: &Content) -> anyhow::Result<()> {
+        let values = BTreeMap::from_iter(now.keys.iter().map(|entry| (&entry.key, (&entry.value, entry.flags))));
+        let Some((key, _)) = self.edits().find(|(key, value)| values.get(key).copied() != *value) else {
+            return Ok(());
+        };
+        bail!(
+            "revision {} has replaced {} during the wait, by a write or a restore: {key:?} differs. See kv log",
+            now.revision,
+            self.revision
+        )
+    }
+
+    /// Leaves out the hosts of subfolders that the change does not touch. Their failures have other causes.
+    fn affected(&self, mut hosts: Vec<RolloutHost>) -> Vec<RolloutHost> {
+        let keys = BTreeMap::from_iter(self.edits().map(|(key, edit)| (key.as_str(), edit)));
+        let touches = |prefix: &str| keys.range(prefix..).next().is_some_and(|(key, _)| key.starts_with(prefix));
+        hosts.retain(|host| keys.is_empty() || touches(&host.prefix));
+        hosts
+    }
+}

@@ -1,0 +1,134 @@
+//! What programs find in a synced directory, and what a push takes from a checkout.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::process::Command;
+
+use super::sync::Running;
+use super::{Desk, both, has};
+use crate::support::wait_until;
+
+impl Desk {
+    #[track_caller]
+    fn shell(&self, line: &str) -> String {
+        let output = Command::new("sh").args(["-ec", line]).current_dir(self.dir.path()).output().unwrap();
+        assert!(output.status.success(), "{line}: {}", both(&output));
+        both(&output)
+    }
+}
+
+#[test]
+fn a_walker_finds_neither_former_nor_untested_files() {
+    let desk = Desk::new();
+    desk.write("check", "! grep -r broken out && ! grep broken $QUORATE_SYNC_DIR/a");
+    let sync = "sync -once -only-current -check=sh_check app out touch_ran";
+    desk.kv("put app/a former");
+    desk.kv("sync -once app out");
+    // As the last release has left it.
+    desk.shell("for name in out/..gen-*.manifest; do mv $name ${name%.manifest}.json; done");
+    desk.kv("put app/a current");
+    desk.kv(sync);
+    assert_eq!(desk.shell("rm ran; find out -name '*.json'; find out -type f -name a | xargs cat"), "current");
+    assert_eq!(desk.shell("cat .out.kv-sync/..gen-*/a"), "former");
+
+    desk.kv("put app/a broken");
+    has(&desk.exits(1, sync), "the check exited with 1: broken");
+    assert_eq!(desk.shell("grep -r broken out .out.kv-sync || cat out/a"), "current");
+    assert_eq!(desk.read("ran"), None);
+    desk.kv("sync -once app out");
+    assert_eq!(desk.shell("ls -A .out.kv-sync"), "");
+}
+
+#[test]
+fn rejected_files_are_reverted_and_not_tried_again_after_a_restart() {
+    for flags in ["-revert", "-revert -only-current"] {
+        let desk = Desk::new();
+        let sync = format!("sync -once {flags} app out cat_out/sub/a_>>runs;_grep_-q_good_out/sub/a");
+        desk.kv("put app/sub/a first,");
+        has(&desk.exits(1, &sync), "(reverted)");
+        assert_eq!(desk.shell("ls out"), "");
+        desk.kv("put app/sub/a good,");
+        desk.kv(&sync);
+        desk.write("out/sub/foreign", "mine");
+        desk.kv("put app/added 1");
+        for value in ["bad,", "bad,", "worse,"] {
+            desk.kv(&format!("put app/sub/a {value}"));
+            has(&desk.exits(1, &sync), "the command exited with 1 (reverted)");
+            assert_eq!(desk.shell("ls out; cat out/sub/*"), "sub\ngood,mine");
+        }
+        assert_eq!(desk.read("runs").unwrap(), "first,good,bad,good,worse,good,");
+    }
+}
+
+#[test]
+fn files_whose_command_has_not_ended_are_reverted_at_a_boot_without_a_cluster() {
+    let mut desk = Desk::new();
+    desk.kv("put app/a good");
+    desk.kv("sync -once app out");
+    desk.kv("put app/a untested");
+    let sync = "sync -once -revert app out touch_began;_while_test_-e_began;_do_sleep_0.1;_done";
+    let running = Running::start(&desk, sync);
+    wait_until("the command", || desk.read("began").is_some());
+    drop(running);
+    desk.agent.kill();
+    assert_eq!(desk.read("out/a").unwrap(), "untested");
+    desk.exits(2, sync);
+    assert_eq!(desk.read("out/a").unwrap(), "good");
+}
+
+#[test]
+fn a_folder_that_does_not_exist_is_no_success() {
+    let desk = Desk::new();
+    has(&desk.exits(1, "status typo"), "there is no key under \"typo/\"");
+    has(&desk.exits(1, "sync -once typo out touch_ran"), "there is no file under \"typo/\"");
+    assert_eq!(desk.read("ran"), None);
+    desk.kv("sync -once -allow-empty typo out");
+}
+
+#[test]
+fn a_file_is_executable_as_long_as_its_source_is() {
+    let desk = Desk::new();
+    desk.write("in/run", "#!/bin/sh\n");
+    let synced = |mode| {
+        fs::set_permissions(desk.path("in/run"), Permissions::from_mode(mode)).unwrap();
+        desk.kv("push in app");
+        desk.kv("sync -once app out");
+        fs::metadata(desk.path("out/run")).unwrap().permissions().mode() & 0o777
+    };
+    assert_eq!([0o755, 0o644, 0o755].map(|mode| synced(mode) & 0o100), [0o100, 0, 0o100]);
+    desk.kv("rule set -secret app/");
+    assert_eq!(synced(0o755), 0o700);
+    desk.kv("put -flags=7 app/run x");
+    has(&desk.kv("push in app"), "\"run\" is not executable on hosts");
+}
+
+#[test]
+fn a_push_prints_no_ignored_or_private_file() {
+    let desk = Desk::new();
+    desk.write("repo/.gitignore", "*.env\nbuild/\n");
+    desk.write("repo/in/nested/.gitignore", "own\n");
+    for name in ["a", "tracked.env", "nested/b"] {
+        desk.write(&format!("repo/in/{name}"), "public");
+    }
+    for name in ["local.env", "build/x", "nested/own", "key"] {
+        desk.write(&format!("repo/in/{name}"), "hunter2");
+    }
+    symlink("local.env", desk.path("repo/in/link")).unwrap();
+    desk.shell("cd repo; git init -q; git add -f in/tracked.env; git init -q in/nested; chmod 600 in/key");
+    let kv = |line| Some(desk.kv(line)).filter(|text| !text.contains("hunter2")).expect(line);
+    kv("diff -dir=repo/in app");
+    let text = kv("push repo/in app");
+    has(&text, "leaves them out: build/x, link, local.env, nested/own\n");
+    has(&text, "-secret: key\n");
+    has(&text, "+public");
+    symlink("/", desk.path("repo/in/build/outside")).unwrap();
+    kv("push -gitignore -prune repo/in app");
+    let keys = ["app/a", "app/key", "app/nested/.gitignore", "app/nested/b", "app/tracked.env"];
+    assert_eq!(desk.agent.get("/v1/kv/app/?keys").json(), serde_json::json!(keys));
+    desk.kv("rule set -secret app/key");
+    assert!(!kv("push -gitignore repo/in app").contains("Warning"));
+
+    desk.shell("rm -r repo/in/build; echo damaged >repo/.git/index");
+    has(&desk.exits(1, "push -gitignore repo/in app"), "cannot tell which files git ignores");
+    has(&kv("push repo/in app"), "so none is printed");
+}
