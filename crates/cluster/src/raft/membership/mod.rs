@@ -50,7 +50,12 @@ impl Raft {
     /// [`Error::Retry`] if no leader answers.
     pub async fn servers(&self, stale: bool) -> Result<Vec<Server>> {
         if stale || self.lead().is_ok() {
-            return Ok(self.servers_agreed());
+            let mut servers = self.servers_agreed();
+            // Raft remembers the last leader until there is another one.
+            if stale && !self.knows_leader() {
+                servers.iter_mut().for_each(|server| server.leader = false);
+            }
+            return Ok(servers);
         }
         // Asks all of them, and only the leader answers. A removed server would not know the leader.
         let others = self.servers_here().into_iter().filter(|server| server.id != self.inner.joining.id);
