@@ -11,6 +11,8 @@ pub const MAX_SNAPSHOT_UPLOAD: usize = 1024 * MIB;
 
 /// Largest standard input or file that a command reads as data. Only `kv import` needs more than the size of a value.
 pub const MAX_INPUT: usize = 1024 * MIB;
+/// Problems of one kind that `quorate doctor` prints for people.
+pub(crate) const DOCTOR_LINES: usize = 20;
 /// How often the supervisor checks whether the killed program has ended.
 pub const LOCK_GONE_POLL: Duration = Duration::from_millis(20);
 /// Clients of one `bench`. A process may usually open this many connections and its other files.

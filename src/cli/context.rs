@@ -2,11 +2,13 @@
 
 use std::io::{self, IsTerminal, Read, Write};
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow, bail};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use quorate_api::text;
+use quorate_client::hidden::HiddenResults;
 
 use crate::limits;
 use crate::world::World;
@@ -27,6 +29,8 @@ pub struct Context {
     pub var: Variables,
     /// Waits until this process has to end.
     pub ended: Ended,
+    /// Shared with all clients of the command. `None` once the user has been warned.
+    pub hidden: Option<Arc<HiddenResults>>,
 }
 
 type Ended = Box<dyn Fn() -> BoxFuture<'static, ()> + Send>;
@@ -44,6 +48,7 @@ impl Context {
             watched: io::stderr().is_terminal(),
             colours: io::stdout().is_terminal() && io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none(),
             var: Box::new(|name| std::env::var(name).ok().filter(|value| !value.is_empty())),
+            hidden: Some(Arc::default()),
             ended: Box::new(|| {
                 Box::pin(async {
                     // Without our own handlers, signals end the process.
@@ -52,6 +57,18 @@ impl Context {
                 })
             }),
         }
+    }
+
+    /// Warns once if permissions have hidden results so far. Every command ends with this, so only one that runs for
+    /// long needs to call it.
+    pub fn warn_of_hidden_results(&mut self) {
+        let Some(hidden) = self.hidden.take_if(|hidden| hidden.are_certain() || hidden.are_possible()) else { return };
+        let warning = match hidden.are_certain() {
+            true => "some results are hidden, because the token lacks the permission to read them",
+            false => "results may be hidden, because the request has no token: set -token or CONSUL_HTTP_TOKEN",
+        };
+        // A closed standard error does not fail the command.
+        let _ = writeln!(self.err, "Warning: {warning}");
     }
 
     /// The data of an argument: the argument itself, the content of `@FILE`, or standard input for `-`.

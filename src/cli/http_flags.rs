@@ -156,7 +156,8 @@ impl HttpFlags {
 
     /// The same with this token.
     pub(super) async fn client_with(&self, cx: &Context, token: Option<&str>) -> anyhow::Result<Http> {
-        Ok(Http::new(cx.world.clone(), self.address(cx).await?, token)?.in_datacenter(self.datacenter.clone()))
+        let http = Http::new(cx.world.clone(), self.address(cx).await?, token)?.in_datacenter(self.datacenter.clone());
+        Ok(http.noting_hidden(cx.hidden.clone().unwrap_or_default()))
     }
 
     /// Creates a client for a command about the agent itself, which no request can reach in another datacenter.

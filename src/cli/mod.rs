@@ -15,6 +15,7 @@ mod config;
 mod connect;
 mod context;
 mod debug;
+mod doctor;
 mod etcd;
 mod event;
 mod exec;
@@ -97,6 +98,8 @@ enum Command {
     Connect(Box<connect::Connect>),
     /// Records an agent's settings, metrics and log for a report
     Debug(Box<debug::Debug>),
+    /// Lists the problems and unsafe settings of all members, with their cures
+    Doctor(doctor::Doctor),
     /// Moves from etcd: copies its keys
     #[command(subcommand)]
     Etcd(Box<etcd::Etcd>),
@@ -214,7 +217,9 @@ async fn run(cx: &mut Context, args: Vec<OsString>) -> ExitCode {
             out.write_all(text.as_bytes()).map(|()| code).map_err(Into::into)
         }
     };
-    match outcome.and_then(|code| Ok(cx.out.flush().map(|()| code)?)) {
+    let outcome = outcome.and_then(|code| Ok(cx.out.flush().map(|()| code)?));
+    cx.warn_of_hidden_results();
+    match outcome {
         Ok(code) => code,
         Err(error) if is_broken_pipe(&error) => ExitCode::FAILURE,
         Err(error) => {
@@ -263,6 +268,7 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::Agent(agent) => Box::pin(agent::run(cx, *agent)).await,
         Command::Bench(bench) => bench::run(cx, bench).await,
         Command::Debug(debug) => debug::run(cx, *debug).await,
+        Command::Doctor(doctor) => doctor::run(cx, doctor).await,
         Command::Login(login) => login::login(cx, *login).await,
         Command::Logout(logout) => login::logout(cx, logout).await,
         Command::Catalog(catalog) => catalog::run(cx, catalog).await,

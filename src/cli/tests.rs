@@ -61,6 +61,7 @@ impl Terminal {
             input: Box::new(io::Cursor::new(std::mem::take(&mut self.input))),
             watched: false,
             colours: false,
+            hidden: Some(Default::default()),
             var: Box::new(move |name| vars.iter().find(|(n, _)| n == name).map(|(_, value)| value.clone())),
             ended: Box::new(|| Box::pin(std::future::pending())),
         };

@@ -33,6 +33,9 @@ pub async fn run(cx: &mut Context, txn: Txn) -> anyhow::Result<ExitCode> {
         bail!("OPERATIONS is empty: give a JSON list, as in quorate txn -help");
     }
     let answer = txn.http.client(cx).await?.txn(operations).await?;
+    if let Some(hidden) = cx.hidden.as_ref().filter(|_| answer.filtered == Some(true)) {
+        hidden.note();
+    }
     let failed = answer.errors.unwrap_or_default();
     if failed.is_empty() {
         let mut text = Vec::new();

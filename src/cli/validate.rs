@@ -20,7 +20,8 @@ use quorate_node::node;
     quorate validate /etc/quorate.d\n  \
     quorate validate base.json secrets.hcl\n  \
     quorate validate -config-format=hcl agent.conf\n\n\
-    Exits with 1 and a message if an agent would not start. Warns about keys without effect.")]
+    Exits with 1 and a message if the configuration is wrong. Warns about keys without effect, and about\n\
+    what would stop the start only on this host, such as a missing certificate.")]
 pub struct Validate {
     /// The format of the files [default: from their names]
     #[arg(long, value_name = "json|hcl", value_parser = format)]
@@ -48,6 +49,9 @@ pub async fn run(cx: &mut Context, validate: Validate) -> anyhow::Result<ExitCod
     if !validate.quiet {
         for warning in &config.warnings {
             writeln!(cx.err, "Warning: {warning}")?;
+        }
+        for error in node::preflight(&cx.world, &config).await {
+            writeln!(cx.err, "Warning: an agent would not start on this host: {error}")?;
         }
         writeln!(cx.out, "Configuration is valid!")?;
     }

@@ -111,10 +111,7 @@ fn without_the_key_nothing_is_read_written_joined_or_stopped() {
         let log = agent.log();
         assert!(log.contains("encrypt"), "it says what it lacks: {log}");
     }
-    assert!(
-        cluster.agents[&0].log().contains("refused a connection from a peer without our key"),
-        "the log mentions strangers"
-    );
+    assert!(cluster.agents[&0].log().contains("refused a connection from a node"), "the log mentions strangers");
     assert_eq!(seen(&cluster), before);
 
     // A member that was away joins again.

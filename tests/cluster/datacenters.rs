@@ -283,7 +283,7 @@ fn a_copy_above_the_quota_is_refused_with_its_cure_and_one_of_a_full_source_fits
 
     let cause = "larger than the storage quota of this datacenter, 100000 bytes";
     wait_until("the refusal", || copy.get("/v1/operator/datacenters").text().contains(cause));
-    assert!(copy.log().contains(cause));
+    crate::support::wait_until("the log", || copy.log().contains(cause));
     assert_eq!(copy.get("/v1/kv/global/?keys").status, 404);
     set_quota(&copy, 1_000_000);
     wait_until("the copy", || copy.get("/v1/kv/global/3").status == 200);

@@ -72,7 +72,7 @@ fn the_first_of_two_hosts_with_one_id_keeps_its_services_and_locks() {
     first.put(&format!("/v1/kv/lock?acquire={}", session[0].as_str().unwrap()), "");
     for name in ["second", "first"] {
         let dir = tempfile::tempdir().unwrap();
-        let mut clone = spawn(dir.path(), name, &[ID, &cluster.joins()[0]]);
+        let mut clone = spawn(dir.path(), name, &[ID, &cluster.joins()[0], "-log-level=debug"]);
         wait_until("several attempts", || clone.log().matches("node id conflict").count() > 3);
         assert!(first.log().contains("node id conflict"));
         clone.signal("INT");

@@ -183,7 +183,7 @@ fn the_status_of_a_check_is_stored_when_the_disk_works_again() {
     let obstacle = dir.path().join("agent/states.json.tmp");
     fs::create_dir(&obstacle).unwrap();
     agent.put("/v1/agent/check/fail/c?note=bad", "");
-    wait_until("the error", || agent.log().contains("cannot store the status of the checks"));
+    wait_until("the error", || agent.log().contains("cannot write to the disk (status of checks)"));
     fs::remove_dir(&obstacle).unwrap();
     wait_until("the second status", || has("bad"));
 }

@@ -42,6 +42,14 @@ impl Seats {
         Arc::new(Seats { most, per_client, counts: Mutex::default() })
     }
 
+    pub fn capacity(&self) -> usize {
+        self.most
+    }
+
+    pub fn used(&self) -> usize {
+        self.counts.locked().total
+    }
+
     /// Looks for a place for a connection.
     pub fn admit(self: &Arc<Self>, client: IpAddr) -> Admission {
         // A client can use IPv4 on an IPv6 socket.

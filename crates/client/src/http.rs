@@ -22,6 +22,7 @@ use tokio::sync::Mutex;
 
 use super::address::Address;
 use super::cause::Cause;
+use super::hidden::{ANONYMOUS, HiddenResults};
 use super::path;
 use super::snapshot::Pieces;
 use super::token::Token;
@@ -37,6 +38,7 @@ pub struct Http {
     token: Arc<Token>,
     /// The datacenter of requests that name none. `None` is the agent's own.
     datacenter: Option<String>,
+    hidden: Option<Arc<HiddenResults>>,
     /// Locked during a request, so other users of this client wait.
     connection: Mutex<Option<Connection>>,
 }
@@ -144,7 +146,14 @@ impl Http {
     /// # Errors
     /// `Request` if the token contains bytes that a header cannot contain.
     pub fn new(world: World, address: Address, token: Option<&str>) -> Result<Http> {
-        Ok(Http { world, address, token: Token::new(token)?.into(), datacenter: None, connection: Mutex::new(None) })
+        Ok(Http {
+            world,
+            address,
+            token: Token::new(token)?.into(),
+            datacenter: None,
+            hidden: None,
+            connection: Mutex::new(None),
+        })
     }
 
     /// Reads this file when a request is refused with 403, and repeats the request if the file has another token.
@@ -157,6 +166,12 @@ impl Http {
         Http { datacenter, ..self }
     }
 
+    /// Notes there when permissions hide results from this client, or from [another](Http::another) one.
+    #[doc(hidden)]
+    pub fn noting_hidden(self, hidden: Arc<HiddenResults>) -> Http {
+        Http { hidden: Some(hidden), ..self }
+    }
+
     /// The address of the agent.
     pub fn address(&self) -> &Address {
         &self.address
@@ -165,7 +180,14 @@ impl Http {
     /// A client of the same agent with its own connection. Use it for requests that wait for long.
     pub fn another(&self) -> Http {
         let (world, address, token) = (self.world.clone(), self.address.clone(), self.token.clone());
-        Http { world, address, token, datacenter: self.datacenter.clone(), connection: Mutex::new(None) }
+        Http {
+            world,
+            address,
+            token,
+            datacenter: self.datacenter.clone(),
+            hidden: self.hidden.clone(),
+            connection: Mutex::new(None),
+        }
     }
 
     /// The world that this client uses.
@@ -305,7 +327,12 @@ impl Http {
             return Err(Failure::Unsent(connection.cause(&self.world, error).await));
         }
         let mut error = match connection.sender.try_send_request(message).await {
-            Ok(response) => return Ok(response),
+            Ok(response) => {
+                if let Some(hidden) = &self.hidden {
+                    hidden.observe(response.status(), response.headers());
+                }
+                return Ok(response);
+            }
             Err(error) => error,
         };
         let unsent = error.take_message().is_some();
@@ -345,6 +372,8 @@ impl Http {
         let mut builder = hyper::Request::builder().method(&request.method).uri(uri).header(HOST, host);
         if let Some(token) = self.token.get() {
             builder = builder.header(TOKEN, token);
+        } else if self.hidden.is_some() {
+            builder = builder.header(ANONYMOUS, "true");
         }
         if let Some(headers) = builder.headers_mut() {
             headers.extend(request.headers.clone());

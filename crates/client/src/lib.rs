@@ -100,6 +100,8 @@ mod contend;
 pub mod election;
 pub mod folder;
 pub mod health;
+#[doc(hidden)]
+pub mod hidden;
 pub mod http;
 pub mod keeper;
 pub mod kv;

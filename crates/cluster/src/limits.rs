@@ -323,7 +323,7 @@ pub const RECALL_KEEP: Duration = Duration::from_secs(10);
 pub const DIGEST_STRIDE: u64 = 64;
 /// Digests that a server remembers. They cover the last 262,144 entries, which are some seconds of the fastest writers.
 pub const DIGEST_MARKS: usize = 4_096;
-/// If servers differ and no majority agrees, a server logs this once in so many comparisons.
+/// Unused: the register of problems limits the log.
 pub const DIGEST_COMPLAINT: u64 = 60;
 /// How long a leader waits until the server that it has chosen as the next leader leads.
 pub const HAND_OVER_WAIT: Duration = Duration::from_secs(3);
@@ -390,7 +390,7 @@ pub const RPC_LINGER: Duration = Duration::from_secs(2);
 pub const RPC_ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long a connection continues after its key was removed. Longer than any request takes ([`FORWARD_WAIT`]).
 pub const OLD_KEY_GRACE: Duration = Duration::from_secs(20);
-/// How often the log mentions connections from nodes without our key.
+/// Unused: the register of problems limits the log.
 pub const KEYLESS_LOG_PAUSE: Duration = Duration::from_secs(10);
 /// Peers that a pool remembers. The least recently used one is forgotten first.
 pub const RPC_POOL: usize = 4_096;
@@ -411,6 +411,8 @@ pub const RPC_FILES: usize = 1;
 /// How long a node of the catalog may be unknown to a leader before it counts as failed. A new leader learns of all
 /// members by gossip within this time.
 pub const UNKNOWN_NODE_GRACE: Duration = Duration::from_secs(60);
+/// The same if nothing listens for gossip at its address. With an election and the probe, it is within N1's 15 s.
+pub(crate) const ABSENT_NODE_GRACE: Duration = Duration::from_secs(8);
 
 // --- Gossip ----------------------------------------------------------------------------------------------------------
 
@@ -445,8 +447,6 @@ pub(crate) const TCP_PROBES: usize = 128;
 pub(crate) const DETECTION_SUSPICIONS: u32 = 4;
 /// How long a member has to answer when its id appears at another address. Below [`EXCHANGE_WAIT`], which includes it.
 pub(crate) const ID_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Pause between log lines about two hosts with one id.
-pub(crate) const CONFLICT_LOG_PAUSE: Duration = Duration::from_secs(30);
 /// Longest time between two attempts of a node without a server to reach members that it remembers.
 pub(crate) const SEARCH_PERIOD: Duration = Duration::from_secs(3);
 /// The most recent servers, which each of these attempts includes. Few clusters have more voters.
@@ -486,6 +486,18 @@ pub const KNOWN_PAUSE: Duration = Duration::from_secs(5);
 pub const KEYS: usize = 8;
 /// Members that are told about a changed key at once.
 pub const KEYS_TOLD_AT_ONCE: usize = 64;
+/// First pause after a failed attempt to join. It doubles up to `retry_interval`.
+pub(crate) const JOIN_RETRY: Duration = Duration::from_millis(500);
+/// UDP counts as blocked if only TCP has answered this many of a node's last 32 probes.
+pub(crate) const TCP_ONLY_PROBES: u32 = 8;
+/// Members that a node asks for their problems at once, for all its clients together.
+pub(crate) const DIAGNOSIS_CALLS: usize = 64;
+/// How long it asks them. The command line waits 30 s.
+pub(crate) const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(20);
+/// The response of one member, in bytes: about 2,000 problems, which is more than its register holds.
+pub(crate) const DIAGNOSIS_BYTES: usize = MIB;
+/// The problems of all members that are listed. Further ones are only counted.
+pub(crate) const DIAGNOSIS_PROBLEMS: usize = 20_000;
 /// Keys that a node remembers. It keeps a mark of removed ones, so that no other node can bring them back.
 pub const KEY_MARKS: usize = 256;
 /// How often a node measures a distance after [`MEASURED_OFTEN`] measurements. Before, it uses [`PROBE_PERIOD`].
@@ -546,8 +558,6 @@ pub(crate) const REFERENCE_MEMORY: u64 = 4096 * MIB as u64;
 pub const MIN_MEMORY: u64 = 256 * MIB as u64;
 /// Connections of client agents to one port. Each agent has one or two.
 pub(crate) const AGENT_CONNECTIONS: usize = 40_000;
-/// How often the log repeats that a bound refuses clients or members.
-pub(crate) const REFUSAL_LOG_PAUSE: Duration = Duration::from_secs(10);
 /// Bytes of requests as they arrive.
 pub(crate) const REQUEST_BYTES: usize = 128 * MIB;
 /// Bytes of decoded requests, and of events that are not encoded yet.
@@ -590,7 +600,7 @@ pub(crate) const RESTORE_WAIT_POLL: Duration = Duration::from_secs(1);
 /// Clocks that differ by less agree. An answer can be as old as [`PROFILE_WAIT`] when it arrives.
 pub(crate) const CLOCK_TOLERANCE: Duration = Duration::from_secs(3);
 /// A clock that differs by more is reported.
-pub(crate) const CLOCK_WARNING: Duration = Duration::from_secs(30);
+pub const CLOCK_WARNING: Duration = Duration::from_secs(30);
 /// A root that begins later than this from now was made with a wrong clock, and is replaced.
 pub(crate) const ROOT_TOO_EARLY: Duration = Duration::from_secs(24 * 60 * 60);
 /// A clock before this time, the year 2026 in seconds, was never set. It does not replace such a root.

@@ -58,8 +58,6 @@ pub(crate) const PROBE_CONNECTIONS: usize = 16;
 pub(crate) const PROBE_CONNECTIONS_PER_CLIENT: usize = 4;
 /// The life of such a connection.
 pub(crate) const PROBE_CONNECTION_TIME: Duration = Duration::from_secs(2);
-/// How often a port logs that it rejects connections, for each of its limits.
-pub(crate) const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Shortest JSON body that is compressed for clients that accept gzip. Consul's number.
 pub const GZIP_MIN: usize = 1_400;
 
@@ -260,10 +258,6 @@ pub(crate) const CLIENT_WORKERS: usize = 4;
 pub(crate) const INLINE_ROWS: usize = 100;
 /// How long such a read waits for its turn before it is refused.
 pub(crate) const OFFLOAD_WAIT: Duration = Duration::from_secs(10);
-/// From this share of the storage quota on, servers warn. They look this often, and repeat the warning that often.
-pub(crate) const QUOTA_WARNING_PERCENT: u64 = 80;
-pub(crate) const QUOTA_POLL: Duration = Duration::from_secs(5);
-pub(crate) const QUOTA_WARNING_PAUSE: Duration = Duration::from_secs(10 * 60);
 /// A client agent with more rules in `service_ttl` sends only a fingerprint of its DNS settings with a question.
 pub(crate) const DNS_INLINE_TTLS: usize = 4;
 /// How many such settings a server remembers.
@@ -345,6 +339,16 @@ pub(crate) const ETCD_IMPORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How often a server compares its configuration with the facts of the cluster, and with the other servers.
 pub(crate) const SETTINGS_POLL: Duration = Duration::from_millis(500);
+/// How often a node compares its use with its limits, and its clock with the cluster's.
+pub(crate) const MONITOR_INTERVAL: Duration = Duration::from_secs(5);
+/// The same for its memory. Measuring that also counts the open files, so it costs more.
+pub(crate) const MEMORY_INTERVAL: Duration = Duration::from_secs(20);
+/// From this share of a limit on, its use is a problem.
+pub(crate) const NEAR_LIMIT_PERCENT: u64 = 80;
+/// The free space that a server needs for its log, beyond that for another checkpoint.
+pub(crate) const DISK_HEADROOM: u64 = 256 << 20;
+/// How often certificate files are read. A change counts once two reads agree.
+pub(crate) const CERTIFICATE_POLL: Duration = Duration::from_secs(2);
 /// How often a leader with a wrong configuration looks for a successor.
 pub(crate) const SETTINGS_HANDOVER: Duration = Duration::from_secs(5);
 /// How long the refusal of a delayed semaphore is held back. Consul's clients try again at once.

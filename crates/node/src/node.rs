@@ -5,25 +5,29 @@
 //!
 //! Start with [`start`].
 
+mod certificate_files;
 mod consul;
 mod data;
 mod edges;
 mod enrollment;
 mod managed;
 mod mesh;
+mod monitor;
+mod preflight;
 mod protection;
 mod recovery;
 mod server;
 mod service;
 mod settings;
+mod unsafe_settings;
 mod wan;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Mutex, mpsc, watch};
 use uuid::Uuid;
 
 use crate::acl::AccessControl;
@@ -47,7 +51,7 @@ use crate::store::Store;
 use crate::telemetry::audit::Audit;
 use crate::tls::Certificates;
 use crate::wan::Wan;
-use crate::world::{Lock, MemoryDisk, Pool, Task, World};
+use crate::world::{Lock, MemoryDisk, Pool, ProblemKind, Task, World};
 
 use edges::Joined;
 use managed::Host;
@@ -55,6 +59,8 @@ use protection::Protection;
 use server::Server;
 
 pub use crate::http::Ask;
+#[doc(hidden)]
+pub use preflight::preflight;
 #[doc(hidden)]
 pub use recovery::Offline;
 
@@ -85,6 +91,10 @@ pub struct Node {
     renewal: Option<Stopping>,
     _mesh: Option<Stopping>,
     _settings: Option<Stopping>,
+    /// The task that watches limits and certificate files.
+    monitor: Stopping,
+    /// The configuration of the last reload.
+    config: Arc<Mutex<Config>>,
     /// The task of scheduled backups.
     backups: Option<Stopping>,
     /// Requests of clients for the program around the node.
@@ -151,9 +161,13 @@ async fn launch(
     // Reports mistakes in watches before anything is started.
     watches::read(&config.watches)?;
     world = world.with_problems();
+    for (key, risk) in unsafe_settings::find(&config) {
+        world.problems().report(ProblemKind::UnsafeSetting, key, risk);
+    }
     if let Some(configured) = config.memory {
         if let Some(available) = world.spawn.memory_limit().filter(|available| *available < configured) {
-            tracing::warn!(configured, available, "limits.memory is more than this process may use: lower it");
+            let risk = format!("it is {configured} bytes, but this process may use only {available}: lower it");
+            world.problems().report(ProblemKind::UnsafeSetting, "limits.memory", risk);
         }
         world = world.with_memory_limit(configured);
     }
@@ -168,8 +182,7 @@ async fn launch(
         world.disk = Arc::new(MemoryDisk::default());
     }
     let dir = config.data_dir.clone().unwrap_or_default();
-    let interfaces = world.net.interfaces().map_err(|e| Error::io("cannot list this machine's addresses", &e))?;
-    let advertise = config.advertise_addr(&interfaces)?;
+    let advertise = advertise_addr(&world, &config)?;
     let own = |config: &Config, id, server_port| Identity {
         id,
         name: config.node_name.clone(),
@@ -181,11 +194,7 @@ async fn launch(
     };
     let workers = pool(&world, &config, Pool::Workers)?;
     if !config.server {
-        if config.ports.serf_lan.is_none() {
-            return Err(Error::Operator(
-                "a client agent finds its servers by gossip: leave its port on (ports.serf_lan, -serf-lan-port)".into(),
-            ));
-        }
+        require_gossip(&config)?;
         let (id, lock) = data::open_client(&world, &dir, &config).await?;
         let host = Host::open(&world, &mut config, id, advertise).await?;
         let (identity, known_as) = (own(&config, id, 0), rpc::Identity::new(id));
@@ -222,6 +231,20 @@ async fn launch(
     let (server, wan) = (Some(server), Some(wan));
     let joined = Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, host, lock };
     serve_on(&world, workers, config, joined).await
+}
+
+fn advertise_addr(world: &World, config: &Config) -> Result<IpAddr> {
+    let interfaces = world.net.interfaces().map_err(|e| Error::io("cannot list this machine's addresses", &e))?;
+    config.advertise_addr(&interfaces)
+}
+
+fn require_gossip(config: &Config) -> Result<()> {
+    if !config.server && config.ports.serf_lan.is_none() {
+        return Err(Error::Operator(
+            "a client agent finds its servers by gossip: leave its port on (ports.serf_lan, -serf-lan-port)".into(),
+        ));
+    }
+    Ok(())
 }
 
 /// How many threads serve clients. One processor is left for raft and gossip.
@@ -419,6 +442,7 @@ impl Node {
     /// [`Error::Operator`] with the mistake. Then nothing has changed.
     pub async fn reload(&self, config: &Config) -> Result<()> {
         let watches = watches::read(&config.watches)?;
+        let mut current = self.config.lock().await;
         let certificates = self.protection.read(config).await?;
         let defined = defined(config, self.protection.for_checks(config).await?);
         let mut reloads = Vec::new();
@@ -430,6 +454,7 @@ impl Node {
         reloads.into_iter().try_for_each(|reload| reload())?;
         self.context.tokens.configure(config.acl.tokens.clone());
         self.watches.run(watches);
+        current.clone_from(config);
         Ok(())
     }
 
@@ -454,6 +479,7 @@ impl Node {
     /// Hands over the leadership, stops accepting requests, finishes the open ones, and stops.
     pub async fn shutdown(self) {
         drop((self.watches, self.exec, self.enrollment, self.renewal, self.backups));
+        drop(self.monitor);
         // This comes first, while clients are still served. Their requests go to the next leader.
         self.agent.shutdown().await;
         if let Some(server) = &self.server {

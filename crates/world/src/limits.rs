@@ -86,7 +86,9 @@ pub(crate) const OUTPUT_BACKLOG: usize = 4 << 20;
 /// How long a failure that restarts and elections cause too must last to be a problem.
 pub(crate) const PROBLEM_DELAY: Duration = Duration::from_secs(10);
 /// How long a recurring problem lasts after its last report. It is longer than the pauses of retries.
-pub(crate) const PROBLEM_TTL: Duration = Duration::from_secs(90);
+pub(crate) const PROBLEM_TTL: Duration = Duration::from_secs(60);
+/// The same if the node itself tries again, within the timeout of a call.
+pub(crate) const PROBLEM_RETRY_TTL: Duration = Duration::from_secs(30);
 /// The subjects of one kind. All further ones share an entry.
 pub(crate) const PROBLEM_SUBJECTS: usize = 32;
 /// The characters of a subject, and of a cause.

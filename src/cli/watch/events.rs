@@ -27,6 +27,7 @@ pub async fn run(
                 continue;
             }
         };
+        cx.warn_of_hidden_results();
         match (handler, &record.event) {
             (None, _) => {
                 cx.out.write_all(&record.line)?;

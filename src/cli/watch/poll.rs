@@ -23,7 +23,9 @@ pub async fn run(
 ) -> anyhow::Result<ExitCode> {
     let mut query = Query::new(http, question, options);
     loop {
-        match (query.next().await, handler) {
+        let next = query.next().await;
+        cx.warn_of_hidden_results();
+        match (next, handler) {
             (Ok(news), Some(handler)) => handler.tell(news.index, news.json).await?,
             (Ok(news), None) => {
                 print(cx, &news.result)?;

@@ -53,7 +53,7 @@ use crate::state::catalog::{Node, Status};
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::tls::Certificates;
 use crate::tokens::Tokens;
-use crate::world::{Instant, Task, World};
+use crate::world::{Instant, ProblemKind, Task, World};
 
 pub use cluster::Cluster;
 pub use cluster::Seen;
@@ -229,7 +229,7 @@ impl Agent {
             planned: Notify::new(),
             changes: watch::Sender::new(0),
             service_watches: Mutex::default(),
-            refused: Mutex::default(),
+            refused: Mutex::new(Refusals::new(world.problems())),
             told: watch::Sender::new(0),
             events: watch::Sender::new(Events::default()),
         });
@@ -370,6 +370,11 @@ impl Agent {
         .await
     }
 
+    /// Replaces the certificates of health checks.
+    pub fn set_certificates(&self, certificates: Certificates) {
+        self.inner.certificates.store(Arc::new(certificates));
+    }
+
     /// Waits for a change after `seen`, but not longer than `wait`.
     pub async fn changed(&self, seen: u64, wait: std::time::Duration) {
         let mut changes = self.inner.changes.subscribe();
@@ -469,10 +474,9 @@ impl Inner {
         if let Some(mut files) = files {
             let changes: Vec<(Item, Option<Kept>)> =
                 unkept.iter().map(|(item, kept, _)| (item.clone(), kept.clone())).collect();
-            if let Err(error) = files.keep(&changes, || self.local().all_kept()).await {
-                tracing::error!(%error, "cannot store registrations: the agent tries again, and a restart before that loses them");
-                return Err(error);
-            }
+            let stored = files.keep(&changes, || self.local().all_kept()).await;
+            self.world.problems().observe(ProblemKind::WriteFailed, "registrations", &stored);
+            stored?;
         }
         let mut local = self.local();
         unkept.iter().for_each(|(item, _, change)| local.kept(item, *change));
@@ -486,9 +490,8 @@ impl Inner {
         let Some(files) = &self.files else { return Some(self.local().states()) };
         let files = files.lock().await;
         let states = self.local().states();
-        let stored = files.keep_states(&states).await.inspect_err(|error| {
-            tracing::error!(%error, "cannot store the status of the checks: a restart now would bring back an older one");
-        });
+        let stored = files.keep_states(&states).await;
+        self.world.problems().observe(ProblemKind::WriteFailed, "status of checks", &stored);
         own.and(stored).ok().map(|()| states)
     }
 }

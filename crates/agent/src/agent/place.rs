@@ -9,12 +9,11 @@ use crate::coordinate::Coordinate;
 use crate::gossip::Gossip;
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::world::Instant;
+use crate::world::{Instant, ProblemKind};
 
 /// Runs until the agent stops.
 pub(super) async fn tell(agent: Opaque<Inner>, gossip: Gossip) {
     let mut told: Option<(Coordinate, Instant)> = None;
-    let mut warned: Option<Instant> = None;
     loop {
         // The more agents there are, the less often each sends, so that the load of the leader does not grow.
         let turn = Duration::from_secs(gossip.members().len() as u64 / limits::PLACES_TOLD);
@@ -27,12 +26,13 @@ pub(super) async fn tell(agent: Opaque<Inner>, gossip: Gossip) {
         if told.is_none_or(old) {
             let token = Credential::AGENT.resolve(&agent.tokens);
             match agent.servers.update_coordinate(&agent.node.name, at, &token).await {
-                Ok(()) => told = Some((at, now)),
-                Err(SyncError::Denied(why))
-                    if warned.is_none_or(|at| now.since(at) >= limits::SYNC_WARNING_INTERVAL) =>
-                {
-                    warned = Some(now);
-                    tracing::warn!(%why, "the cluster refuses the coordinate of this node: {}", Credential::AGENT.cure());
+                Ok(()) => {
+                    told = Some((at, now));
+                    agent.world.problems().resolve(ProblemKind::SyncRefused, "coordinate");
+                }
+                Err(SyncError::Denied(why)) => {
+                    let cause = format!("{why}; {}", Credential::AGENT.cure());
+                    agent.world.problems().report(ProblemKind::SyncRefused, "coordinate", cause);
                 }
                 Err(error) => tracing::debug!(%error, "cannot send the coordinate of this node"),
             }

@@ -293,7 +293,7 @@ fn settle(agent: &Inner, batch: Batch, outcome: Result<(), SyncError>, owed: &mu
                     SyncError::Denied(why) => format!("{why}; {}", credential.cure()),
                     other => other.to_string(),
                 };
-                agent.refused().record(&lead, reason, now)
+                agent.refused().record(&lead, reason)
             } else {
                 // A restored backup may lack the services of these checks. Callers wait for the second attempt.
                 items.extend(services.into_iter().chain(agent.local().node_failures()));

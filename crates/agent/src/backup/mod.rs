@@ -28,7 +28,7 @@ use crate::store::{Backup, Consistency, ReadOptions, Store};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::telemetry::metrics::Metric;
 use crate::telemetry::metrics::Value::{Counter, Gauge, Seconds};
-use crate::world::{Instant, Pool, WallTime, World};
+use crate::world::{Instant, Pool, ProblemKind, WallTime, World};
 
 use directory::{Directory, Listing, Progress};
 pub use steps::{Decoder, Encoder, Reader};
@@ -84,17 +84,18 @@ impl Backups {
         let mut retry = Backoff::new(limits::BACKUP_RETRY, limits::MAX_BACKUP_RETRY);
         loop {
             world.sleep(pause).await;
-            match self.save_while_it_moves().await {
+            let saved = self.save_while_it_moves().await;
+            world.problems().observe(ProblemKind::BackupFailed, self.schedule.dir.display(), &saved);
+            match saved {
                 // Servers that started together drift apart, and do not need the memory at the same time.
                 Ok(()) => {
                     let early = interval / 1000 * u32::try_from(world.entropy.below(100)).unwrap_or_default();
                     pause = interval - early;
                     retry.reset();
                 }
-                Err(error) => {
+                Err(_) => {
                     self.status().failures += 1;
                     pause = retry.advance().min(interval);
-                    error!(%error, retry_in = ?pause, "cannot write the scheduled backup");
                 }
             }
         }

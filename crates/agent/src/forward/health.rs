@@ -20,7 +20,8 @@ use crate::limits;
 use crate::opaque::Opaque;
 use crate::store::Store;
 use crate::sync::{Mutex, MutexExt};
-use crate::world::Instant;
+use crate::telemetry::problems::check_clock;
+use crate::world::{Instant, WallTime};
 
 const PROBE: &str = "/v1/status/leader?probe";
 /// The number of entries that the server has applied, for [request ids](super::request_ids). Servers of earlier
@@ -28,6 +29,8 @@ const PROBE: &str = "/v1/status/leader?probe";
 pub(super) const ENTRIES: HeaderName = HeaderName::from_static("x-quorate-entries");
 /// The epoch of the server's data, for the [generation](super::generation). Earlier versions do not send it either.
 const EPOCH: HeaderName = HeaderName::from_static("x-quorate-epoch");
+/// The time of the cluster, in milliseconds since 1970. Nor do they send this.
+const TIME: HeaderName = HeaderName::from_static("x-quorate-time");
 
 /// What the last probe of a server has shown. The best comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -204,6 +207,9 @@ async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     if let Some(entries) = number(ENTRIES) {
         inner.request_ids.observe(entries, sent);
     }
+    if let Some(time) = number(TIME).filter(|_| inner.remote.is_none()) {
+        check_clock(&inner.world, WallTime(time), inner.world.clock.now().since(sent));
+    }
     if let Some(epoch) = number(EPOCH) {
         inner.generation.observe_epoch(cluster, epoch);
     }
@@ -225,6 +231,7 @@ pub fn probe_response(store: &Store, request: &Request<Body>) -> Option<Response
     let leader = store.leader().filter(|_| raft.knows_leader && store.raft().lag().is_none()).unwrap_or_default();
     let mut response = Response::new(Body::from(serde_json::Value::from(leader).to_string()));
     response.headers_mut().insert(EPOCH, store.here(|state| state.epoch()).into());
+    response.headers_mut().insert(TIME, store.raft().time().0.into());
     if raft.last_contact.is_some_and(|age| age <= limits::ENTRIES_MAX_AGE) {
         response.headers_mut().insert(ENTRIES, store.entries().into());
     }

@@ -16,7 +16,7 @@ use crate::acl::Primary;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::State;
-use crate::world::{Instant, WallTime, World};
+use crate::world::{Instant, ProblemKind, WallTime, World};
 
 pub(super) struct Monitor {
     world: World,
@@ -45,6 +45,8 @@ pub struct Health {
     pub failing: bool,
     /// Why this server, as the leader, does not take the copy.
     obstacle: Option<String>,
+    /// Its last failure to copy since the last confirmation. A confirmation only sees that the copy is behind.
+    copy_error: Option<String>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -83,14 +85,20 @@ impl Monitor {
         self.cancelled.notify_waiters();
     }
 
-    pub fn fail(&self, Replica { dataset, source, .. }: &Replica, error: &Error) {
+    /// Notes that this server, as the leader, has failed to copy.
+    pub fn fail(&self, replica: &Replica, error: &Error) {
+        self.health.send_modify(|health| health.copy_error = Some(error.to_string()));
+        self.record(replica, error);
+    }
+
+    fn record(&self, replica: &Replica, error: &Error) {
         let text = error.to_string();
         self.health.send_modify(|health| {
-            // A server that starts, or a link that is down, has several errors in turn.
-            let known = health.last_error.as_ref().is_some_and(|(_, last)| *last == text || error.may_pass());
-            if !(health.failing && known) {
-                tracing::warn!(source = source.datacenter, %error, "cannot replicate {dataset}");
-            }
+            let cause = match health.copy_error.as_ref().filter(|earlier| **earlier != text) {
+                Some(earlier) => format!("{earlier}; then: {text}"),
+                None => text.clone(),
+            };
+            self.world.problems().report(ProblemKind::ReplicationFailed, replica.subject(), cause);
             (health.last_error, health.failing) = (Some((self.world.clock.wall(), text)), true);
         });
     }
@@ -133,6 +141,11 @@ impl Primary for Monitor {
 }
 
 impl Replica {
+    /// Its name in the register of problems.
+    fn subject(&self) -> String {
+        format!("{} of {}", self.dataset, self.source.datacenter)
+    }
+
     /// Runs until it is dropped.
     pub(super) async fn confirm_forever(&self) -> Infallible {
         let Monitor { world, wanted, health, .. } = &*self.monitor;
@@ -141,11 +154,12 @@ impl Replica {
             match self.confirm().await {
                 Ok(()) => health.send_modify(|health| {
                     if std::mem::take(&mut health.failing) {
-                        tracing::info!(source = self.source.datacenter, "{} are up to date", self.dataset);
+                        health.copy_error = None;
+                        world.problems().resolve(ProblemKind::ReplicationFailed, self.subject());
                     }
                     (health.confirmed, health.last_success) = (Some(asked), Some(world.clock.wall()));
                 }),
-                Err(error) => self.monitor.fail(self, &error),
+                Err(error) => self.monitor.record(self, &error),
             }
             health.send_modify(|health| {
                 health.asked = Some(asked);

@@ -12,7 +12,7 @@ use super::log::timestamp;
 use crate::config::AuditLog as Settings;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::world::{File, Instant, OpenMode, World};
+use crate::world::{File, Instant, OpenMode, ProblemKind, World};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -100,6 +100,7 @@ impl Writer {
     }
 
     async fn run(self, mut open: Open, mut queue: mpsc::Receiver<Job>) {
+        let problems = self.world.problems();
         while let Some(first) = queue.recv().await {
             let (mut lines, mut waiting, mut next) = (Vec::new(), Vec::new(), Some(first));
             while let Some(job) = next {
@@ -109,8 +110,10 @@ impl Writer {
                 }
                 next = if lines.len() < limits::LIST_CHUNK { queue.try_recv().ok() } else { None };
             }
-            if let Err(error) = self.write(&mut open, lines).await {
-                tracing::error!(%error, path = %self.settings.path.display(), "cannot write or rotate the {}", self.name());
+            let written = self.write(&mut open, lines).await;
+            let written = written.map_err(|error| format!("cannot write or rotate the {}: {error}", self.name()));
+            problems.observe(ProblemKind::WriteFailed, self.settings.path.display(), &written);
+            if written.is_err() {
                 self.world.sleep(limits::FULL_DISK_RETRY).await;
             }
             drop(waiting);

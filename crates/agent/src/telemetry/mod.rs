@@ -4,4 +4,5 @@ pub mod audit;
 pub mod file;
 pub mod log;
 pub mod metrics;
+pub mod problems;
 pub mod readers;

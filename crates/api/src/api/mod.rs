@@ -33,6 +33,7 @@ pub mod login;
 pub mod metrics;
 pub mod operator;
 pub mod phrase;
+pub mod problem;
 pub mod query;
 pub mod register;
 pub mod rollout;

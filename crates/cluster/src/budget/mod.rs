@@ -15,7 +15,6 @@
 mod memory;
 #[cfg(test)]
 mod tests;
-mod throttle;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -27,11 +26,10 @@ use tokio::sync::oneshot;
 use uuid::Uuid;
 
 pub use self::memory::Memory;
-pub(crate) use self::throttle::Throttle;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
-use crate::world::World;
+use crate::world::{ProblemKind, World};
 
 /// What clients compete for. Whoever holds a permit waits only for a later resource, so no waits form a cycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,7 +107,6 @@ struct Budget {
     /// A copy of [`Ledger::used`] that needs no lock.
     used: AtomicUsize,
     refusals: AtomicU64,
-    warnings: Throttle,
 }
 
 /// The metrics of one resource. Allowances are not in them.
@@ -283,16 +280,14 @@ impl Account {
     /// Counts and logs a refusal, and returns its error.
     pub fn refuse(&self, resource: Resource) -> Error {
         let budget = self.budget(resource);
-        let refusals = budget.refusals.fetch_add(1, Relaxed) + 1;
-        if budget.warnings.admits(&self.connection.budgets.world) {
-            tracing::warn!(
-                budget = resource.name(),
-                capacity = budget.capacity,
-                client = ?self.client,
-                refusals,
-                "refused a client that has used up its share of a budget, which follows from limits.memory"
-            );
-        }
+        budget.refusals.fetch_add(1, Relaxed);
+        let client = match self.client {
+            Client::Token(accessor) => format!("the token with the accessor {accessor}"),
+            Client::Host(Host(Some(address), _)) | Client::Anonymous(Host(Some(address), _)) => address.to_string(),
+            Client::Host(_) | Client::Anonymous(_) => "an agent".into(),
+        };
+        let cause = format!("{client} has used up its share of a budget of {}; see limits.memory", budget.capacity);
+        self.connection.budgets.world.problems().report(ProblemKind::LimitReached, resource.name(), cause);
         let (what, cure) = match resource {
             Resource::Streams => ("open requests", "end some of them"),
             Resource::Waits => ("blocking queries and watches", "end some of them"),

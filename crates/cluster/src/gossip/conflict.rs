@@ -14,6 +14,7 @@ use super::{Core, Inner};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::RpcError;
+use crate::world::ProblemKind;
 
 /// The claim of a process to its node id.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -173,10 +174,6 @@ impl Inner {
     }
 
     fn report(&self, first: &Card, second: &Card) {
-        let (now, mut core) = (self.world.clock.now(), self.core());
-        if core.reported.is_none_or(|(id, at)| id != first.id || now.since(at) >= limits::CONFLICT_LOG_PAUSE) {
-            core.reported = Some((first.id, now));
-            tracing::error!("{}", conflict(first, second));
-        }
+        self.world.problems().report(ProblemKind::IdConflict, first.id, conflict(first, second));
     }
 }

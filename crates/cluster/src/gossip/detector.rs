@@ -34,6 +34,8 @@ pub(super) struct Detector {
     probing: BTreeSet<Uuid>,
     /// When a member last answered a ping.
     acked: Option<Instant>,
+    /// A bit for each of the last answered probes, which is set if only TCP has answered.
+    tcp_only: u32,
     /// Whether [`Core::due`] may have something new to do.
     pub(super) changed: bool,
 }
@@ -118,6 +120,7 @@ impl Core {
         }
         if matches!(message, Message::Ack(_)) {
             self.detector.acked = Some(now);
+            self.detector.tcp_only <<= 1;
         }
         let sender = Known::new(src.clone(), *src_incarnation, State::Alive);
         let Some(sender) = self.screen(sender, Duration::ZERO, now, wishes) else { return Ok(()) };
@@ -222,6 +225,12 @@ impl Core {
     /// A suspect has answered over TCP.
     pub(super) fn acquit(&mut self, member: &Known) {
         self.detector.suspects.remove(&member.id().id);
+    }
+
+    /// Counts a missed ping of a member that runs. Returns whether there are too many to be chance.
+    pub(super) fn count_tcp_only(&mut self) -> bool {
+        self.detector.tcp_only = (self.detector.tcp_only << 1) | 1;
+        self.detector.tcp_only.count_ones() >= limits::TCP_ONLY_PROBES
     }
 
     /// A suspect has not answered the final probe, which began at `probed`.

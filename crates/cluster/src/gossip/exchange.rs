@@ -25,13 +25,15 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::{Opaque, WeakOpaque};
 use crate::rpc::{self, Client, Peer, Receiver, RpcError, Sender};
-use crate::world::World;
+use crate::world::{ProblemKind, World};
 
 /// The kinds of calls: exchange everything, exchange only the keys, probe, or describe a server of the WAN pool.
 const EXCHANGE: u8 = 1;
 const KEYS: u8 = 2;
 pub(super) const PROBE: u8 = 3;
 pub(super) const DESCRIBE: u8 = 4;
+/// Asks for the content of a member's register of problems.
+pub(super) const PROBLEMS: u8 = 5;
 
 /// Everything that a node knows.
 #[derive(Debug, Serialize, Deserialize)]
@@ -178,9 +180,8 @@ impl Inner {
             for (member, age) in updates {
                 let full = core.swim.iter_membership_state().len() >= capacity;
                 if full && core.held(member.id().id).is_none() {
-                    if self.warnings.admits(&self.world) {
-                        tracing::warn!(capacity, "ignored a member beyond the number that limits.memory allows");
-                    }
+                    let cause = format!("ignored a member beyond the {capacity} that limits.memory allows");
+                    self.world.problems().report(ProblemKind::LimitReached, "members", cause);
                     continue;
                 }
                 if member.id().id == self.identity.node && !core.is_twin(&member) {
@@ -293,6 +294,7 @@ impl rpc::Service for Service {
                 Ok(write(&inner.knowledge(|card| card.id == from)))
             }
             PROBE => Ok(write(&inner.answer_probe(read(&body)?).await)),
+            PROBLEMS => inner.problems_response(&peer),
             LOCATE => locate_response(Some(inner.core().swim.identity().address.port())),
             KEYS => {
                 inner.keyring.hear(&read(&body)?).await?;

@@ -11,11 +11,12 @@ use futures_util::future::{self, join_all};
 use super::card::Gone;
 use super::exchange::{read, unknown_exchange, write};
 use super::{Inner, Life, Member, discover, known};
+use crate::backoff::Backoff;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::rpc::{self, Client, Refusal, RpcError};
-use crate::world::Instant;
+use crate::world::{Instant, ProblemKind};
 
 /// The call that asks for the gossip port of a node. Both of its ports answer it. It comes before the first exchange
 /// with a configured address, because the numbers of gossip's other calls are those of raft on the port for servers.
@@ -51,6 +52,9 @@ pub(super) async fn run(inner: Opaque<Inner>) {
 async fn first_join(inner: &Inner, mut known: &[SocketAddr]) -> Result<()> {
     let settings = &inner.settings;
     let (mut rounds, mut alone) = (0, true);
+    // Hosts often start together, so the first attempts come sooner. For `retry_max`, one in each interval counts.
+    let mut backoff = Backoff::new(limits::JOIN_RETRY, settings.interval);
+    let mut next_round = inner.world.clock.now();
     loop {
         let (joined, mut failed) = inner.join_configured().await;
         // If all servers have new addresses, their client agents can only learn it from them.
@@ -67,14 +71,19 @@ async fn first_join(inner: &Inner, mut known: &[SocketAddr]) -> Result<()> {
             tracing::info!(nodes = joined, "joined other nodes");
         }
         if joined > 0 || (settings.join.is_empty() && known.is_empty()) {
+            inner.resolve_join();
             return Ok(());
         }
         if failed.is_empty() {
             // All addresses belong to this node, until a name resolves to another one.
-            inner.world.sleep(settings.interval).await;
+            inner.world.sleep(backoff.advance()).await;
             continue;
         }
-        rounds += 1;
+        let now = inner.world.clock.now();
+        if now >= next_round {
+            rounds += 1;
+            next_round = now + settings.interval;
+        }
         let failed = failed.join("; ");
         // A restarted node does not give up if it found nodes that it knew before.
         if settings.most > 0 && rounds > settings.most && !settings.join.is_empty() && alone {
@@ -84,8 +93,11 @@ async fn first_join(inner: &Inner, mut known: &[SocketAddr]) -> Result<()> {
                  whether their gossip port (serf_{area}) is reached from here by TCP and UDP"
             )));
         }
-        tracing::warn!(%failed, pool = inner.area.name(), again = ?settings.interval, "no node to join has answered yet");
-        inner.world.sleep(settings.interval).await;
+        // The only server of a cluster does not need the client agents that it remembers.
+        if !settings.join.is_empty() || !inner.server || inner.area.is_wan() {
+            inner.report_join(&failed);
+        }
+        inner.world.sleep(backoff.advance().min(next_round.since(now))).await;
     }
 }
 
@@ -100,7 +112,7 @@ async fn retry_join(inner: &Inner) {
                 break;
             }
             if !inner.server && !failed.is_empty() {
-                tracing::warn!(failed = %failed.join("; "), again = ?settings.interval, "this agent has no server");
+                inner.report_join(&format!("this agent has no server: {}", failed.join("; ")));
             }
             inner.world.sleep(settings.interval).await;
         }
@@ -115,6 +127,7 @@ async fn search(inner: &Inner, known: &[SocketAddr]) {
         let jitter = Duration::from_nanos(entropy.below(limits::SEARCH_PERIOD.as_nanos() as u64 / 2));
         inner.world.sleep(limits::SEARCH_PERIOD - jitter).await;
         if !inner.lacks_server() {
+            inner.resolve_join();
             continue;
         }
         let members = inner.members.borrow().clone();
@@ -143,6 +156,18 @@ fn lacks_datacenter(members: &[Member], own: &str) -> bool {
 }
 
 impl Inner {
+    /// A failed attempt is a problem only while no other way has led to the servers.
+    fn report_join(&self, failed: &str) {
+        tracing::debug!(%failed, pool = self.area.name(), "an attempt to join has failed");
+        if self.lacks_server() {
+            self.world.problems().report(ProblemKind::JoinFailed, self.area.name(), failed);
+        }
+    }
+
+    fn resolve_join(&self) {
+        self.world.problems().resolve(ProblemKind::JoinFailed, self.area.name());
+    }
+
     /// Whether this node misses the other servers. The only server of a cluster misses nobody while it has a client.
     /// A server in the WAN pool misses those of other datacenters.
     fn lacks_server(&self) -> bool {

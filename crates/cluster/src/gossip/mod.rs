@@ -20,6 +20,7 @@ mod card;
 mod conflict;
 mod datacenters;
 mod detector;
+mod diagnosis;
 mod discover;
 mod distance;
 mod events;
@@ -49,10 +50,9 @@ use std::time::Duration;
 use foca::{Identity as _, Timer};
 use futures_util::future::BoxFuture;
 use ipnet::IpNet;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use uuid::Uuid;
 
-use crate::budget::Throttle;
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::identity::Identity;
@@ -67,6 +67,7 @@ use card::{Card, Gone};
 use conflict::Standing;
 pub use datacenters::Datacenter;
 use detector::Detector;
+pub use diagnosis::local_diagnosis;
 use distance::Place;
 pub use events::{Event, Heard, Recent};
 pub use join::{LOCATE, locate_response, locate_wan_response};
@@ -176,6 +177,12 @@ impl Dismissals {
         inner.probe_member(id).await.is_some()
     }
 
+    /// Whether no agent runs at the address of a host that is no member.
+    pub(crate) async fn confirm_absence(&self, host: IpAddr) -> bool {
+        let Some(inner) = self.0.upgrade() else { return false };
+        inner.is_absent(host).await
+    }
+
     /// Whether this node may not yet have detected a failure from before `since`.
     pub(crate) fn may_lag(&self, since: Instant) -> bool {
         let Some(inner) = self.0.upgrade() else { return false };
@@ -206,8 +213,8 @@ impl Dismissals {
 }
 
 struct Inner {
-    /// Limits the log lines about too many members.
-    warnings: Throttle,
+    /// The permits for calls that collect the problems of members.
+    diagnoses: Semaphore,
     world: World,
     area: Area,
     identity: rpc::Identity,
@@ -246,8 +253,6 @@ struct Core {
     standing: Standing,
     /// The host to which this node has left its id.
     withdrawn_for: Option<Card>,
-    /// The last conflict of ids in the log.
-    reported: Option<(Uuid, Instant)>,
     servers: Servers,
 }
 
@@ -262,7 +267,6 @@ impl Core {
             detector: Detector::default(),
             standing: Standing::Joining,
             withdrawn_for: None,
-            reported: None,
             servers: Servers::default(),
         }
     }
@@ -343,7 +347,7 @@ impl Gossip {
         let swim = swim::new(card, &timing, world.entropy.u64(), heard.clone());
         let members = watch::Sender::new(Arc::new(swim::members(&swim)));
         let inner = Opaque::new(Inner {
-            warnings: Throttle::default(),
+            diagnoses: Semaphore::new(limits::DIAGNOSIS_CALLS),
             world: world.clone(),
             area,
             identity,

@@ -1,9 +1,12 @@
 //! Probes over TCP. They reach a member when datagrams do not, and they show which process has an address.
 
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use foca::State;
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -17,6 +20,7 @@ use super::swim::Known;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::rpc::{Client, Refusal, RpcError};
+use crate::world::ProblemKind;
 
 /// The response is the [`Claim`] of the receiver.
 #[derive(Debug, Serialize, Deserialize)]
@@ -77,6 +81,11 @@ impl Inner {
                     let held = core.held(card.id).filter(|held| held.state() != State::Down);
                     held.zip(claim).is_some_and(|(held, claim)| *held.id() == claim.card)
                 };
+                if current && !is_final && self.core().count_tcp_only() {
+                    let port = format!("ports.serf_{}", self.area.name());
+                    let cause = format!("pings get no response, most recently from {} at {}", card.name, card.address);
+                    self.world.problems().report(ProblemKind::UdpBlocked, port, cause);
+                }
                 // It may have restarted, or it needs a new card to count as alive again.
                 if !current {
                     self.reconnect(&[card.address]).await;
@@ -117,6 +126,17 @@ impl Inner {
             Outcome::Foreign(_) | Outcome::Silent => false,
         };
         stays.then_some(card)
+    }
+
+    /// Whether a host accepts no connection on the usual ports for gossip. Nothing is sent, because an agent of another
+    /// cluster or of Consul may still run there.
+    pub(super) async fn is_absent(&self, host: IpAddr) -> bool {
+        let accepts = |port| async move {
+            let connecting = self.world.net.connect(SocketAddr::new(host, port));
+            matches!(self.world.timeout(limits::TCP_PROBE_TIMEOUT, connecting).await, Some(Ok(_)))
+        };
+        let ports = BTreeSet::from([self.settings.port, limits::GOSSIP_PORT]);
+        self.hears(host) && !join_all(ports.into_iter().map(accepts)).await.contains(&true)
     }
 
     pub(super) async fn probe(&self, card: &Card, request: &ProbeRequest, timeout: Duration) -> Outcome {

@@ -6,6 +6,7 @@
 //! its node has changed, or its time has come, and only a [`Batch`] of names at once. All names here are in lower case.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,6 +39,12 @@ pub(super) struct Hosts {
     unknown: BTreeMap<String, Unknown>,
     /// The same by [`Unknown::due`].
     timers: BTreeSet<(Instant, String)>,
+    /// How often a comparison of all nodes has begun, and whether the current batch belongs to the first one.
+    scans: u64,
+    is_first_scan: bool,
+    /// The unknown nodes that this leader has inherited, by the time of their probe. The nodes of a restored backup get
+    /// none, because their addresses may be those of another network.
+    probes: BTreeSet<(Instant, String)>,
     /// The nodes whose hosts have failed according to this leader.
     failed: BTreeMap<String, Uuid>,
     /// `reconnect_timeout`, if the node gossips.
@@ -49,6 +56,8 @@ struct Unknown {
     since: Instant,
     /// When it fails, or is removed.
     due: Instant,
+    /// Whether a probe has found no agent at its address.
+    is_absent: bool,
 }
 
 /// The names of one step, and the hosts that have them.
@@ -73,6 +82,7 @@ impl Hosts {
         self.set_members(members, catalog);
         self.next_pass.extend(changed.names);
         if changed.all {
+            self.scans += 1;
             self.cursor = Some(String::new());
             // A restore can have removed their nodes.
             self.next_pass.extend(self.by_name.iter().map(|(name, _)| name).chain(self.unknown.keys()).cloned());
@@ -83,6 +93,7 @@ impl Hosts {
         while self.pass.len() <= limits::HOSTS_AT_ONCE && self.timers.first().is_some_and(|(due, _)| *due <= now) {
             self.pass.extend(self.timers.pop_first().map(|(_, name)| name));
         }
+        self.is_first_scan = self.scans == 1 && self.cursor.is_some();
         let mut names = BTreeSet::new();
         if let Some(last) = &self.cursor {
             let nodes = catalog.nodes_after(last).take(limits::HOSTS_AT_ONCE);
@@ -91,6 +102,24 @@ impl Hosts {
         }
         names.extend(std::iter::from_fn(|| self.pass.pop_first()).take(limits::HOSTS_AT_ONCE));
         Batch { hosts: names.iter().flat_map(|name| self.hosts_called(name)).collect(), names }
+    }
+
+    /// Takes the unknown nodes to probe now. After a restart of all servers, nobody remembers a dead host as a member.
+    pub(super) fn due_probes(&mut self, catalog: &Catalog, now: Instant) -> Vec<(String, IpAddr)> {
+        let mut due = Vec::new();
+        while due.len() < limits::TCP_PROBES && self.probes.first().is_some_and(|(at, _)| *at <= now) {
+            let name = self.probes.pop_first().map(|(_, name)| name).filter(|name| self.unknown.contains_key(name));
+            due.extend(name.and_then(|name| catalog.node(&name)?.node.address.parse().ok().map(|ip| (name, ip))));
+        }
+        due
+    }
+
+    /// Ends the grace of an unknown node.
+    pub(super) fn mark_absent(&mut self, name: String) {
+        if let Some(unknown) = self.unknown.get_mut(&name) {
+            unknown.is_absent = true;
+            self.next_pass.insert(name);
+        }
     }
 
     /// Notes the names of the members that differ from the last list.
@@ -177,10 +206,14 @@ impl Hosts {
         }
         // A leader that has just started does not know all members yet.
         let since = unknown.map_or(now, |unknown| unknown.since);
-        let fails = since + limits::UNKNOWN_NODE_GRACE;
+        if unknown.is_none() && self.is_first_scan && node.id.is_some_and(|id| !has_failed(catalog, id)) {
+            self.probes.insert((now + limits::ABSENT_NODE_GRACE, name.into()));
+        }
+        let is_absent = unknown.is_some_and(|unknown| unknown.is_absent);
+        let fails = since + if is_absent { limits::ABSENT_NODE_GRACE } else { limits::UNKNOWN_NODE_GRACE };
         let ends = fails.max(since + self.reconnect.unwrap_or(limits::RECONNECT));
         let due = if now < fails { fails } else { ends };
-        self.unknown.insert(name.into(), Unknown { since, due });
+        self.unknown.insert(name.into(), Unknown { since, due, is_absent });
         if now >= ends {
             return Some(gone(node));
         }

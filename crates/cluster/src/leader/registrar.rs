@@ -210,6 +210,21 @@ impl Registrar {
         ids.into_iter().zip(alive).filter_map(|(id, alive)| (!alive).then_some(id)).collect()
     }
 
+    /// Probes the hosts that only the catalog knows.
+    async fn probe_unknown(&mut self, world: &World, raft: &Raft, contact: &Contact) {
+        let began = world.clock.now();
+        let due = self.hosts.due_probes(raft.view().state.catalog(), contact.gaps().clock(began));
+        let Some(gossip) = self.gossip.as_ref().filter(|_| !due.is_empty()) else { return };
+        let absent = join_all(due.iter().map(|(_, host)| gossip.confirm_absence(*host))).await;
+        // A leader that is cut off finds every host absent.
+        if raft.confirmed().await.is_ok() && contact.gaps().last <= began {
+            due.into_iter()
+                .zip(absent)
+                .filter(|(_, absent)| *absent)
+                .for_each(|((name, _), _)| self.hosts.mark_absent(name));
+        }
+    }
+
     /// Whether hosts are left for the next look.
     pub(super) fn has_more(&self) -> bool {
         self.hosts.has_more()
@@ -264,6 +279,7 @@ impl Registrar {
         let of_servers = propose(raft, term, commands).await;
         let of_hosts = join_all(hosts.into_iter().map(|commands| propose(raft, term, commands))).await;
         of_servers.into_iter().chain(of_hosts.into_iter().flatten()).for_each(|refused| self.learn(refused, index));
+        Box::pin(self.probe_unknown(world, raft, contact)).await;
     }
 }
 

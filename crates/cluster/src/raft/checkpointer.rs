@@ -24,7 +24,7 @@ use crate::meter::Meter;
 use crate::state::{Loader, State, StoredRow};
 use crate::storage::checkpoint::{CheckpointRow, CheckpointStore, Rows};
 use crate::storage::{CURE, Wal};
-use crate::world::World;
+use crate::world::{ProblemKind, World};
 
 /// When to write checkpoints, besides after [`limits::CHECKPOINT_LOG_BYTES`] of log, and how much of the log to keep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -164,21 +164,17 @@ impl Checkpointer {
         F: Future<Output = Result<()>>,
     {
         let meta = SnapshotMeta { last_log_id: view.applied, last_membership: view.membership.clone() };
-        let mut failures = 0u64;
         loop {
             // Encoding fails only if the membership has megabytes, which is impossible. Then it is repeated as well.
             let result = match seal_kept(&meta, self.wal.durable().batch) {
                 Ok(meta) => attempt(meta).await,
                 Err(e) => Err(Error::Bug(e.to_string())),
             };
-            match result {
-                Ok(()) if failures > 0 => return tracing::info!(failures, "checkpoint written after all"),
-                Ok(()) => return,
-                // An error every minute is enough. The disk may be full already.
-                Err(error) if failures.is_multiple_of(60) => tracing::error!(%error, "checkpoint failed; trying again"),
-                Err(_) => {}
+            let result = result.map_err(|error| format!("checkpoint failed: {error}"));
+            self.world.problems().observe(ProblemKind::WriteFailed, "checkpoint", &result);
+            if result.is_ok() {
+                return;
             }
-            failures += 1;
             self.world.sleep(limits::CHECKPOINT_RETRY).await;
         }
     }

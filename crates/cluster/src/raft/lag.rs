@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use super::Raft;
 use crate::limits;
-use crate::world::Instant;
+use crate::world::ProblemKind;
 
 /// Why a server is not current.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,8 +62,6 @@ pub(super) struct Signal(watch::Sender<Status>);
 #[derive(Default)]
 struct Status {
     lag: Option<Lag>,
-    /// When the start of this lag was logged.
-    logged: Option<Instant>,
 }
 
 impl Raft {
@@ -112,20 +110,11 @@ impl Raft {
 
     /// Returns whether the lag has changed.
     fn update_lag(&self, status: &mut Status) -> bool {
-        let now = self.inner.world.clock.now();
         let lag = self.measure_lag(status.lag);
-        match (lag, status.logged) {
-            // A server that waits for its first cluster says that in other words.
-            (Some(lag), None) if self.cluster().is_some() => {
-                status.logged = Some(now);
-                tracing::warn!(cause = lag.label(), "this server lags, and leaves its clients to other servers: {lag}");
-            }
-            (None, Some(since)) => {
-                status.logged = None;
-                tracing::info!(seconds = now.since(since).as_secs(), "this server is current again");
-            }
-            _ => {}
-        }
+        let problems = self.inner.world.problems();
+        let leaderless = lag.filter(|lag| *lag == Lag::NoLeader);
+        problems.replace(ProblemKind::NoLeader, leaderless.map(|lag| ("raft".into(), lag.to_string())));
+        problems.replace(ProblemKind::ServerLags, lag.xor(leaderless).map(|lag| (lag.label().into(), lag.to_string())));
         std::mem::replace(&mut status.lag, lag) != lag
     }
 }

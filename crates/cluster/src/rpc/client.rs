@@ -38,6 +38,13 @@ impl Client {
         Client::with_slots(world, identity, address, node, limits::RPC_IN_FLIGHT)
     }
 
+    /// The same for a server that this node needs. It reports when it cannot connect.
+    pub(super) fn of_server(world: &World, identity: &Identity, address: SocketAddr, node: Option<Uuid>) -> Self {
+        let mut dialer = Dialer::new(world.clone(), identity.clone(), address, node);
+        dialer.is_needed = true;
+        Client { dialer: dialer.into(), slots: Semaphore::new(limits::RPC_IN_FLIGHT), calls: Mutex::default() }
+    }
+
     pub(super) fn with_slots(
         world: &World,
         identity: &Identity,

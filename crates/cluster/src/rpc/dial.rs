@@ -11,7 +11,7 @@ use super::handshake::{Hello, Lane, greet};
 use super::{Identity, hold};
 use crate::backoff::Backoff;
 use crate::limits;
-use crate::world::{BoxStream, Instant, World};
+use crate::world::{BoxStream, Instant, ProblemKind, World};
 
 /// Opens connections to one peer.
 pub(super) struct Dialer {
@@ -19,6 +19,8 @@ pub(super) struct Dialer {
     pub(super) identity: Identity,
     pub(super) peer: SocketAddr,
     target: Option<Uuid>,
+    /// Whether the peer is a server that this node needs, so that a lasting failure is a problem.
+    pub(super) is_needed: bool,
     failures: Mutex<Failures>,
 }
 
@@ -40,7 +42,7 @@ impl Default for Failures {
 
 impl Dialer {
     pub(super) fn new(world: World, identity: Identity, peer: SocketAddr, target: Option<Uuid>) -> Self {
-        Dialer { world, identity, peer, target, failures: Mutex::default() }
+        Dialer { world, identity, peer, target, is_needed: false, failures: Mutex::default() }
     }
 
     /// Returns the last error if the pause after it is not over.
@@ -79,6 +81,13 @@ impl Dialer {
         match &connected {
             Ok(_) => *hold(&self.failures) = Failures::default(),
             Err(error) => self.failed(error.clone()),
+        }
+        if self.is_needed {
+            let outcome = connected.as_ref().map_err(|error| match error {
+                RpcError::NotSent { reason, .. } => reason.clone(),
+                other => other.to_string(),
+            });
+            self.world.problems().observe(ProblemKind::ServerUnreachable, self.peer, &outcome);
         }
         connected
     }

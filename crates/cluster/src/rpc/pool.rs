@@ -33,7 +33,7 @@ impl Pool {
         if let Some(client) = clients.get(&(address, node)) {
             return client.clone();
         }
-        let client = Arc::new(Client::new(&self.world, &self.identity, address, node));
+        let client = Arc::new(Client::of_server(&self.world, &self.identity, address, node));
         clients.insert((address, node), client.clone(), 0);
         client
     }

@@ -22,10 +22,10 @@ use super::share::{Seat, Shares};
 use super::stream::{Receiver, Sender, pair};
 use super::tasks::{StopOnDrop, Tasks};
 use super::{Identity, Peer, hold, supersedes};
-use crate::budget::{Memory, Throttle};
+use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::world::{BoxListener, BoxStream, Instant, Task, World};
+use crate::world::{BoxListener, BoxStream, ProblemKind, Task, World};
 
 /// The handlers of a node. Peers can send any bytes, so handlers must check the bodies.
 #[async_trait]
@@ -91,11 +91,8 @@ struct Node {
     connections: Arc<Tasks>,
     /// The numbers of connections that have not finished the handshake.
     greeting: Mutex<BTreeSet<u64>>,
-    /// When the last warning about a peer without our key was logged.
-    complained: Mutex<Option<Instant>>,
     shares: Arc<Shares>,
-    /// Limits the log lines about too many connections.
-    warnings: Throttle,
+    port: u16,
 }
 
 /// Listens on an address and serves all accepted peers.
@@ -112,9 +109,8 @@ pub async fn serve(world: &World, addr: SocketAddr, identity: &Identity, service
         service: service.clone(),
         connections: Tasks::new(),
         greeting: Mutex::default(),
-        complained: Mutex::default(),
         shares: Shares::new(service, world.disk.open_files(), Memory::of(world)),
-        warnings: Throttle::default(),
+        port: addr.port(),
     });
     let accepting = world.spawn(node.clone().accept(listener));
     Ok(Server { addr, accepting: Some(accepting), node })
@@ -154,7 +150,7 @@ impl Node {
                     self.connections.spawn(&self.world, number, self.clone().connection(stream, addr, number));
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection from another node");
+                    self.world.problems().report(ProblemKind::ConnectionRejected, format!("port {}", self.port), error);
                     self.world.sleep(limits::RPC_ACCEPT_PAUSE).await;
                 }
             }
@@ -186,16 +182,17 @@ impl Node {
         tracing::debug!(%address, %lost, "a connection from a node ended");
     }
 
-    /// Handles a peer that did not finish the handshake. Logs a warning, because an operator may have forgotten the
-    /// key. Repeated attempts must not fill the log, so warnings have a pause.
+    /// Reports a peer that did not finish the handshake, because an operator may have forgotten its key.
     fn handshake_failed(&self, address: SocketAddr, lost: Lost) -> Lost {
-        let (now, mut complained) = (self.world.clock.now(), hold(&self.complained));
-        let is_refused = lost != Lost::Closed && self.identity.guard.is_closed();
-        if is_refused && complained.is_none_or(|at| now.since(at) >= limits::KEYLESS_LOG_PAUSE) {
-            *complained = Some(now);
-            tracing::warn!(%address, %lost, "refused a connection from a peer without our key");
+        if lost != Lost::Closed && self.identity.guard.is_closed() {
+            self.world.problems().report(ProblemKind::PeerRefused, self.subject(address), &lost);
         }
         lost
+    }
+
+    /// Names a peer in the register of problems. Its own port differs with each attempt.
+    fn subject(&self, peer: SocketAddr) -> String {
+        format!("{} to port {}", peer.ip().to_canonical(), self.port)
     }
 
     /// Does the handshake. Returns the lane, the seat of the peer and the stream, or `None` if the peer was refused.
@@ -220,19 +217,19 @@ impl Node {
             self.service.superseded(&peer);
         }
         let seat = hello.judge(&self.identity).and_then(|()| Seat::take(&self.shares, peer));
-        let (seat, verdict) = match seat {
-            Ok(seat) => (Some(seat), Ok(())),
-            Err(refusal) => {
-                if refusal != Refusal::TooManyConnections || self.warnings.admits(&self.world) {
-                    tracing::warn!(%address, node = %hello.node, %refusal, "refused a connection from a node");
-                }
-                (None, Err(refusal))
+        match &seat {
+            // Members look for a replaced node at its old address for days.
+            Err(refusal @ Refusal::WrongNode { .. }) => tracing::debug!(%address, %refusal, "refused a connection"),
+            seat => {
+                let outcome = seat.as_ref().map_err(|refusal| format!("this node has responded that {refusal}"));
+                self.world.problems().observe(ProblemKind::PeerRefused, self.subject(address), &outcome);
             }
-        };
+        }
+        let verdict = seat.as_ref().map(|_| ()).map_err(Refusal::clone);
         // An unknown lane is an error of the peer, not a reason to refuse, because the peer knows the version.
         let lane = hello.lane();
         answer(&mut stream, &hello, &self.identity, &verdict).await?;
-        let Some(seat) = seat else { return Ok(None) };
+        let Ok(seat) = seat else { return Ok(None) };
         Ok(Some((lane?, seat, stream)))
     }
 

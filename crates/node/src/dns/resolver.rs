@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 
 use domain::base::Header;
+use domain::base::header::HeaderCounts;
 use domain::base::iana::Rcode;
 
 use super::answer::{Aliases, Better, Facts, Reply, answer};
@@ -21,6 +22,7 @@ use crate::state::State;
 use crate::store::{AuthorizedStore, Caller, Consistency, ReadOptions, Store};
 use crate::wan::Wan;
 use crate::wan::query::resolve_token;
+use crate::world::ProblemKind;
 
 /// A question, with everything but the state that its answer depends on.
 #[derive(Clone, Copy)]
@@ -77,7 +79,20 @@ impl<'a> Resolver<'a> {
                 let found = Box::pin(self.fail_over(*query, request)).await;
                 Ok(found.unwrap_or(Reply { alone, better: Better::Nothing }))
             }
-            reply => Ok(reply),
+            reply => {
+                let is_empty =
+                    || reply.alone.len() >= 12 && HeaderCounts::for_message_slice(&reply.alone).ancount() == 0;
+                if caller.filtered().get() && is_empty() {
+                    let token = if caller.token().is_empty() { "the anonymous token" } else { "its token" };
+                    let cause = format!("{token} may not read {}", question.name);
+                    self.store.world().problems().report(
+                        ProblemKind::DnsDenied,
+                        format!("agent {}", caller.agent()),
+                        cause,
+                    );
+                }
+                Ok(reply)
+            }
         }
     }
 

@@ -160,14 +160,8 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
         context.metrics.register(move || service.upgrade().map(|it| metrics::collect(&it)).unwrap_or_default());
     }
     let router = Arc::new(Router::new(service.clone()));
-    let is_open =
-        !context.access.is_on() && !config.etcd.iter().flat_map(|etcd| &etcd.tls).any(|tls| tls.verify_incoming);
     for (addr, listener) in listeners {
         let is_loopback = addr.ip().to_canonical().is_loopback();
-        if is_open && !is_loopback {
-            let cure = "unless etcdctl auth enable was run, set tls.etcd.verify_incoming or acl.enabled";
-            tracing::warn!(%addr, "whoever reaches the port of etcd's API can read and change its keys: {cure}");
-        }
         let tls = acceptor.clone().map(|acceptor| Tls { acceptor, patience: config.limits.https_handshake_timeout });
         // With TLS, a browser has checked the name of the host.
         let loopback = is_loopback && tls.is_none();
@@ -193,6 +187,10 @@ fn advertised_url(etcd: &Etcd, addrs: &[SocketAddr], own: IpAddr) -> Option<Stri
 impl Protocol for Server {
     fn addrs(&self, port: &str) -> &[SocketAddr] {
         if port == "etcd" { &self.addrs } else { &[] }
+    }
+
+    fn tls(&self) -> Option<(&'static str, crate::tls::Acceptor)> {
+        Some(("etcd", self.acceptor.clone()?))
     }
 
     /// New connections get the new certificates, and all of them the new tokens.

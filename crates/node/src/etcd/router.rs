@@ -288,6 +288,9 @@ impl Answers for Router {
         };
         let failure = answer.as_ref().err().map(|status| status.code);
         service.counters.count(place, failure, service.world.clock.now().since(began));
+        if answer.as_ref().is_err_and(|status| *status == super::status::INVALID_TOKEN) {
+            call.caller.unknown_token_reporter()(&service.world, "a call of etcd's API");
+        }
         if let Some(audited) = audited {
             audited.end(answer.as_ref().map_or_else(Status::http, |_| StatusCode::OK).as_u16());
         }

@@ -1,7 +1,9 @@
 //! Checks the rights for requests that read no state, on servers and on client agents. Start with [`Call::admit`].
 
+use percent_encoding::percent_decode_str;
+
 use super::Call;
-use super::server::reply::Failure;
+use super::server::reply::{Failure, Response};
 use crate::acl::{Access, Authorizer, Bearer, Denied, Resource, Rights, UnknownToken};
 use crate::context::{Backend, remote_rights};
 use crate::secret::Secret;
@@ -48,6 +50,37 @@ impl Call {
             authorizer.authorize_endpoint(self.route.needs, &self.edge.identity.name)?;
         }
         Ok(authorizer)
+    }
+
+    /// Returns a function that turns a failure of this request into its response, and reports an unknown token.
+    pub(super) fn refuser(&self) -> impl FnOnce(Failure) -> Response + use<> {
+        let reporter =
+            (!self.caller.token().is_empty()).then(|| (self.edge.clone(), self.caller.unknown_token_reporter()));
+        let route = self.route;
+        move |failure| {
+            if let Some((edge, report)) = reporter.filter(|_| failure.is_unknown_token) {
+                // The path of the request itself can contain a secret.
+                report(&edge.world, &format!("{} {}", route.method, route.path));
+            }
+            failure.into_response()
+        }
+    }
+
+    /// Whether this is a list without a token that may lack rows. It looks only at permissions, so a stranger does not
+    /// learn whether such rows exist.
+    pub(super) async fn may_hide_from_anonymous(&self) -> bool {
+        let is_one_key = self.route.declares("recurse") && !self.query.has("recurse") && !self.query.has("keys");
+        if !self.caller.token().is_empty() || !self.route.method.is_safe() || self.route.needs.is_empty() || is_one_key
+        {
+            return false;
+        }
+        let authorizer = match &self.edge.backend {
+            Backend::Server(store) => store.authorizer_here(&self.caller).ok(),
+            Backend::Client(_) => self.demand(&|_| Ok(())).await.ok(),
+        };
+        let key = super::router::prefix(self.route.path).and_then(|route| self.head.uri.path().strip_prefix(route));
+        let prefix = Vec::from_iter(percent_decode_str(key.unwrap_or_default()));
+        authorizer.is_some_and(|authorizer| authorizer.may_filter(self.route.needs, &prefix))
     }
 
     /// [`Call::demand`] for a secret. A client agent relies on its cache only if no server answers soon.

@@ -32,9 +32,11 @@ use super::ui;
 use super::{Call, Edge, Incoming, Source, extract, on_its_own};
 use crate::api::intention;
 use crate::api::phrase::INVALID_PATH;
+use crate::client::hidden::ANONYMOUS;
 use crate::forward::{AGENT, ITSELF, ORIGIN, RELAYED};
 use crate::opaque::Opaque;
 use crate::serve::{Answers, Client, browser};
+use crate::world::ProblemKind;
 
 /// Answers the requests to one node.
 pub(crate) struct Router {
@@ -83,7 +85,12 @@ impl Answers for Router {
         let refused = browser::refused(method, request.headers(), client.loopback, &config.allowed_hosts)
             .map(|why| reply::Failure::new(StatusCode::FORBIDDEN, why))
             .or_else(|| rules::refused(config, method, path, client.address))
-            .or_else(|| self.edge.clients.refused(&config.rates, method, client.address, now));
+            .or_else(|| {
+                let refusal = self.edge.clients.refused(&config.rates, method, client.address, now)?;
+                let cause = format!("{} sends more requests than it allows", client.address);
+                self.edge.world.problems().report(ProblemKind::LimitReached, "limits.request_limits", cause);
+                (!config.rates.permissive).then_some(refusal)
+            });
         let answer = match refused {
             Some(refused) => ready(refused.into_response()).left_future(),
             None => self.route(request, Some(client)).right_future(),
@@ -208,7 +215,7 @@ fn without_doubled_slashes(path: &str) -> String {
 }
 
 /// The part of a path before `{*key}`, if it has one.
-fn prefix(path: &'static str) -> Option<&'static str> {
+pub(super) fn prefix(path: &'static str) -> Option<&'static str> {
     path.split_once("{*").map(|(prefix, _)| prefix)
 }
 
@@ -341,21 +348,26 @@ async fn answered(call: Box<Call>, handler: Bound, body: Body) -> Response {
     let admitted = call.admit().await.and_then(|()| call.wait_permit());
     let (account, is_read) = (call.account.clone(), call.route.method == Method::GET);
     let left_out = call.left_out();
+    let may_hide = call.head.headers.contains_key(ANONYMOUS) && Box::pin(call.may_hide_from_anonymous()).await;
+    let refuse = call.refuser();
     // A server needs no cache, but clients read this header.
     let is_first = call.peer.is_some() || call.head.headers.contains_key(RELAYED);
     let is_miss = is_first && call.route.declares("cached") && call.query.has("cached");
     let mut answer = match admitted {
         Err(refused) => {
             body::discard(&call.edge.world, &call.head.headers, body);
-            refused.into_response()
+            refuse(refused)
         }
         Ok(wait) => {
-            let response = handler.run(call, body).await.unwrap_or_else(reply::Failure::into_response);
+            let response = handler.run(call, body).await.unwrap_or_else(refuse);
             held::metered(response, account, wait, is_read)
         }
     };
     if left_out() {
         answer.headers_mut().insert(reply::FILTERED, HeaderValue::from_static("true"));
+    }
+    if may_hide {
+        answer.headers_mut().insert(ANONYMOUS, HeaderValue::from_static("true"));
     }
     if is_miss && answer.status().is_success() {
         answer.headers_mut().insert("x-cache", HeaderValue::from_static("MISS"));

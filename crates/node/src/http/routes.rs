@@ -37,6 +37,7 @@ static FAMILIES: &[&[Route]] = &[
     v1::snapshot::ROUTES,
     v1::agent::ROUTES,
     v1::host::ROUTES,
+    v1::problems::ROUTES,
     v1::metrics::ROUTES,
     v1::activity::ROUTES,
     v1::monitor::ROUTES,

@@ -143,6 +143,17 @@ async fn forget_client(world: &World, dir: &Path) -> Result<()> {
     Ok(())
 }
 
+/// The checks of [`open`] that need no lock on the directory.
+pub(super) async fn check(world: &World, config: &Config) -> Result<()> {
+    let Some(dir) = &config.data_dir else { return Ok(()) };
+    match world.disk.list(dir).await {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
+        listed => listed.map_err(|error| Error::io(format!("cannot use data_dir {}", dir.display()), &error))?,
+    };
+    consul::is_pending(world, dir, config.server).await?;
+    agrees(dir, raft::read_id(world, dir, ID).await?, config)
+}
+
 /// Refuses a configured id that differs from the stored one.
 fn agrees(dir: &Path, kept: Option<Uuid>, config: &Config) -> Result<()> {
     match (kept, config.node_id) {

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join};
 use tokio::sync::{mpsc, watch};
 
+use super::certificate_files::CertificateFiles;
 use super::enrollment::{self, Enrollment};
 use super::managed::{Host, Issuer};
+use super::monitor::Monitor;
 use super::protection::Protection;
 use super::server::{self, Server};
 use super::service::Edges;
@@ -133,7 +135,22 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let exec = config
         .remote_exec
         .then(|| exec::serve(&inside, &config.node_name, own, context.tokens.clone(), agent.events()));
+    let monitor = Monitor {
+        context: context.clone(),
+        members: gossip.as_ref().map(Gossip::follow),
+        ports: ports.connections.clone(),
+        data_dir: config.data_dir.clone(),
+    };
+    let files = CertificateFiles {
+        context: context.clone(),
+        protection: protection.clone(),
+        agent: agent.clone(),
+        acceptors: protocols.iter().filter_map(|protocol| protocol.tls()).collect(),
+        config: Arc::new(config.clone().into()),
+    };
     Ok(Node {
+        config: files.config.clone(),
+        monitor: spawn(join(monitor.run(), files.watch()).map(drop).boxed()),
         context,
         stop,
         server,

@@ -13,12 +13,13 @@ use crate::rpc::{Guard, Own};
 use crate::sync::{Mutex, MutexExt};
 use crate::tls::expiry::{Expiries, ExpiryMonitor};
 use crate::tls::{self, Acceptor, Credential, Files, Served};
-use crate::world::World;
+use crate::world::{ProblemKind, World};
 
 /// The file with the keys.
 pub(super) const KEYRING: &str = "keyring";
 
 /// The keys and certificates of a node.
+#[derive(Clone)]
 pub(super) struct Protection {
     /// With the disk of the machine, even if the node's data is in memory.
     machine: World,
@@ -99,9 +100,7 @@ impl Protection {
         dir: &Path,
         guard: &Guard,
     ) -> Result<(Protection, Keyring)> {
-        let Renewed { configured, expiries } =
-            Renewed::read(machine, config, !config.https_addrs().is_empty() || !config.sockets.https.is_empty())
-                .await?;
+        let Renewed { configured, expiries } = Renewed::read(machine, config, serves_https(config)).await?;
         let wan = Guard::default();
         wan.change(machine, |rules| rules.own = configured.own.clone().map(for_wan))?;
         let issued = Issued::new(machine, guard.clone(), configured)?;
@@ -110,7 +109,9 @@ impl Protection {
             Keyring::forget_unproven(world, &config.encrypt, &dir.join(KEYRING)).await?;
         }
         let keyring = Keyring::open(world, guards, &config.encrypt, Some(dir.join(KEYRING))).await?;
-        expose(config, guard.is_closed(), keyring.guard().is_closed())?;
+        if let Some(risk) = expose(config, guard.is_closed(), keyring.guard().is_closed())? {
+            world.problems().report(ProblemKind::UnsafeSetting, "encrypt", risk);
+        }
         let expiry = Arc::<ExpiryMonitor>::default();
         expiry.watch(machine, expiries);
         Ok((
@@ -227,15 +228,29 @@ fn for_wan(own: Own) -> Own {
     Own { server_name: own.server_name.and_then(any), keyed_clients: false, ..own }
 }
 
-/// Warns about ports that strangers can use, or refuses to start.
-fn expose(config: &Config, servers_closed: bool, gossip_closed: bool) -> Result<()> {
+fn serves_https(config: &Config) -> bool {
+    !config.https_addrs().is_empty() || !config.sockets.https.is_empty()
+}
+
+/// The checks of [`Protection::begin`], without its effects.
+pub(super) async fn check(machine: &World, config: &Config) -> Result<()> {
+    let renewed = Renewed::read(machine, config, serves_https(config)).await?;
+    let trial = Issued::new(machine, Guard::default(), renewed.configured)?;
+    let stored = machine.disk.list(config.data_dir.as_deref().unwrap_or(Path::new(""))).await.unwrap_or_default();
+    let has_key = config.encrypt.key.is_some() || stored.iter().any(|name| name == KEYRING);
+    let needs_key = has_key && !config.encrypt.accepts_plain;
+    expose(config, needs_key || trial.guard.is_closed(), needs_key).map(drop)
+}
+
+/// Describes the risk if strangers can use a port, or refuses to start.
+fn expose(config: &Config, servers_closed: bool, gossip_closed: bool) -> Result<Option<String>> {
     let listen = server::listen(config);
     if listen.is_loopback() {
-        return Ok(());
+        return Ok(None);
     }
     let serves = config.server && config.ports.server.is_some();
     let open = match (servers_closed || !serves, gossip_closed || config.ports.serf_lan.is_none()) {
-        (true, true) => return Ok(()),
+        (true, true) => return Ok(None),
         (false, _) => {
             "the port for servers takes requests without a key or a certificate: whoever reaches it can read and change everything"
         }
@@ -247,6 +262,5 @@ fn expose(config: &Config, servers_closed: bool, gossip_closed: bool) -> Result<
     if config.require_auth {
         return Err(Error::Operator(format!("{open}. {CURE}. This agent may not start without (require_auth)")));
     }
-    tracing::warn!(%listen, "{open}. {CURE}");
-    Ok(())
+    Ok(Some(format!("{open}. {CURE}")))
 }

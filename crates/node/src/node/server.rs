@@ -36,7 +36,6 @@ pub(super) struct Bound {
 pub(super) struct Server {
     pub(super) raft: Raft,
     leader: Leader,
-    _quota: Stopping,
     pub(super) store: Store,
     pub(super) service: Service,
     _restore_wait: Stopping,
@@ -52,23 +51,6 @@ pub(super) async fn bind(world: &World, workers: &World, config: &Config, cluste
     let addr = SocketAddr::new(listen(config), port);
     let rpc = rpc::serve(world, addr, cluster.identity(), Arc::new(service.clone())).await?;
     Ok(Bound { cluster, service, rpc: Some(rpc) })
-}
-
-/// Warns while the data nears its quota.
-async fn warn_about_quota(store: Store) {
-    loop {
-        let (bytes, quota) = store.here(|state| (state.stored_bytes(), state.storage_quota()));
-        let near = quota.filter(|quota| bytes >= quota / 100 * limits::QUOTA_WARNING_PERCENT);
-        if let Some(quota) = near {
-            let cure = "delete data, or raise it with quorate operator cluster set -quota-bytes";
-            tracing::warn!(
-                bytes,
-                quota,
-                "the data is near or at the storage quota, where writes that add data fail: {cure}"
-            );
-        }
-        store.world().sleep(if near.is_some() { limits::QUOTA_WARNING_PAUSE } else { limits::QUOTA_POLL }).await;
-    }
 }
 
 /// The address to listen on for other nodes.
@@ -139,9 +121,8 @@ impl Bound {
             domain,
         );
         let store = Store::new(world, identity.clone(), settings, (raft.clone(), leader.clone()), watch);
-        let _quota = Stopping(world.spawn(warn_about_quota(store.clone())));
         let _restore_wait = Stopping(world.spawn(store.clone().report_restore_wait()));
-        Ok(Server { raft, leader, store, _restore_wait, _quota, checkpoint, service: self.service, rpc: self.rpc })
+        Ok(Server { raft, leader, store, _restore_wait, checkpoint, service: self.service, rpc: self.rpc })
     }
 }
 

@@ -17,6 +17,7 @@ use crate::state::acl::{ANONYMOUS, Change};
 use crate::state::{AclMode, ClusterChange, Command, FACTS_VERSION, State};
 use crate::store::{ReadOptions, Store};
 use crate::tokens::Tokens;
+use crate::world::ProblemKind;
 
 /// The settings with which a request can get another answer at another server, or from another leader.
 pub(super) fn shared(config: &Config) -> SharedSettings {
@@ -108,7 +109,7 @@ pub(super) fn follow(
             store.world().sleep(limits::SETTINGS_POLL).await;
         }
         has_caught_up.store(true, Ordering::Release);
-        let (mut reported, mut next_handover) = (Vec::new(), store.world().clock.now());
+        let mut next_handover = store.world().clock.now();
         loop {
             if let Err(error) = raise_acl(&store, configured, founded.as_ref()).await {
                 tracing::debug!(%error, "cannot store the cluster's access control; trying again");
@@ -119,14 +120,10 @@ pub(super) fn follow(
             {
                 next_handover = store.world().clock.now() + limits::SETTINGS_HANDOVER;
             }
-            let conflicts = store.setting_conflicts();
-            for conflict in conflicts.iter().filter(|conflict| !reported.contains(*conflict)) {
-                tracing::warn!(%conflict, "servers differ in a setting: give all of them the same");
-            }
-            if conflicts.is_empty() && !reported.is_empty() {
-                tracing::info!("all servers have the same settings");
-            }
-            reported = conflicts;
+            // The server with the wrong clock reports that itself.
+            let conflicts = store.setting_conflicts().into_iter().filter(|conflict| conflict.setting != "clock");
+            let conflicts = conflicts.map(|conflict| (conflict.setting.clone(), conflict.to_string()));
+            store.world().problems().replace(ProblemKind::SettingConflict, conflicts);
             store.world().sleep(limits::SETTINGS_POLL).await;
         }
     }

@@ -25,7 +25,7 @@ use super::{Accepted, Port, Response, http2};
 use crate::budget::{Budgets, Connection};
 use crate::limits;
 use crate::tls;
-use crate::world::{BoxListener, BoxStream, World};
+use crate::world::{BoxListener, BoxStream, ProblemKind, World};
 
 /// Answers the requests of a connection.
 pub(crate) trait Answers: Send + Sync + 'static {
@@ -93,15 +93,24 @@ pub(crate) struct Tls {
 }
 
 impl Tls {
-    async fn accept(&self, world: &World, stream: BoxStream) -> Option<tls::Negotiated> {
-        match world.timeout(self.patience, self.acceptor.negotiate(stream)).await {
-            Some(Ok(stream)) => Some(stream),
-            Some(Err(error)) => {
-                tracing::debug!(error = tls::explain(&error), "a TLS handshake with a client failed");
-                None
-            }
-            None => None,
+    /// Waits for a handshake, and reports a failure, because many clients only show a timeout.
+    pub async fn finish<T>(
+        &self,
+        world: &World,
+        client: IpAddr,
+        protocol: &str,
+        handshake: impl Future<Output = std::io::Result<T>>,
+    ) -> Option<T> {
+        let error = match world.timeout(self.patience, handshake).await? {
+            Ok(accepted) => return Some(accepted),
+            Err(error) => error,
+        };
+        // Other errors are those of TCP, such as from a load balancer that only connects.
+        if matches!(error.kind(), std::io::ErrorKind::InvalidData | std::io::ErrorKind::InvalidInput) {
+            let subject = format!("{} to {protocol}", client.to_canonical());
+            world.problems().report(ProblemKind::HandshakeFailed, subject, tls::explain(&error));
         }
+        None
     }
 }
 
@@ -115,6 +124,7 @@ async fn detect_http2(world: &World, stream: BoxStream) -> Option<tls::Negotiate
 impl<R: Answers> Acceptor<R> {
     pub fn spawn(self, port: &Port, listener: BoxListener) {
         let (Acceptor { router, budgets, loopback, tls }, world) = (self, port.world.clone());
+        let protocol = port.protocol;
         // With TLS, an answer would need a handshake.
         let refusal = tls.is_none().then(too_many_connections);
         port.accept(listener, refusal, move |Accepted { stream, client, stopping, seat, probes_only, .. }| {
@@ -125,7 +135,9 @@ impl<R: Answers> Acceptor<R> {
                 let negotiated = match tls {
                     // With HTTP/2, a client of gRPC would send its calls here instead of to another server.
                     Some(tls) if probes_only => Box::pin(tls.acceptor.accept(stream)).await.ok().map(http1),
-                    Some(tls) => tls.accept(&world, stream).await,
+                    Some(tls) => {
+                        tls.finish(&world, client.address, protocol, Box::pin(tls.acceptor.negotiate(stream))).await
+                    }
                     None if R::PLAIN_HTTP2 && !probes_only => detect_http2(&world, stream).await,
                     None => Some(http1(stream)),
                 };

@@ -48,6 +48,11 @@ pub(crate) trait Protocol: Send + Sync {
     /// Checks a new configuration and reads its files. Nothing changes until the result is called.
     async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>>;
 
+    /// Its name in `ports` and its acceptor, if it has certificates of its own.
+    fn tls(&self) -> Option<(&'static str, crate::tls::Acceptor)> {
+        None
+    }
+
     /// Whether it serves on while the others finish their requests.
     fn stops_last(&self) -> bool {
         false

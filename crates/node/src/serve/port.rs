@@ -16,11 +16,13 @@ use crate::limits;
 use crate::seats::{Admission, Seat, Seats, affordable};
 use crate::sync::{Mutex, MutexExt};
 use crate::telemetry::metrics::Metric;
-use crate::world::{BoxListener, BoxStream, World};
+use crate::world::{BoxListener, BoxStream, ProblemKind, World};
 
 /// Divides the open files of a node among its protocols.
 pub(crate) struct Ports {
     pub context: Arc<Context>,
+    /// The connections of each open port, by its name in `ports`.
+    pub connections: Vec<(&'static str, Arc<Seats>)>,
     /// The eighths of the open files that no port has taken.
     files: usize,
     opened: Option<watch::Receiver<()>>,
@@ -50,7 +52,7 @@ impl Ports {
             let help = "Connections above the limit of a port, or of one client address.";
             vec![Metric { name: "quorate_rejected_connections_total", help, samples }]
         });
-        Ports { context, files, opened, rejections }
+        Ports { context, connections: Vec::new(), files, opened, rejections }
     }
 
     /// `protocol` is its name in the log.
@@ -58,7 +60,9 @@ impl Ports {
         let (world, files) = (&self.context.world, capacity.files.min(self.files));
         self.files -= files;
         let most = affordable(world.disk.open_files(), capacity.connections, files);
+        let name = capacity.port;
         let port = Port::new(world, protocol, capacity, most, self.opened.clone());
+        self.connections.push((name, port.seats.clone()));
         self.rejections.locked().push(port.rejections.clone());
         port
     }
@@ -77,7 +81,7 @@ pub(crate) async fn listen(world: &World, addr: SocketAddr, protocol: &str) -> R
 /// All listeners and connections of one protocol. Dropping it stops them without waiting.
 pub(crate) struct Port {
     pub(super) world: World,
-    protocol: &'static str,
+    pub(super) protocol: &'static str,
     seats: Arc<Seats>,
     /// For the probes that find no room in `seats`.
     reserve: Arc<Seats>,
@@ -152,7 +156,7 @@ impl Port {
                 let (stream, client, client_port) = match accepted {
                     Ok((stream, peer)) => (stream, peer.ip(), peer.port()),
                     Err(error) => {
-                        tracing::warn!(%error, protocol, "cannot accept a connection");
+                        world.problems().report(ProblemKind::ConnectionRejected, protocol, error);
                         world.sleep(limits::ACCEPT_PAUSE).await;
                         continue;
                     }
@@ -169,7 +173,7 @@ impl Port {
                     // A full port may have no file descriptors left for a refusal.
                     Admission::Full => (Limit::Port, None),
                 };
-                rejections.record(limit, client, world.clock.now());
+                rejections.record(limit, client, &world);
                 if let Admission::Granted(seat) = reserve.admit(client) {
                     let probing = Box::pin(accept(stream, seat, true));
                     let timer = world.clone();

@@ -1,14 +1,12 @@
-//! Counts and logs the connections that a port has no room for. Most protocols cannot tell their client why.
+//! Counts and reports the connections that a port has no room for. Most protocols cannot tell their client why.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use super::Capacity;
 use crate::api::metrics::Labels;
-use crate::limits;
-use crate::sync::{Mutex, MutexExt};
 use crate::telemetry::metrics::Value;
-use crate::world::Instant;
+use crate::world::{ProblemKind, World};
 
 /// The limit that a connection exceeds.
 #[derive(Clone, Copy)]
@@ -22,44 +20,36 @@ pub(super) struct Rejections {
     capacity: Capacity,
     /// The connections that the open files allow.
     affordable: usize,
-    /// By [`Limit`], like the next.
+    /// By [`Limit`].
     counts: [AtomicU64; 2],
-    logged: [Mutex<Option<Instant>>; 2],
 }
 
 impl Rejections {
     pub fn new(capacity: Capacity, affordable: usize) -> Self {
-        Rejections { capacity, affordable, counts: Default::default(), logged: Default::default() }
+        Rejections { capacity, affordable, counts: Default::default() }
     }
 
-    pub fn record(&self, limit: Limit, client: IpAddr, now: Instant) {
-        let total = self.counts[limit as usize].fetch_add(1, Relaxed) + 1;
-        if let Some(why) = self.warning(limit, now) {
-            tracing::warn!(port = self.capacity.port, %client, total, "rejected a connection: {why}");
-        }
+    pub fn record(&self, limit: Limit, client: IpAddr, world: &World) {
+        self.counts[limit as usize].fetch_add(1, Relaxed);
+        let subject = format!("{} to ports.{}", client.to_canonical(), self.capacity.port);
+        world.problems().report(ProblemKind::ConnectionRejected, subject, self.cause(limit));
     }
 
-    /// The cause and the cure, unless they were logged recently.
-    fn warning(&self, limit: Limit, now: Instant) -> Option<String> {
-        let mut logged = self.logged[limit as usize].locked();
-        if logged.is_some_and(|at| now.since(at) < limits::REJECTION_LOG_INTERVAL) {
-            return None;
-        }
-        *logged = Some(now);
+    fn cause(&self, limit: Limit) -> String {
         let Capacity { connections, per_client, per_client_setting, .. } = self.capacity;
         let most = self.affordable;
         let grow = match most < connections {
             true => "raise the limit of open files (ulimit -Hn, or LimitNOFILE in systemd)",
             false => "spread the clients over more nodes",
         };
-        Some(match limit {
+        match limit {
             Limit::Port => format!("the port has its {most} connections; {grow}"),
             Limit::Client => format!(
                 "one address may have {per_client} connections{}, and never the last of the port's {most}; have the client \
                  reuse its connections, or {grow}",
                 per_client_setting.map(|setting| format!(" ({setting})")).unwrap_or_default()
             ),
-        })
+        }
     }
 
     pub fn samples(&self) -> [(Labels, Value); 2] {
@@ -75,14 +65,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_limit_is_logged_with_its_cure_once_in_an_interval() {
+    fn each_limit_names_its_cure() {
         let capacity =
             Capacity { port: "http", connections: 900, per_client: 9, per_client_setting: Some("key"), files: 1 };
         let rejections = Rejections::new(capacity, 448);
-        let full = rejections.warning(Limit::Port, Instant(0)).unwrap();
+        let full = rejections.cause(Limit::Port);
         assert!(full.contains("448 connections; raise the limit of open files"), "{full}");
-        assert_eq!(rejections.warning(Limit::Port, Instant(1)), None);
-        assert!(rejections.warning(Limit::Client, Instant(1)).unwrap().contains("9 connections (key)"));
-        assert_eq!(rejections.warning(Limit::Port, Instant(0) + limits::REJECTION_LOG_INTERVAL), Some(full));
+        assert!(rejections.cause(Limit::Client).contains("9 connections (key)"));
     }
 }

@@ -17,14 +17,13 @@ use super::transport::Transport;
 use super::wire::{Frames, Hello, Malformed, Reader, Writer};
 use super::{Service, words};
 use crate::budget::{self, Account, Permit, Resource};
-use crate::error::Error;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::serve::{Accepted, ImplicitToken};
 use crate::state::Quota;
 use crate::state::zookeeper::{Credentials, Handshake, Identity};
 use crate::store::zookeeper::{Client, Lease};
-use crate::tls::{self, Names};
+use crate::tls::Names;
 use crate::world::{BoxStream, Instant};
 
 /// The length of a session's password.
@@ -43,7 +42,7 @@ pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accept
         result = Box::pin(running) => result,
         () = stopped => Ok(()),
     };
-    result.unwrap_or_else(|closed| service.counters.close(address, &closed, service.world.clock.now()));
+    result.unwrap_or_else(|closed| service.counters.close(address, &closed, &service.world));
 }
 
 async fn run(
@@ -58,7 +57,7 @@ async fn run(
     let (world, mut frames) = (&service.world, Frames::default());
     let (stream, is_tls) =
         world.timeout(limits::HEAD_TIMEOUT, transport.detect(stream)).await.ok_or(Closed::Silent)??;
-    let (mut stream, names) = if is_tls { secure(service, stream).await? } else { (stream, None) };
+    let (mut stream, names) = if is_tls { secure(service, stream, address).await? } else { (stream, None) };
     let first = world.timeout(limits::HEAD_TIMEOUT, first_frame(&mut stream, &mut frames)).await;
     let budget = service.context.budgets.connection();
     let (client, implicit_token) = identify(service, address, names, &budget);
@@ -107,10 +106,11 @@ async fn run(
     }
 }
 
-async fn secure(service: &Service, stream: BoxStream) -> Result<(BoxStream, Option<Names>), Closed> {
+async fn secure(service: &Service, stream: BoxStream, client: IpAddr) -> Result<(BoxStream, Option<Names>), Closed> {
     let Some(tls) = &service.tls else { return Ok((stream, None)) };
-    let accepted = service.world.timeout(tls.patience, tls.acceptor.accept_named(stream)).await;
-    accepted.ok_or(Closed::Silent)?.map_err(|error| Closed::Failed(Error::Request(tls::explain(&error))))
+    tls.finish(&service.world, client, super::NAME, Box::pin(tls.acceptor.accept_named(stream)))
+        .await
+        .ok_or(Closed::Handshake)
 }
 
 /// What a client sends first.

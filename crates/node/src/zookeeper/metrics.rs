@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::store::zookeeper::Ended;
 use crate::telemetry::metrics::Metric;
 use crate::telemetry::metrics::Value::{Counter, Gauge};
-use crate::world::Instant;
+use crate::world::{Instant, ProblemKind, World};
 
 /// Why a connection has ended without closeSession.
 #[derive(Debug)]
@@ -22,6 +22,7 @@ pub(super) enum Closed {
     Silent,
     NoLeader,
     Malformed,
+    Handshake,
     Failed(Error),
 }
 
@@ -61,8 +62,6 @@ pub(super) struct Counters {
     /// The times from a request to its reply in microseconds: the complement of the shortest, the sum and the longest.
     latency: [AtomicU64; 3],
     closed: [AtomicU64; REASONS.len()],
-    /// The second in which each reason was last logged.
-    warned: [AtomicU64; REASONS.len()],
 }
 
 /// A request counts as outstanding until this is dropped.
@@ -103,27 +102,24 @@ impl Counters {
         self.events.fetch_add(events as u64, Relaxed);
     }
 
-    /// Counts the end of a connection. The client cannot be told why, so the log says it, once a second for each reason.
-    pub fn close(&self, client: IpAddr, closed: &Closed, now: Instant) {
+    /// Counts the end of a connection. The client cannot be told why, so the operator is.
+    pub fn close(&self, client: IpAddr, closed: &Closed, world: &World) {
         let (reason, why) = match closed {
             Closed::ByClient => (0, None),
             Closed::SessionEnded => (1, None),
             Closed::Silent => (2, None),
-            Closed::NoLeader => (3, Some("this server has no leader, or lags behind it".into())),
+            // This and a failed handshake are problems of their own.
+            Closed::NoLeader => (3, None),
             Closed::Malformed => {
                 (4, Some("a frame is malformed, or above zookeeper.max_request_bytes; is TLS on at both ends?".into()))
             }
+            Closed::Handshake => (5, None),
             Closed::Failed(error) => (5, Some(error.to_string())),
         };
         self.closed[reason].fetch_add(1, Relaxed);
-        let second = 1 + now.since(Instant(0)).as_secs();
-        match why {
-            Some(why) if self.warned[reason].swap(second, Relaxed) != second => {
-                tracing::warn!(%client, why, "closed the connection of a ZooKeeper client")
-            }
-            why => {
-                tracing::debug!(%client, reason = REASONS[reason], why, "the connection of a ZooKeeper client has ended")
-            }
+        tracing::debug!(%client, reason = REASONS[reason], why, "the connection of a ZooKeeper client has ended");
+        if let Some(why) = why {
+            world.problems().report(ProblemKind::ConnectionClosed, client, why);
         }
     }
 

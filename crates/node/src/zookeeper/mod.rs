@@ -131,13 +131,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) ->
         },
     );
     let port = port.with_probes();
-    let verifies = service.settings.tls.as_ref().is_some_and(|tls| tls.verify_incoming);
-    for (addr, listener, transport) in listeners {
-        let is_open = !(context.access.is_on() || (verifies && transport == Transport::Tls));
-        if is_open && !addr.ip().to_canonical().is_loopback() {
-            let cure = "allow only TLS with tls.zookeeper.verify_incoming, or set acl.enabled";
-            tracing::warn!(%addr, "whoever reaches ZooKeeper's port can change all nodes without an access list: {cure}");
-        }
+    for (_, listener, transport) in listeners {
         let service = service.clone();
         port.accept(listener, None, move |accepted| connection::serve(service.clone(), transport, accepted));
     }
@@ -149,6 +143,10 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) ->
 impl Protocol for Server {
     fn addrs(&self, port: &str) -> &[SocketAddr] {
         self.listening.as_ref().filter(|_| port == "zookeeper").map_or(&[], |listening| &listening.addrs)
+    }
+
+    fn tls(&self) -> Option<(&'static str, crate::tls::Acceptor)> {
+        Some(("zookeeper", self.listening.as_ref()?.service.tls.as_ref()?.acceptor.clone()))
     }
 
     /// New connections get the new certificates, and all of them the new tokens and users.

@@ -138,6 +138,13 @@ impl Authorizer {
         shown
     }
 
+    /// Whether a list that needs these rights can lack rows, whatever rows exist. Its keys begin with `prefix`.
+    pub fn may_filter(&self, needs: &[Right], prefix: &[u8]) -> bool {
+        needs.iter().filter_map(|right| right.filtered()).any(|resource| {
+            !self.rights.allows_all(resource, if resource == Resource::Key { prefix } else { &[] }, Access::Read)
+        })
+    }
+
     /// Whether the client may see this key.
     pub fn key(&self, key: &[u8]) -> bool {
         self.shows(Resource::Key, key)

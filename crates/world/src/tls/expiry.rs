@@ -11,7 +11,7 @@ use super::{Files, certificates, subject};
 use crate::error::Result;
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
-use crate::world::{Task, WallTime, World};
+use crate::world::{ProblemKind, Problems, Task, WallTime, World};
 
 const UTC_TIME: u8 = 0x17;
 const GENERALIZED_TIME: u8 = 0x18;
@@ -46,21 +46,24 @@ impl Expiries {
         self.0.iter().map(move |((role, file), end)| (*role, file, Duration::from_millis(end.0.saturating_sub(now.0))))
     }
 
-    /// Logs the files that need the operator, and returns when to do so again.
-    fn log(&self, now: WallTime) -> Duration {
-        const CURE: &str = "replace it, and run quorate reload";
+    /// Reports the files that need the operator, and returns when to do so again.
+    fn report(&self, problems: &Problems, now: WallTime) -> Duration {
+        let mut expired = Vec::new();
+        let mut expiring = Vec::new();
         let mut pause = limits::CERTIFICATE_CHECK_INTERVAL;
         for (role, file, left) in self.remaining(now) {
             let (file, what) = (file.display(), if role == Role::Authority { "CA certificate" } else { "certificate" });
             if left.is_zero() {
-                tracing::error!(%file, "a {what} has expired: {CURE}");
+                expired.push((file.to_string(), format!("a {what} has expired")));
             } else if left <= limits::CERTIFICATE_WARNING {
                 let minutes = left.as_secs().div_ceil(60);
                 let (days, hours, minutes) = (minutes / (24 * 60), minutes / 60 % 24, minutes % 60);
-                tracing::warn!(%file, "a {what} expires in {days}d {hours}h {minutes}m: {CURE}");
+                expiring.push((file.to_string(), format!("a {what} expires in {days}d {hours}h {minutes}m")));
                 pause = pause.min(left);
             }
         }
+        problems.replace(ProblemKind::CertificateExpired, expired);
+        problems.replace(ProblemKind::CertificateExpiring, expiring);
         pause
     }
 }
@@ -83,13 +86,14 @@ impl Drop for Watched {
 impl ExpiryMonitor {
     /// Watches these certificates instead of the earlier ones. The first warnings are logged at once.
     pub fn watch(&self, world: &World, expiries: Expiries) {
+        let problems = world.problems();
+        let mut pause = expiries.report(&problems, world.clock.wall());
         let watched = (!expiries.0.is_empty()).then(|| {
             let (clock, logged) = (world.clock.clone(), expiries.clone());
-            let mut pause = logged.log(clock.wall());
             let task = world.spawn(async move {
                 loop {
                     clock.sleep(pause).await;
-                    pause = logged.log(clock.wall());
+                    pause = logged.report(&problems, clock.wall());
                 }
             });
             Watched { expiries, task }

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fmt::Display;
+use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -57,6 +58,16 @@ impl Files {
             }
         };
         Ok(Certificates { authorities, credential })
+    }
+
+    /// Hashes what the files have now, or that they cannot be read.
+    #[doc(hidden)]
+    pub async fn hash_content(&self, world: &World, hasher: &mut impl Hasher) {
+        let mut files = self.authority_files(world).await.unwrap_or_default();
+        files.extend(self.cert_file.iter().chain(&self.key_file).cloned());
+        for file in files {
+            text(world, &file).await.ok().hash(hasher);
+        }
     }
 
     pub(super) async fn authority_files(&self, world: &World) -> Result<Vec<PathBuf>> {

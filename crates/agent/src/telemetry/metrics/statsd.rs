@@ -7,7 +7,7 @@ use super::consul::{Reading, Renamed, millis, prefixed};
 use crate::config::Telemetry;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::world::World;
+use crate::world::{ProblemKind, World};
 
 const PORT: u16 = 8125;
 
@@ -19,7 +19,6 @@ pub struct Sink {
     tags: String,
     /// The count of each counter and timer at the last message.
     sent: BTreeMap<&'static str, u64>,
-    is_failing: bool,
 }
 
 impl Sink {
@@ -35,7 +34,6 @@ impl Sink {
             host,
             tags,
             sent: BTreeMap::new(),
-            is_failing: false,
         };
         sinks.into_iter().filter(|(address, ..)| !address.is_empty()).map(sink).collect()
     }
@@ -43,10 +41,7 @@ impl Sink {
     pub async fn send(&mut self, world: &World, all: &[Renamed], settings: &Telemetry) {
         let lines = self.lines(all, settings);
         let sent = self.transmit(world, lines).await;
-        if let (Err(error), false) = (&sent, self.is_failing) {
-            tracing::warn!(%error, address = self.address, "cannot send metrics");
-        }
-        self.is_failing = sent.is_err();
+        world.problems().observe(ProblemKind::MetricsFailed, &self.address, &sent);
     }
 
     fn lines(&mut self, all: &[Renamed], settings: &Telemetry) -> Vec<String> {

@@ -56,8 +56,8 @@ struct Marks {
     looked_at: Option<Fingerprint>,
     /// The newest digest at that time. The other servers have reached it by now.
     passed: Option<Fingerprint>,
-    /// The number of comparisons in a row with a difference and without a majority.
-    undecided: u64,
+    /// See [`Digests::undecided`].
+    undecided: Vec<Uuid>,
 }
 
 impl Digests {
@@ -112,16 +112,13 @@ impl Digests {
                 own.digest
             ));
         }
-        let mut marks = self.marks();
-        marks.undecided = if differ.is_empty() { 0 } else { marks.undecided + 1 };
-        if marks.undecided % limits::DIGEST_COMPLAINT == 1 {
-            tracing::error!(
-                index = own.index, others = ?differ.iter().map(|(id, _)| id).collect::<Vec<_>>(),
-                "this server's data differs from that of others, and no majority agrees: one of them gives wrong answers. \
-                 Start the missing servers. Then the server that differs from the majority stops"
-            );
-        }
+        self.marks().undecided = differ.iter().map(|(id, _)| *id).collect();
         None
+    }
+
+    /// The servers that differed at the last comparison, without a majority for either side.
+    pub(crate) fn undecided(&self) -> Vec<Uuid> {
+        self.marks().undecided.clone()
     }
 }
 

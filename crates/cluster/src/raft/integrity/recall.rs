@@ -37,7 +37,7 @@ use crate::raft::view::Published;
 use crate::rpc::{Call, CallError, CallKind, Refusal, RpcError, supersedes};
 use crate::storage::{CURE, Wal, small};
 use crate::sync::MutexExt;
-use crate::world::World;
+use crate::world::{ProblemKind, World};
 
 /// How far a server was at some time. This never becomes wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -341,6 +341,11 @@ pub(crate) async fn run(raft: Raft) {
         if let Some(why) = recall.digests.judge(&own, &states, voters) {
             recall.refuse(&why);
         }
+        let differs = |server: Uuid| (server.to_string(), "one of the two gives wrong answers".into());
+        raft.inner
+            .world
+            .problems()
+            .replace(ProblemKind::DataDiffers, recall.digests.undecided().into_iter().map(differs));
         let (known, now) = (hold(&recall.known).clone(), raft.inner.world.clock.now());
         if known != kept && now.since(kept_at) >= limits::RECALL_KEEP {
             recall.keep().await;

@@ -26,7 +26,7 @@ use crate::raft::Raft;
 use crate::raft::message::{Greeting, Join, Joined, call};
 use crate::raft::types::Member;
 use crate::sync::MutexExt;
-use crate::world::{Instant, World};
+use crate::world::{Instant, ProblemKind, World};
 
 /// Begins the refusal of a server whose name is taken. The text identifies it, because a follower of any version passes
 /// the leader's errors on as [`Error::Retry`].
@@ -422,7 +422,6 @@ pub(crate) async fn run(raft: Raft) {
     }
     let started = world.clock.now();
     let mut answered = started;
-    let mut logged: Option<(String, Instant)> = None;
     loop {
         let lost = raft.is_lost(started);
         let looks = has_left() || !raft.is_member(joining.id, &joining.member);
@@ -450,17 +449,11 @@ pub(crate) async fn run(raft: Raft) {
             true if !raft.initialized() => raft.found(&greetings).await.map_err(JoinError::from),
             true => Ok(()),
         };
-        if let Err(error) = tried {
-            if let JoinError::NameTaken(error) = &error {
-                joining.gave_up.send_replace(Some(Error::Operator(format!("cannot join the cluster: {error}"))));
-                return;
-            }
-            let (text, now) = (error.to_string(), world.clock.now());
-            if logged.as_ref().is_none_or(|(last, at)| *last != text || now.since(*at) >= limits::LOST) {
-                tracing::warn!(%error, "cannot join the cluster yet");
-                logged = Some((text, now));
-            }
+        if let Err(JoinError::NameTaken(error)) = &tried {
+            joining.gave_up.send_replace(Some(Error::Operator(format!("cannot join the cluster: {error}"))));
+            return;
         }
+        world.problems().observe(ProblemKind::NotAdmitted, "raft", &tried);
         // A member never gives up.
         if !greetings.is_empty() || !looks {
             answered = world.clock.now();

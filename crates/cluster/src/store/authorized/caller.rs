@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::acl::{Filtered, Right};
 use crate::secret::Secret;
 use crate::state::State;
+use crate::world::{ProblemKind, World};
 
 /// The sender of one request. A clone stands for the same request.
 #[derive(Debug, Clone)]
@@ -78,6 +79,16 @@ impl Caller {
     /// Replaces [`Confirm::Always`].
     pub fn confirming(self, confirm: Confirm) -> Caller {
         Caller { confirm, ..self }
+    }
+
+    /// Returns a function that reports this caller for an unknown token, once a protocol has refused it for that.
+    pub fn unknown_token_reporter(&self) -> impl Fn(&World, &str) + use<> {
+        let address = self.address;
+        let agent = self.agent.clone();
+        move |world, operation| {
+            let client = address.map_or_else(|| format!("agent {agent}"), |ip| format!("{ip} at agent {agent}"));
+            world.problems().report(ProblemKind::UnknownToken, client, format!("refused {operation}"));
+        }
     }
 
     /// The secret of the token that counts for the request.

@@ -35,7 +35,7 @@ struct Bucket {
 }
 
 impl Clients {
-    /// Refuses a request if its client has sent too many.
+    /// The refusal of a request whose client has sent too many. With [`Rates::permissive`], it is only reported.
     pub fn refused(
         &self,
         rates: &Rates,
@@ -61,10 +61,6 @@ impl Clients {
         let admitted = filled >= 1.0;
         *bucket = Bucket { left: if admitted { filled - 1.0 } else { filled }, at: now };
         if admitted {
-            return None;
-        }
-        if rates.permissive {
-            tracing::warn!(%client, %method, "a client sends more requests than limits.request_limits would allow");
             return None;
         }
         let what = if writes { "write" } else { "read" };

@@ -71,12 +71,13 @@ pub struct Failure {
     oldest: Option<u64>,
     /// Whether another server may be able to answer. Nothing was done here.
     elsewhere: bool,
+    pub(in crate::http) is_unknown_token: bool,
 }
 
 impl Failure {
     /// A failure with the status that Consul's clients expect.
     pub fn new(status: StatusCode, text: impl Into<Cow<'static, str>>) -> Self {
-        Failure { status, text: text.into(), oldest: None, elsewhere: false }
+        Failure { status, text: text.into(), oldest: None, elsewhere: false, is_unknown_token: false }
     }
 
     /// 503, whatever status the error usually has.
@@ -141,7 +142,7 @@ impl From<Denied> for Failure {
 /// The client's token does not exist.
 impl From<UnknownToken> for Failure {
     fn from(unknown: UnknownToken) -> Self {
-        Failure::new(StatusCode::FORBIDDEN, unknown.to_string())
+        Failure { is_unknown_token: true, ..Failure::new(StatusCode::FORBIDDEN, unknown.to_string()) }
     }
 }
 

@@ -31,6 +31,7 @@ pub(super) mod monitor;
 pub(super) mod near;
 pub(super) mod openapi;
 pub(super) mod operator;
+pub(super) mod problems;
 pub(super) mod query;
 pub(super) mod session;
 pub(super) mod snapshot;

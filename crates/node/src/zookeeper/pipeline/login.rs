@@ -95,6 +95,8 @@ impl Pipeline<'_> {
         if is_known {
             self.set_caller(caller);
             self.implicit_token = None;
+        } else {
+            caller.unknown_token_reporter()(&self.service.world, "a login of ZooKeeper");
         }
         Ok(is_known)
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::limits::{PROBLEM_DELAY, PROBLEM_TTL};
+use crate::limits::{PROBLEM_DELAY, PROBLEM_RETRY_TTL, PROBLEM_TTL};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
@@ -34,8 +34,10 @@ pub(super) struct Timing {
 const CONDITION: Timing = Timing { delay: Duration::ZERO, ttl: None };
 /// Lasts while it recurs.
 const EVENT: Timing = Timing { delay: Duration::ZERO, ttl: Some(PROBLEM_TTL) };
+/// The same for what the node itself tries again within seconds.
+const RETRIED: Timing = Timing { delay: Duration::ZERO, ttl: Some(PROBLEM_RETRY_TTL) };
 /// The same for what a healthy cluster has briefly too, as during a restart.
-const SUSTAINED: Timing = Timing { delay: PROBLEM_DELAY, ttl: Some(PROBLEM_TTL) };
+const SUSTAINED: Timing = Timing { delay: PROBLEM_DELAY, ..RETRIED };
 
 macro_rules! kinds {
     ($($variant:ident, $name:literal, $severity:ident, $timing:ident, $summary:literal, $cure:literal;)*) => {
@@ -76,7 +78,65 @@ kinds! {
     // Between nodes
     ServerUnreachable, "server_unreachable", Error, SUSTAINED,
         "cannot connect to a server",
-        "start that server, or open its TCP port (ports.server) in the firewall";
+        "start that server, and open its TCP port; after an error of TLS, compare the CAs and clocks of both nodes";
+    UdpBlocked, "udp_blocked", Warning, RETRIED,
+        "members respond over TCP, but not over UDP",
+        "open the port for gossip for UDP too, in both directions";
+    JoinFailed, "join_failed", Warning, CONDITION,
+        "no node to join has answered",
+        "check retry_join, that the port for gossip is open, and that both nodes have the same key (encrypt)";
+    NoServer, "no_server", Error, SUSTAINED,
+        "this agent has no server",
+        "start the servers, and name them in retry_join";
+    PeerRefused, "peer_refused", Warning, EVENT,
+        "refused a connection from a node",
+        "give that node the key (encrypt) and the CA of this cluster, or correct the addresses that it joins";
+    IdConflict, "id_conflict", Error, EVENT,
+        "two hosts have one node id",
+        "stop the later host, and start it with an empty data directory and without node_id";
+    MemberFailed, "member_failed", Warning, EVENT,
+        "a member has failed",
+        "start its agent and open its port for gossip, or remove it with quorate force-leave";
+    MemberSilent, "member_silent", Warning, EVENT,
+        "cannot get the problems of a member",
+        "open its port for gossip for TCP, or run quorate doctor -local on that host";
+    ClockSkew, "clock_skew", Warning, RETRIED,
+        "the clock of this node differs from the cluster's",
+        "synchronize the clocks of all hosts, for example with NTP";
+
+    // Servers
+    NoLeader, "no_leader", Error, CONDITION,
+        "this server has no leader",
+        "start a majority of the servers (in a new cluster: bootstrap_expect), and let them reach each other";
+    ServerLags, "server_lags", Warning, CONDITION,
+        "this server lags, and leaves its clients to other servers",
+        "check its disk, its CPU and its network";
+    NotAdmitted, "not_admitted", Error, SUSTAINED,
+        "this server cannot join the cluster yet",
+        "check that the cluster has a leader, and that the leader reaches this server";
+    DataDiffers, "data_differs", Error, CONDITION,
+        "this server's data differs from that of another, and no majority agrees",
+        "start the missing servers; then the server that differs from the majority stops";
+    SettingConflict, "setting_conflict", Warning, CONDITION,
+        "servers differ in a setting",
+        "give all servers the same value, and restart those that had another";
+    UnsafeSetting, "unsafe_setting", Warning, CONDITION,
+        "a setting is unsafe",
+        "change the setting, and restart the agent";
+
+    // Resources
+    LimitNear, "limit_near", Warning, CONDITION,
+        "a limit is nearly reached",
+        "raise the limit, or lower the use";
+    LimitReached, "limit_reached", Warning, EVENT,
+        "a limit is reached",
+        "raise the limit, or lower the use";
+    DiskLow, "disk_low", Warning, CONDITION,
+        "the disk is nearly full",
+        "free space on it, or make it larger";
+    WriteFailed, "write_failed", Error, CONDITION,
+        "cannot write to the disk",
+        "check its free space, its health, and the permissions of the directory";
 
     // Clients
     AwaitingRestore, "awaiting_restore", Error, CONDITION,
@@ -88,13 +148,46 @@ kinds! {
     WrongPassword, "wrong_password", Warning, EVENT,
         "a client sends a wrong user name or password",
         "correct the credentials of the client, or set the user's password again";
+    HandshakeFailed, "handshake_failed", Warning, EVENT,
+        "the TLS handshake of a client has failed",
+        "let the client use TLS and trust this node's CA; with verify_incoming, give it a certificate of ca_file";
+    ConnectionRejected, "connection_rejected", Warning, EVENT,
+        "rejected a connection",
+        "have clients reuse their connections, or raise the limit";
+    ConnectionClosed, "connection_closed", Warning, EVENT,
+        "closed the connection of a ZooKeeper client",
+        "remove the cause; the client cannot be told, and only sees a lost connection";
+    DnsDenied, "dns_denied", Warning, EVENT,
+        "ACLs have emptied a DNS answer",
+        "give that agent a token that may read the service and its nodes (acl.tokens.dns)";
 
     // Certificates
+    CertificateExpiring, "certificate_expiring", Warning, CONDITION,
+        "a certificate expires soon",
+        "replace the file; the agent reads it again by itself";
+    CertificateExpired, "certificate_expired", Error, CONDITION,
+        "a certificate is no longer valid",
+        "replace the file, or correct the clock of this host";
+    CertificateUnusable, "certificate_unusable", Error, CONDITION,
+        "cannot use the changed certificate files",
+        "correct the files; the old certificates stay in use, but a restart would fail";
     RenewalFailed, "renewal_failed", Error, CONDITION,
         "cannot obtain or renew a certificate",
         "check that this node reaches a server, and that its agent token exists and may write its node";
 
     // Background work
+    SyncRefused, "sync_refused", Warning, EVENT,
+        "the cluster refuses a registration of this agent",
+        "correct the token or the registration; the agent tries again";
+    BackupFailed, "backup_failed", Error, CONDITION,
+        "cannot write the scheduled backup",
+        "check the free space and the permissions of backup.dir; the server tries again";
+    ReplicationFailed, "replication_failed", Error, SUSTAINED,
+        "cannot replicate from another datacenter",
+        "check that quorate members -wan lists its servers as alive, and acl.tokens.replication";
+    MetricsFailed, "metrics_failed", Warning, CONDITION,
+        "cannot send metrics",
+        "correct telemetry.statsd_address or telemetry.dogstatsd_addr";
     RolloutFailed, "rollout_failed", Warning, CONDITION,
         "a rollout has failed",
         "push a corrected version of the folder, or run quorate kv rollback";

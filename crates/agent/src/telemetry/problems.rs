@@ -1,0 +1,31 @@
+//! The metric of a node's problems, and the check of its clock that servers and client agents share.
+
+use std::time::Duration;
+
+use super::metrics::{Metric, Value};
+use crate::api::duration::GoDuration;
+use crate::api::metrics::Labels;
+use crate::limits;
+use crate::world::{ProblemKind, Problems, WallTime, World};
+
+/// It has a sample for every kind, so that an alert sees the first problem as a rise.
+pub fn metric(problems: &Problems) -> Metric {
+    let current = problems.list();
+    let sample = |kind: &ProblemKind| {
+        let labels = Labels::from([("kind", kind.name().into()), ("severity", kind.severity().name().into())]);
+        (labels, Value::Gauge(current.iter().filter(|problem| problem.kind == *kind).count() as u64))
+    };
+    let help = "Lasting problems of this node. quorate doctor describes them.";
+    Metric { name: "quorate_problems", help, samples: ProblemKind::ALL.iter().map(sample).collect() }
+}
+
+/// Compares this node's clock with the time of the cluster, which was read at most `age` ago.
+pub fn check_clock(world: &World, cluster: WallTime, age: Duration) {
+    let own = world.clock.wall();
+    let offset = Duration::from_secs(own.0.abs_diff(cluster.0).saturating_add(500) / 1000);
+    let direction = if own > cluster { "ahead of" } else { "behind" };
+    let is_wrong = offset >= limits::CLOCK_WARNING + age;
+    let skew =
+        is_wrong.then(|| ("clock".into(), format!("it is {} {direction} the servers", GoDuration::from(offset))));
+    world.problems().replace(ProblemKind::ClockSkew, skew);
+}

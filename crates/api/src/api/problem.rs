@@ -1,0 +1,34 @@
+//! The body of `GET /v1/agent/problems` and `GET /v1/operator/problems`.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct Diagnosis {
+    /// The nodes that have responded.
+    pub nodes: usize,
+    pub problems: Vec<Problem>,
+    /// The problems that did not fit into the list.
+    pub omitted: usize,
+}
+
+/// It carries its texts, so a reader need not know the kinds of a later release.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct Problem {
+    /// The node that reports it.
+    pub node: String,
+    /// A stable name, such as `server_unreachable`.
+    pub kind: String,
+    /// `error` or `warning`.
+    pub severity: String,
+    pub summary: String,
+    /// The other side or the thing at fault.
+    pub subject: String,
+    pub cause: String,
+    pub cure: String,
+    /// For how long it has lasted, if that is known. Unlike a date, this is right on a node with a wrong clock.
+    pub age_seconds: Option<u64>,
+}

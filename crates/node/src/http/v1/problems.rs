@@ -1,0 +1,53 @@
+//! `/v1/agent/problems` and `/v1/operator/problems`: what is wrong with this node, or with all members.
+
+use http::{HeaderMap, Method};
+
+use crate::api::json;
+use crate::api::problem::Diagnosis;
+use crate::gossip::local_diagnosis;
+use crate::http::parameters::{Parameter, flag};
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::reply;
+use crate::http::{Call, Outcome};
+
+const STALE: &[Parameter] = &[flag("stale", "Lets a server that has heard no leader since its start check the token.")];
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::GET,
+        path: "/v1/agent/problems",
+        docs: "Lists the lasting problems and unsafe settings of this node, each with its cause and its cure.",
+        parameters: &[STALE],
+        body: Content::Nothing,
+        needs: &[Right::Agent(Access::Read)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(of_node(call))),
+    },
+    Route {
+        method: Method::GET,
+        path: "/v1/operator/problems",
+        docs: "Collects the lasting problems and unsafe settings of all members. It needs no leader.",
+        parameters: &[STALE, &[flag("servers", "Leaves out the other client agents.")]],
+        body: Content::Nothing,
+        needs: &[Right::Operator(Access::Read)],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(of_members(call))),
+    },
+];
+
+/// `GET /v1/agent/problems`
+async fn of_node(call: Call) -> Outcome {
+    respond(&call, &local_diagnosis(&call.edge.world, &call.edge.identity.name))
+}
+
+/// `GET /v1/operator/problems`
+async fn of_members(call: Call) -> Outcome {
+    match &call.edge.node.gossip {
+        Some(gossip) => respond(&call, &gossip.diagnose(call.query.has("servers")).await),
+        None => of_node(call).await,
+    }
+}
+
+fn respond(call: &Call, diagnosis: &Diagnosis) -> Outcome {
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(diagnosis, call.style())))
+}

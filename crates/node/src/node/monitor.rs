@@ -1,0 +1,116 @@
+//! Looks for the problems that no failure announces: a limit that is near, a wrong clock, a missing server.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::budget::Resource;
+use crate::context::Context;
+use crate::gossip::Members;
+use crate::limits;
+use crate::seats::Seats;
+use crate::state::State;
+use crate::telemetry::problems;
+use crate::world::{ProblemKind, Usage};
+
+const MIB: u64 = limits::MIB as u64;
+
+pub(super) struct Monitor {
+    pub context: Arc<Context>,
+    pub members: Option<watch::Receiver<Members>>,
+    /// The connections of each port, by its name in `ports`.
+    pub ports: Vec<(&'static str, Arc<Seats>)>,
+    pub data_dir: Option<PathBuf>,
+}
+
+impl Monitor {
+    /// Runs until it is dropped.
+    pub async fn run(self) {
+        let register = self.context.world.problems();
+        self.context.metrics.register(move || vec![problems::metric(&register)]);
+        // A disk that hangs must not stop the other checks.
+        tokio::join!(self.watch_node(), self.watch_disk());
+    }
+
+    async fn watch_node(&self) {
+        let world = &self.context.world;
+        let mut usage = None;
+        let mut measured = world.clock.now();
+        loop {
+            world.sleep(limits::MONITOR_INTERVAL).await;
+            if world.spawn.memory_limit().is_some() && world.clock.now().since(measured) >= limits::MEMORY_INTERVAL {
+                let process = world.spawn.clone();
+                usage = world.blocking(move || process.usage()).await.ok().flatten();
+                measured = world.clock.now();
+            }
+            match self.context.backend.store() {
+                Some(store) => problems::check_clock(world, store.raft().time(), Duration::ZERO),
+                None => world.problems().replace(ProblemKind::NoServer, self.missing_server()),
+            }
+            world.problems().replace(ProblemKind::LimitNear, self.near_limits(usage.as_ref()));
+            world.problems().sweep();
+        }
+    }
+
+    fn missing_server(&self) -> Option<(String, String)> {
+        let members = self.members.as_ref()?.borrow().clone();
+        let cause = if members.len() > 1 { "no member is a live server" } else { "it knows no other member" };
+        members
+            .iter()
+            .all(|one| one.server().is_none())
+            .then(|| (self.context.identity.datacenter.clone(), cause.into()))
+    }
+
+    fn near_limits(&self, usage: Option<&Usage>) -> Vec<(String, String)> {
+        let Context { world, budgets, backend, .. } = &*self.context;
+        let mut near = Vec::new();
+        let mut check = |subject: &str, used: u64, limit: u64, unit: &str, setting: &str| {
+            if limit > 0 && used.saturating_mul(100) / limit >= limits::NEAR_LIMIT_PERCENT {
+                near.push((subject.into(), format!("{used} of {limit} {unit} are in use; see {setting}")));
+            }
+        };
+        if let Some(store) = backend.store()
+            && let Some(quota) = store.here(State::storage_quota)
+        {
+            check(
+                "storage quota",
+                store.here(State::stored_bytes),
+                quota,
+                "bytes",
+                "quorate operator cluster set -quota-bytes",
+            );
+        }
+        if let Some((usage, limit)) = usage.zip(world.spawn.memory_limit()) {
+            check("memory", usage.anonymous / MIB, limit / MIB, "MiB", "limits.memory");
+        }
+        // Requests wait for the other budgets, so a burst may fill them.
+        for (resource, unit) in
+            [(Resource::Streams, "requests"), (Resource::Waits, "waits"), (Resource::Watches, "bytes")]
+        {
+            let capacity = budgets.memory().capacity(resource) as u64;
+            check(resource.name(), budgets.usage(resource).used as u64, capacity, unit, "limits.memory");
+        }
+        for (port, seats) in &self.ports {
+            let setting = "the limit of open files (ulimit -Hn, or LimitNOFILE in systemd)";
+            check(&format!("ports.{port}"), seats.used() as u64, seats.capacity() as u64, "connections", setting);
+        }
+        near
+    }
+
+    async fn watch_disk(&self) {
+        let Some((store, dir)) = self.context.backend.store().zip(self.data_dir.as_ref()) else { return };
+        let world = &self.context.world;
+        loop {
+            // A new checkpoint is written beside the old one.
+            let needed = store.here(State::stored_bytes) + limits::DISK_HEADROOM;
+            let low = world.disk.available_bytes(dir).await.ok().flatten().filter(|free| *free < needed);
+            let cause = |free| format!("{} MiB are free, and this server should have {}", free / MIB, needed / MIB);
+            world
+                .problems()
+                .replace(ProblemKind::DiskLow, low.map(|free: u64| (dir.display().to_string(), cause(free))));
+            world.sleep(limits::MONITOR_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! `quorate doctor`: the problems of all members, with their causes and cures.
+
+use std::io::{self, Write};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use clap::builder::PossibleValuesParser;
+use clap::{Args, ValueEnum};
+use hyper::{Method, StatusCode};
+
+use super::context::Context;
+use super::http_flags::HttpFlags;
+use crate::client::http::{Http, Request};
+use crate::limits;
+use crate::world::{ProblemKind, Severity};
+use quorate_api::api::duration::GoDuration;
+use quorate_api::api::problem::{Diagnosis, Problem};
+
+/// The exit code if there are problems. 1 means that the command has failed.
+const UNHEALTHY: u8 = 2;
+
+/// Lists the problems and unsafe settings of all members, with their cures
+///
+/// The agent asks each member of its datacenter directly, so the command works without a leader.
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate doctor\n  \
+    quorate doctor -local -token-file=recovery.token\n  \
+    quorate doctor -format=json -ignore=unknown_token\n\n\
+    Exits with 0 if all is well, with 2 if there are problems, and with 1 if it cannot find out.")]
+pub struct Doctor {
+    /// Examine only this agent; needs agent:read instead of operator:read
+    #[arg(long)]
+    local: bool,
+    /// Leave out the problems of this kind; can be repeated
+    #[arg(long, value_name = "KIND", hide_possible_values = true)]
+    #[arg(value_parser = PossibleValuesParser::new(ProblemKind::ALL.iter().map(|kind| kind.name())))]
+    ignore: Vec<String>,
+    /// The format of the output
+    #[arg(long, value_enum, default_value = "pretty")]
+    format: Format,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Format {
+    Pretty,
+    Json,
+}
+
+pub async fn run(cx: &mut Context, doctor: Doctor) -> anyhow::Result<ExitCode> {
+    let mut diagnosis = fetch(&doctor.http.agent_client(cx).await?, doctor.local).await?;
+    diagnosis.problems.retain(|problem| !doctor.ignore.contains(&problem.kind));
+    diagnosis.problems.sort_by_cached_key(|problem| (problem.severity != Severity::Error.name(), problem.kind.clone()));
+    match doctor.format {
+        Format::Pretty => print(&mut cx.out, &diagnosis)?,
+        Format::Json => writeln!(cx.out, "{}", serde_json::to_string_pretty(&diagnosis)?)?,
+    }
+    Ok(if diagnosis.problems.is_empty() && diagnosis.omitted == 0 { ExitCode::SUCCESS } else { UNHEALTHY.into() })
+}
+
+async fn fetch(http: &Http, local: bool) -> anyhow::Result<Diagnosis> {
+    let path = if local { "/v1/agent/problems?stale" } else { "/v1/operator/problems?stale" };
+    let reply = http.send(Request::new(Method::GET, path.into())).await?;
+    match reply.status {
+        StatusCode::OK => serde_json::from_slice(&reply.body).context("cannot read the response of the agent"),
+        StatusCode::NOT_FOUND => bail!("the agent at {} is too old for this command: upgrade it", http.address()),
+        _ => bail!(
+            "{}\nIf the agent reaches no server that can check the token, run this on a server, or use -local with \
+             acl.tokens.agent_recovery. The agent's log has its problems, too",
+            reply.error(http.address())
+        ),
+    }
+}
+
+fn print(out: &mut dyn Write, diagnosis: &Diagnosis) -> io::Result<()> {
+    // Other hosts have written these texts, and must not control the terminal.
+    let mut line = |text: String| writeln!(out, "{}", text.replace(char::is_control, " "));
+    for group in diagnosis.problems.chunk_by(|a, b| a.kind == b.kind) {
+        let Problem { severity, summary, kind, cure, .. } = &group[0];
+        line(format!("{}: {summary} [{kind}]", severity.to_uppercase()))?;
+        for Problem { node, subject, cause, age_seconds, .. } in group.iter().take(limits::DOCTOR_LINES) {
+            let age = age_seconds.map(|age| format!(", for {}", GoDuration::from(Duration::from_secs(age))));
+            line(format!("  on {node}{}: {subject}: {cause}", age.unwrap_or_default()))?;
+        }
+        if group.len() > limits::DOCTOR_LINES {
+            line(format!("  and {} more, which -format=json lists", group.len() - limits::DOCTOR_LINES))?;
+        }
+        line(format!("  Cure: {cure}."))?;
+        line(String::new())?;
+    }
+    let found = match diagnosis.problems.len() + diagnosis.omitted {
+        0 => "no problems".into(),
+        1 => "1 problem".into(),
+        count => format!("{count} problems"),
+    };
+    line(format!(
+        "Examined {} node{}, and found {found}.",
+        diagnosis.nodes,
+        if diagnosis.nodes == 1 { "" } else { "s" }
+    ))
+}
