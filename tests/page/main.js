@@ -870,6 +870,8 @@ test('a server dies while one looks, and so does the agent itself', async () => 
         await page.sees('Everything works', '3 servers agree', 'One of them may fail');
         await third.kill();
         await page.sees('n3 does not answer', 'cannot lose another server', 'quorate operator raft remove-peer -id=');
+        await until('the problem', async () => (await first.get('/v1/agent/problems')).Problems.length > 0);
+        await page.sees('Cannot connect to a server', 'open its TCP port');
         await page.fitsAPhone('a server that does not answer');
         await second.kill();
         await page.sees('The cluster has no leader', 'Nothing can be written until 2 servers run');

@@ -72,6 +72,7 @@ static FILES: &[(&str, &[u8])] = files! {
     "overview.js"
     "parts.js"
     "place.js"
+    "problems.js"
     "proposal.js"
     "review.js"
     "rollout.js"

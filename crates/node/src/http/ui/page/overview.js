@@ -6,6 +6,7 @@ import { arrows } from './list.js';
 import { useLive } from './live.js';
 import { Copy, State, Trouble } from './parts.js';
 import { DATACENTER_FLAG, link, linkIn } from './place.js';
+import { useProblems } from './problems.js';
 import { useShared } from './shared.js';
 import { language, t } from './texts.js';
 import { When, clock, moments, number, span } from './time.js';
@@ -25,6 +26,7 @@ export function Overview() {
   const reason = useShared(unknown);
   const cut = useShared(unreachable);
   const { Links = [], Replicas = [] } = useShared(federation) ?? {};
+  const problems = useProblems();
   const others = html`<${Datacenters} links=${Links} /><${Copies} replicas=${Replicas} />`;
   if (!servers && reason?.status === 403) {
     return html`<h1 tabindex="-1">${t('overview')}</h1>
@@ -34,16 +36,17 @@ export function Overview() {
   if (!servers) return html`<h1 tabindex="-1">${t('overview')}</h1>${!cut && html`<${Trouble} error=${reason} />${others}`}`;
   const concerns = [...concernsOf(servers), ...concernsBetween(Links, Replicas)];
   return html`
-    <h1 tabindex="-1" class="verdict">${verdict(data, servers, concerns)}</h1>
+    <h1 tabindex="-1" class="verdict">${verdict(data, servers, concerns, problems)}</h1>
     <p class="lead">${standing(servers)}</p>
     <${Trouble} error=${error ?? reason} />
-    ${concerns.length > 0 &&
+    ${concerns.length + problems.length > 0 &&
     html`<ul class="concerns">
-      ${concerns.map(
-        ({ state, title, advice, command }) => html`<li>
+      ${[...concerns, ...problems].map(
+        ({ state, title, details = [], advice, command }) => html`<li>
           <${State} of=${state} hidden />
           <div>
             <strong>${title}</strong>
+            ${details.map((line) => html`<p class="faint">${line}</p>`)}
             <p>${advice}</p>
             ${command && html`<${Copy} text=${command} />`}
           </div>
@@ -73,7 +76,7 @@ export function Overview() {
 }
 
 /** One sentence about the worst problem. */
-function verdict(data, servers, concerns) {
+function verdict(data, servers, concerns, problems) {
   if (!servers.leader) return t('verdict.leaderless');
   if (!data) return t('overview');
   const { Services, Checks } = data;
@@ -81,7 +84,7 @@ function verdict(data, servers, concerns) {
   if (concerns.some((concern) => concern.state === 'critical')) return t('verdict.servers');
   if (Checks.Critical) return t('verdict.critical', { n: Checks.Critical });
   if (Checks.Warning) return t('verdict.warning', { n: Checks.Warning });
-  return concerns.length ? t('verdict.concerns') : t('verdict.well');
+  return concerns.length + problems.length ? t('verdict.concerns') : t('verdict.well');
 }
 
 function standing({ voters, alive, spare, leader }) {

@@ -61,6 +61,7 @@ const TEXTS = {
   "concern.leaderless.advice": ["Nothing can be written until {n} servers run and reach each other. Start the ones that are down, and check the network between them.", "至少要有 {n} 台服务器运行并能互相连通，才能写入。请启动停止的服务器，并检查它们之间的网络。"],
   "concern.link": ["Datacenter {name} is unreachable", "无法连接数据中心 {name}"],
   "concern.link.advice": ["Requests for it fail. Check its servers, and the network to their WAN port.", "发往它的请求会失败。请检查它的服务器，以及通往其 WAN 端口的网络。"],
+  "concern.more": ["{n} more, which quorate doctor lists", "另有 {n} 项，可用 quorate doctor 查看"],
   "concern.replica": ["The copy of {what} from {name} is not up to date", "来自 {name} 的 {what} 副本不是最新的"],
   "concern.replica.advice": ["Readers here get old data. Check the link, and whether the source has a leader.", "此处读到的是旧数据。请检查连接，以及源数据中心是否有领导者。"],
   "concern.setting": ["The servers differ in {setting}", "服务器的 {setting} 设置不一致"],
