@@ -17,6 +17,7 @@ mod consul_clients;
 mod data_directory;
 mod dns;
 mod docker;
+mod doctor;
 mod durability;
 mod etcd;
 mod exec;

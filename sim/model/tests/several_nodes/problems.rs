@@ -1,0 +1,73 @@
+//! Lasting faults enter the register of problems and leave it, and hosts that start or die together are found in time.
+
+use quorate_model::{ok, status, text};
+use serde_json::json;
+
+use crate::testbed::{THREE, Testbed};
+use crate::{Checked, ensure};
+
+/// Waits until a node collects exactly these problems. The ports of every testbed are unsafe.
+async fn finds(t: &Testbed, node: &'static str, seconds: u32, expected: &[&str]) -> Checked {
+    let mut found = Vec::new();
+    for _ in 0..seconds {
+        let diagnosis = t.at(node).get("/v1/operator/problems").await?;
+        let problems = diagnosis["Problems"].as_array().unwrap().iter().filter(|it| it["Kind"] != "unsafe_setting");
+        found = problems.map(|it| format!("{} {}", text(&it["Node"]), text(&it["Kind"]))).collect();
+        found.sort();
+        found.dedup();
+        if found == expected {
+            break;
+        }
+        t.sleep(1.0).await;
+    }
+    ensure!(found == expected, "{node} finds {found:?} instead of {expected:?}")
+}
+
+pub async fn wrong_clocks_are_named(t: &Testbed) -> Checked {
+    t.found(&THREE, &[]).await?;
+    t.join("a1", &[]).await?;
+    finds(t, "s1", 1, &[]).await?;
+    for (offset, expected) in [(600, &["a1 clock_skew", "s2 clock_skew"][..]), (0, &[])] {
+        t.set_clock_offset("a1", offset);
+        t.set_clock_offset("s2", offset);
+        finds(t, "s1", 15, expected).await?;
+    }
+    Ok(())
+}
+
+pub async fn a_lost_majority_is_named_until_it_returns(t: &Testbed) -> Checked {
+    t.found(&THREE, &[]).await?;
+    let [leader, other, last] = t.roles().await?;
+    t.kill(other).await;
+    t.kill(leader).await;
+    let expected = ["member_failed", "no_leader", "server_unreachable"].map(|kind| format!("{last} {kind}"));
+    finds(t, last, 30, &expected.each_ref().map(String::as_str)).await?;
+    let follower = json!({"Leader": false});
+    t.at(last).shows("/v1/operator/raft/configuration?stale", json!({"Servers": vec![follower; 3]})).await?;
+    t.start(other, &[]).await?;
+    t.start(leader, &[]).await?;
+    finds(t, last, 15, &[]).await
+}
+
+/// `a2` runs, but never joins again. Only the dead `a1` loses the long grace of an unknown node (N1, N5).
+pub async fn a_host_that_died_with_the_servers_fails_in_time(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    t.join("a1", &[]).await?;
+    t.join("a2", &[]).await?;
+    for node in ["s1", "a1", "a2"] {
+        t.kill(node).await;
+    }
+    t.start("a2", &[r#"datacenter = "elsewhere""#]).await?;
+    t.start("s1", &[]).await?;
+    t.at("s1").soon(15.0, "GET /v1/health/node/a1", ok(json!([{"Status": "critical"}]))).await?;
+    t.at("s1").stays(30.0, "GET /v1/health/node/a2", ok(json!([{"Status": "passing"}]))).await
+}
+
+pub async fn an_agent_that_starts_first_joins_soon(t: &Testbed) -> Checked {
+    t.start("a1", &[r#"retry_interval = "30s""#]).await?;
+    t.sleep(4.0).await;
+    t.found(&["s1"], &[]).await?;
+    t.at("s1").soon(3.0, "GET /v1/agent/members", ok(json!([{}, {}]))).await?;
+    t.at("a1").soon(1.0, "GET /v1/catalog/services", status(200)).await?;
+    finds(t, "a1", 1, &[]).await
+}
