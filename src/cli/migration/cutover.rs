@@ -38,7 +38,8 @@ impl<S: Source> Job<'_, S> {
     /// The import without a flag: copies, and cuts over.
     pub(super) async fn import_once(&mut self) -> anyhow::Result<()> {
         let current = self.migration().await?;
-        let mut migration = self.start(current, self.cx.world.entropy.uuid()).await?;
+        let (mut migration, plan) = self.acquire(current, self.cx.world.entropy.uuid()).await?;
+        self.complete(&mut migration, plan).await?;
         self.wait_for_quiet_period().await?;
         let imported = self.summary(&migration).await?;
         if let Some(name) = self.catch_up(&mut migration).await? {

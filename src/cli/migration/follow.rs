@@ -27,15 +27,8 @@ impl<S: Source> Job<'_, S> {
         let mut attempts = Attempts { process: self.cx.world.entropy.u64(), count: 0, has_owned: false };
         loop {
             let failure = Box::pin(self.attempt(&mut attempts)).await.err();
-            match self.target.migration().await {
-                Ok(Some(migration)) if attempts.owns(&migration) => attempts.has_owned = true,
-                Ok(None) if attempts.has_owned => return Ok(writeln!(self.cx.out, "The import has ended")?),
-                // It was cancelled during the first copy, or has never begun.
-                Ok(None) => return failure.map_or(Ok(()), Err),
-                Ok(Some(migration)) if !attempts.has_owned && !migration.importer.is_nil() => {
-                    return failure.map_or(Ok(()), Err);
-                }
-                _ => {}
+            if attempts.has_owned && matches!(self.target.migration().await, Ok(None)) {
+                return Ok(writeln!(self.cx.out, "The import has ended")?);
             }
             match failure {
                 Some(error) if is_fatal(&error) => return Err(error),
@@ -61,8 +54,10 @@ impl<S: Source> Job<'_, S> {
             }
             _ => {}
         }
-        let mut migration = self.start(current, Uuid::from_u64_pair(attempts.process, attempts.count)).await?;
+        let (mut migration, plan) =
+            self.acquire(current, Uuid::from_u64_pair(attempts.process, attempts.count)).await?;
         attempts.has_owned = true;
+        self.complete(&mut migration, plan).await?;
 
         let clock = self.cx.world.clock.clone();
         let mut next_report = clock.now();

@@ -16,12 +16,14 @@ use crate::limits;
 use crate::state::Key;
 
 impl<S: Source> Job<'_, S> {
-    /// Begins a migration, or takes over the current one. The copy is complete when this returns.
-    pub(super) async fn start(&mut self, current: Option<Migration>, importer: Uuid) -> anyhow::Result<Migration> {
+    /// Takes over the current migration, or begins one with a plan. [`Job::complete`] follows.
+    pub(super) async fn acquire(
+        &mut self,
+        current: Option<Migration>,
+        importer: Uuid,
+    ) -> anyhow::Result<(Migration, Option<Plan>)> {
         if let Some(current) = current {
-            let mut migration = self.target.take_over(&current, importer).await?;
-            self.catch_up(&mut migration).await?;
-            return Ok(migration);
+            return Ok((self.target.take_over(&current, importer).await?, None));
         }
         let plan = Box::pin(self.plan(None)).await?;
         let scope = plan.scope.clone();
@@ -34,9 +36,15 @@ impl<S: Source> Job<'_, S> {
             leases: leases.into_iter().take(limits::IMPORT_CHECKED_LEASES).collect(),
         };
         self.target.change(importer, begin).await?;
-        let mut migration = Migration { scope, source, importer, batches: 0, progress: Progress::default() };
-        self.load(&mut migration, plan).await?;
-        Ok(migration)
+        Ok((Migration { scope, source, importer, batches: 0, progress: Progress::default() }, Some(plan)))
+    }
+
+    /// Makes the copy complete.
+    pub(super) async fn complete(&mut self, migration: &mut Migration, plan: Option<Plan>) -> anyhow::Result<()> {
+        match plan {
+            Some(plan) => self.load(migration, plan).await.map(drop),
+            None => self.catch_up(migration).await.map(drop),
+        }
     }
 
     /// Copies all that the source has acknowledged before the call. Returns a name that a client has written, if any.
