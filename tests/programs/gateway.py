@@ -78,15 +78,7 @@ def start_secure_servers(name, count, clients):
 
     Each host has the management token. `certificate(NAME)` has the files of a client, also for the name `stranger`,
     which has no token."""
-    names = " ".join(["server", "stranger", *clients])
-    addresses = ",".join(f"IP:127.0.1.{number}" for number in range(1, 33))
-    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
-    Host(os.path.basename(CERTIFICATES)).run(f"""
-        {new} -subj /CN=authority -keyout ca.key -out ca.crt
-        for name in {names}; do
-            {new} -subj /CN=$name -keyout $name.key -out $name.crt -CA ca.crt -CAkey ca.key \
-                -addext basicConstraints=CA:FALSE -addext subjectAltName={addresses}
-        done""")
+    create_certificates(["server", "stranger", *clients])
     files = dict(zip(("ca_file", "cert_file", "key_file"), certificate("server"), strict=True))
     servers = start_servers(name, count, tls={"etcd": files | {"verify_incoming": True}})
     management = wait_until("the first token", lambda: servers[0].ask("/v1/acl/bootstrap", {}))["SecretID"]
@@ -97,6 +89,18 @@ def start_secure_servers(name, count, clients):
         server.write("consul.d/tokens.json", {"etcd": {"certificate_tokens": tokens}})
         server.run("quorate reload")
     return servers
+
+
+def create_certificates(common_names: list[str]) -> None:
+    names = " ".join(common_names)
+    addresses = ",".join(f"IP:127.0.1.{number}" for number in range(1, 33))
+    new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    Host(os.path.basename(CERTIFICATES)).run(f"""
+        {new} -subj /CN=authority -keyout ca.key -out ca.crt
+        for name in {names}; do
+            {new} -subj /CN=$name -keyout $name.key -out $name.crt -CA ca.crt -CAkey ca.key \
+                -addext basicConstraints=CA:FALSE -addext subjectAltName={addresses}
+        done""")
 
 
 def certificate(name):
