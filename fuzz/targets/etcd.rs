@@ -9,7 +9,7 @@ use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::{ETCD, Node};
 
 /// Each call by its path in gRPC and in the gateway.
-const CALLS: [(&str, &str); 19] = [
+const CALLS: [(&str, &str); 24] = [
     ("etcdserverpb.KV/Range", "kv/range"),
     ("etcdserverpb.KV/Put", "kv/put"),
     ("etcdserverpb.KV/DeleteRange", "kv/deleterange"),
@@ -29,6 +29,11 @@ const CALLS: [(&str, &str); 19] = [
     ("v3electionpb.Election/Leader", "election/leader"),
     ("v3electionpb.Election/Observe", "election/observe"),
     ("v3electionpb.Election/Resign", "election/resign"),
+    ("etcdserverpb.Auth/UserAdd", "auth/user/add"),
+    ("etcdserverpb.Auth/UserGrantRole", "auth/user/grant"),
+    ("etcdserverpb.Auth/RoleAdd", "auth/role/add"),
+    ("etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant"),
+    ("etcdserverpb.Auth/RoleDelete", "auth/role/delete"),
 ];
 
 thread_local! {

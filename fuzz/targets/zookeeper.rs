@@ -1,5 +1,5 @@
 //! Frames of ZooKeeper's protocol. The first byte says whether a handshake comes first, and whether the rest is cut into
-//! requests with the right lengths.
+//! requests with the right lengths, or is the response to a challenge of SASL.
 
 #![no_main]
 
@@ -19,6 +19,10 @@ fn frame(fields: &[u8]) -> Vec<u8> {
     [&(fields.len() as u32).to_be_bytes()[..], fields].concat()
 }
 
+fn sasl(message: &[u8]) -> Vec<u8> {
+    frame(&[&[0, 0, 0, 0, 0, 0, 0, 102][..], &frame(message)].concat())
+}
+
 fuzz_target!(|data: &[u8]| {
     let _bound = quorate_fuzz::Bound::NODE.enforce(data.len());
     let Some((choice, rest)) = data.split_first() else { return };
@@ -27,6 +31,7 @@ fuzz_target!(|data: &[u8]| {
     let bytes = match choice % 8 {
         0 => rest.to_vec(),
         1 => [&handshake, rest].concat(),
+        7 => [handshake, sasl(b""), sasl(rest), close].concat(),
         _ => {
             let requests = rest.split(|byte| *byte == END).map(|request| frame(&[&[0; 7], request].concat()));
             [handshake].into_iter().chain(requests).chain([close]).flatten().collect()
