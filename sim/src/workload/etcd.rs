@@ -6,6 +6,7 @@
 mod ledger;
 pub mod locks;
 mod stream;
+pub mod users;
 mod watcher;
 
 use std::net::SocketAddr;

@@ -85,6 +85,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<mesh::Mesh>,
     draw::<etcd::Etcd>,
     draw::<etcd::locks::EtcdLocks>,
+    draw::<etcd::users::EtcdUsers>,
     draw::<zookeeper::ZooKeeper>,
     draw::<datacenters::Datacenters>,
     draw::<majority::Majority>,
