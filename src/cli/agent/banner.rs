@@ -27,7 +27,8 @@ pub fn banner(config: &Config, node: &Node, world: &World) -> String {
         row("etcd API", format_args!("{} (TLS: {has_tls})", list(node.etcd_addrs())));
     }
     if let Some(zookeeper) = &config.zookeeper {
-        row("ZooKeeper", format_args!("{} (TLS: {})", list(node.zookeeper_addrs()), zookeeper.tls.is_some()));
+        let tls = zookeeper.tls_port.map_or(zookeeper.tls.is_some().to_string(), |port| format!("at port {port}"));
+        row("ZooKeeper", format_args!("{} (TLS: {tls})", list(node.zookeeper_addrs())));
     }
     for path in config.sockets.http.iter().chain(&config.sockets.https) {
         row("Unix socket", format_args!("{}", path.display()));
