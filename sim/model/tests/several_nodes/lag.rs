@@ -177,3 +177,43 @@ pub async fn leases_at_a_server_that_lags(t: &Testbed) -> Checked {
     behind.expect("POST /v3/kv/range", json!({"key": "YQ==", "serializable": true}), ok(json!({"count": 0}))).await?;
     behind.expect("POST /v3/kv/range", json!({"key": "YQ=="}), ok(json!({"count": 1}))).await.map(drop)
 }
+
+/// Without access control, so that only `auth enable` protects the keys.
+pub async fn users_at_a_server_that_lags(t: &Testbed) -> Checked {
+    t.found(&THREE, &["ports { etcd = 2379 }"]).await?;
+    let [leader, _, slow] = t.roles().await?;
+    t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
+    // Each call takes the fields that it knows.
+    let fields = |name: &str| {
+        let perm = json!({"permType": "READWRITE", "key": "aw=="});
+        json!({"name": name, "user": name, "role": name, "password": "pw", "key": "aw==", "perm": perm})
+    };
+    let call = async |node, token: &str, path: &str, name: &str, expected| {
+        t.at(node).with(token).expect(&format!("POST /v3/{path}"), fields(name), status(expected)).await
+    };
+    for path in ["auth/user/add", "auth/user/grant"] {
+        call(leader, "", path, "root", 200).await?;
+    }
+    for request in ["kv/put", "kv/range"] {
+        call(leader, "", "auth/enable", "", 200).await?;
+        call(slow, "", request, "", 400).await?;
+        let root = call(slow, "", "auth/authenticate", "root", 200).await?;
+        let root = text(&root["token"]);
+        for path in ["auth/role/add", "auth/user/add"] {
+            call(leader, root, path, request, 200).await?;
+        }
+        let user = call(slow, "", "auth/authenticate", request, 200).await?;
+        for (change, expected) in [
+            ("auth/user/grant", 403),
+            ("auth/role/grant", 200),
+            ("auth/role/revoke", 403),
+            ("auth/role/grant", 200),
+            ("auth/user/changepw", 401),
+            ("auth/disable", 200),
+        ] {
+            call(leader, root, change, request, 200).await?;
+            call(slow, text(&user["token"]), request, "", expected).await?;
+        }
+    }
+    Ok(())
+}

@@ -18,6 +18,7 @@ use crate::state::replica::{Ancestor, Dataset, Lineage, Position, ReplicaChange,
 use crate::state::restore::{Parts, RestorePlan, Stage};
 use crate::state::table::id;
 use crate::state::tables::TABLES;
+use crate::state::users;
 
 /// Eight bytes, so that they also fit into a number.
 const OWN: &str = "mark-own";
