@@ -86,5 +86,5 @@ fn commands_rows_and_refusals_keep_their_bytes() {
     for refusal in [Refusal::InvalidJoinToken, Refusal::JoinTokenForClients, taken, Refusal::TooManyJoinTokens] {
         bytes.update(codec::seal(&TypedResponse { revision: 1, reply: Err(refusal) }.encode(VERSION)).unwrap());
     }
-    assert_eq!(codec::hex(&bytes.finalize()[..8]), "PIN");
+    assert_eq!(codec::hex(&bytes.finalize()[..8]), "df8159307e22b3e9");
 }
