@@ -170,7 +170,9 @@ impl State {
     /// The tokens of a backup have replaced those of the cluster. Its agents may have none, so the backup also decides
     /// whether they need one. The version belongs to the servers, and stays.
     pub(super) fn restore_settings(&mut self, backup: &State) {
-        if let Some(cluster) = self.cluster.as_mut().filter(|_| backup.acl.tokens.len() > 0) {
+        // Enrolled hosts keep their tokens, so their cluster needs no exemption.
+        let follows_backup = backup.acl.tokens.len() > 0 && self.cluster_ca().is_none();
+        if let Some(cluster) = self.cluster.as_mut().filter(|_| follows_backup) {
             cluster.enforce_agent_tokens = backup.enforces_agent_tokens();
         }
     }

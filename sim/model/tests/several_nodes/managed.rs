@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::{status, text};
+use quorate_model::{ok, status, text};
 use quorate_node::config::JoinToken;
 use quorate_node::error::Error;
 use quorate_node::rpc;
@@ -10,7 +10,7 @@ use quorate_node::tls::{self, Certificates, Credential};
 use serde_json::{Value, json};
 
 use crate::client::Client;
-use crate::testbed::{Testbed, ip};
+use crate::testbed::{DEFAULT_DENY, Testbed, ip};
 use crate::{Checked, ensure};
 
 const INIT: &str = "init = true";
@@ -27,7 +27,13 @@ impl<'a> Cluster<'a> {
         t.start("s1", &[setting]).await?;
         let file = t.read_file("s1", "admin.env").await;
         let admin = file.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN=")).ok_or("no token")?;
-        Ok(Cluster { t, admin: admin.trim_matches('\'').into() })
+        let cluster = Cluster { t, admin: admin.trim_matches('\'').into() };
+        cluster.is_strict().await.map(|()| cluster)
+    }
+
+    async fn is_strict(&self) -> Checked {
+        let strict = ok(json!({"ACL": "deny", "EnforceAgentTokens": true}));
+        self.at("s1").soon(20.0, "GET /v1/operator/cluster", strict).await.map(drop)
     }
 
     fn at(&self, node: &'static str) -> Client<'a> {
@@ -64,7 +70,7 @@ impl<'a> Cluster<'a> {
     }
 
     async fn agent_token(&self, node: &'static str) -> Checked<String> {
-        self.t.sleep(10.0).await;
+        self.t.sleep(3.0).await;
         let hosts = self.at(node).get("/v1/operator/hosts").await?;
         let host = hosts.as_array().unwrap().iter().find(|host| host["Node"] == node);
         let accessor = text(&host.ok_or(format!("{node} is not in {hosts}"))?["AccessorID"]);
@@ -145,13 +151,22 @@ pub async fn certificate_of_a_client_agent(t: &Testbed) -> Checked {
 }
 
 pub async fn init_replaces_no_cluster(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.found(&["s1"], &[DEFAULT_DENY]).await?;
     t.at("s1").put("/v1/kv/k", "v".into()).await?;
     t.at("s1").refuses("PUT /v1/operator/join-token", json!({}), "created with quorate agent -init").await?;
     let refused = t.start("s1", &["init = true\nbootstrap_expect = 0"]).await;
     ensure!(refused.as_ref().is_err_and(|why| why.contains("never replace")), "{refused:?}")?;
     t.start_without("s1", INIT).await?;
-    t.at("s1").soon(20.0, "GET /v1/kv/k", status(200)).await.map(drop)
+    t.at("s1").soon(20.0, "GET /v1/kv/k", status(200)).await?;
+
+    // Its backup moves the data, and weakens nothing.
+    t.at("s1").put("/v1/operator/cluster", json!({"EnforceAgentTokens": false})).await?;
+    let backup = t.at("s1").backup().await?;
+    t.destroy("s1").await;
+    let cluster = Cluster::init(t, INIT).await?;
+    cluster.at("s1").restore(&backup).await?;
+    cluster.at("s1").get("/v1/kv/k").await?;
+    cluster.is_strict().await
 }
 
 /// Starts a new machine that loses power after so many calls to its disk. Returns whether the start was over by then.
@@ -169,8 +184,8 @@ async fn start_and_lose_power(t: &Testbed, node: &'static str, settings: &[&str]
 }
 
 pub async fn power_loss_during_init(t: &Testbed) -> Checked {
-    // Writing one file takes more calls than a step skips.
-    for calls in (t.world.entropy.below(4)..).step_by(4) {
+    // Other seeds try the calls in between.
+    for calls in (t.world.entropy.below(6)..).step_by(6) {
         let was_over = start_and_lose_power(t, "s1", &[INIT], calls).await;
         let cluster = Cluster::init(t, INIT).await.map_err(|why| format!("after {calls} calls: {why}"))?;
         let tokens = cluster.at("s1").soon(20.0, "GET /v1/acl/tokens", status(200)).await?;
@@ -189,7 +204,7 @@ pub async fn power_loss_during_a_join(t: &Testbed) -> Checked {
     let cluster = Cluster::init(t, INIT).await?;
     for node in ["a1", "s2"] {
         let mut lost_responses = 0;
-        for calls in (t.world.entropy.below(4)..).step_by(4) {
+        for calls in (t.world.entropy.below(6)..).step_by(6) {
             let token = setting(&cluster.token(json!({"Server": node == "s2", "Uses": 1})).await?);
             start_and_lose_power(t, node, &[&token, &format!("node_name = \"{node}-{calls}\"")], calls).await;
             let has_joined = t.read_file(node, "credentials").await.contains("CERTIFICATE");

@@ -77,8 +77,9 @@ impl Host {
         let world = &self.world;
         let ca = CaRow { certificate: ca.clone(), key: key.clone(), admin: admin.0 };
         let host = messages::new_host(world, identity, self.id, secret);
-        commit(store, Command::Acl(acl::founded(Some(admin.clone()), world.clock.wall().0).into())).await?;
-        commit(store, Command::Enrollment(Change::Init(ca, host).into())).await
+        // The first write waits for the cluster version. A state with tokens and no version exempts all agents.
+        commit(store, Command::Enrollment(Change::Init(ca, host).into())).await?;
+        commit(store, Command::Acl(acl::founded(Some(admin.clone()), world.clock.wall().0).into())).await
     }
 
     /// Writes `admin.env` once the API listens at these addresses, so that a script can wait for the file.
