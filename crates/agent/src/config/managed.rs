@@ -39,6 +39,7 @@ impl Managed {
     pub const CA: &str = "tls/ca.pem";
     /// The certificate, the CA and the key are in one file, so that one rename replaces them.
     pub const CERTIFICATE: &str = "tls/node.pem";
+    pub const BACKUPS: &str = "backups";
 }
 
 /// What a host has joined as. It never changes afterwards.
@@ -207,7 +208,7 @@ fn defaults(read: &Read, dir: &Path, server: bool) -> Result<Settings> {
         ("tls.defaults.key_file", file(dir, Managed::CERTIFICATE)),
     ];
     if server {
-        defaults.extend([("backup.dir", file(dir, "backups")), ("autopilot.min_quorum", json!(3))]);
+        defaults.extend([("backup.dir", file(dir, Managed::BACKUPS)), ("autopilot.min_quorum", json!(3))]);
         for (key, port, addresses) in
             [("ports.etcd", 2379, "addresses.etcd"), ("ports.zookeeper", 2181, "addresses.zookeeper")]
         {

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use super::{Host, write};
 use crate::config::{HostIdentity, Managed};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::limits;
 use crate::storage::small;
 use crate::tls::ca::Description;
@@ -55,11 +55,7 @@ impl Host {
 
     /// The chain has the CA, because a joining host knows only its fingerprint.
     pub(super) async fn save_certificate(&self, certificate: &str, ca: &str, key: &str) -> Result<()> {
-        let disk = &self.world.disk;
-        let dir = self.path("tls");
-        let failed = |error| Error::io(format!("cannot create {}", dir.display()), &error);
-        disk.create_dir_all(&dir).await.map_err(failed)?;
-        disk.sync_dir(&self.settings.dir).await.map_err(failed)?;
+        self.create_dir("tls").await?;
         write(&self.world, &self.path(Managed::CA), ca.into()).await?;
         write(&self.world, &self.path(Managed::CERTIFICATE), [certificate, ca, key].concat()).await
     }

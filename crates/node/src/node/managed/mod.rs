@@ -77,6 +77,10 @@ impl Host {
                 host.validity().await.ok_or_else(|| error.clone())?;
                 tracing::warn!(%error, "this server keeps its last certificate");
             }
+            // Any other directory may be a missing mount, which the operator must see.
+            if config.backup.as_ref().is_some_and(|backup| backup.dir == host.path(Managed::BACKUPS)) {
+                host.create_dir(Managed::BACKUPS).await?;
+            }
             config.join.retry_join.extend(host.credentials.servers.iter().map(ToString::to_string));
             Ok(Some(host))
         })
@@ -88,6 +92,13 @@ impl Host {
 
     fn path(&self, name: &str) -> PathBuf {
         self.settings.dir.join(name)
+    }
+
+    async fn create_dir(&self, name: &str) -> Result<()> {
+        let dir = self.path(name);
+        let failed = |error| Error::io(format!("cannot create {}", dir.display()), &error);
+        self.world.disk.create_dir_all(&dir).await.map_err(failed)?;
+        self.world.disk.sync_dir(&self.settings.dir).await.map_err(failed)
     }
 
     /// Changes the credentials, first on disk.
