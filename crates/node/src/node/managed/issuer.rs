@@ -75,6 +75,9 @@ impl Issuer {
         if request.identity.datacenter != self.store.identity().datacenter {
             return Err(EnrollError::Rejected("the servers are in another datacenter".into()));
         }
+        if request.identity.name.contains(char::is_control) {
+            return Err(EnrollError::Rejected("a node name has no control characters".into()));
+        }
         let world = self.store.raft().world_with_cluster_time();
         let host = messages::new_host(&world, &request.identity, request.id, &request.host_secret);
         let decide = |state: &State| -> Result<Option<Change>, EnrollError> {

@@ -51,7 +51,10 @@ impl Host {
         let address = self.advertise;
         let stored = self.update(|credentials| {
             credentials.ca = Some(response.ca);
-            credentials.servers = response.servers;
+            // A server that has reached itself may know no other yet.
+            if !response.servers.is_empty() {
+                credentials.servers = response.servers;
+            }
             match response.grant {
                 Grant::Client { .. } => credentials.address = Some(address),
                 Grant::Server { ca_key } => credentials.ca_key = Some(ca_key),

@@ -49,7 +49,9 @@ impl Host {
         }
         let members = gossip.members();
         let is_isolated = !members.iter().any(|member| member.id != self.id && member.server().is_some());
-        if !is_isolated {
+        // The last server forgets those that have left. A client agent keeps them, because new ones may come there.
+        let has_left = |member: &Member| member.server_port.is_some() && member.life == Life::Left;
+        if !is_isolated || (self.credentials.identity.server && members.iter().any(has_left)) {
             let servers = other_servers(&members, self.id);
             self.update(|credentials| credentials.servers = servers).await?;
         }
