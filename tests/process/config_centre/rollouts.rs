@@ -21,7 +21,10 @@ fn a_host_that_drops_out_is_expected_until_it_returns_or_is_forgotten() {
     has(&desk.exits(1, "status -wait -timeout=1ms app"), "missing: gone, returns");
     desk.kv("sync -once -host=returns app returns");
     has(&desk.exits(2, "status app"), &format!("2 of 3 hosts have {}; gone has dropped out", desk.revision()));
+    let is_problem = || desk.agent.get("/v1/operator/problems").text().contains("rollout_failed");
+    wait_until("the problem", is_problem);
     has(&desk.kv("status -forget=gone app"), "2 of 2 hosts");
+    wait_until("the end of the problem", || !is_problem());
 }
 
 #[test]

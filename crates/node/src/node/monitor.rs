@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::gossip::Members;
 use crate::limits;
 use crate::seats::Seats;
-use crate::state::State;
+use crate::state::{State, Subject};
 use crate::telemetry::problems;
 use crate::world::{ProblemKind, Usage};
 
@@ -23,6 +23,26 @@ pub(super) struct Monitor {
     /// The connections of each port, by its name in `ports`.
     pub ports: Vec<(&'static str, Arc<Seats>)>,
     pub data_dir: Option<PathBuf>,
+}
+
+#[derive(Default)]
+struct FailedRollouts {
+    /// The index of the reports that `causes` come from.
+    index: u64,
+    /// By folder. They quote no host, whose error needs the right to read the folder.
+    causes: Vec<(String, String)>,
+}
+
+impl FailedRollouts {
+    /// A failure begins only with a change of the reports, but a write can end it.
+    fn refresh(&mut self, state: &State) {
+        let index = state.index_of(Subject::Report);
+        if index != self.index || !self.causes.is_empty() {
+            let cause = |hosts: usize| format!("hosts that have failed or dropped out: {hosts}; see quorate kv status");
+            self.causes = state.failed_rollouts().map(|(folder, hosts)| (folder.to_string(), cause(hosts))).collect();
+            self.index = index;
+        }
+    }
 }
 
 impl Monitor {
@@ -37,6 +57,7 @@ impl Monitor {
     async fn watch_node(&self) {
         let world = &self.context.world;
         let mut usage = None;
+        let mut rollouts = FailedRollouts::default();
         let mut measured = world.clock.now();
         loop {
             world.sleep(limits::MONITOR_INTERVAL).await;
@@ -50,6 +71,10 @@ impl Monitor {
                 None => world.problems().replace(ProblemKind::NoServer, self.missing_server()),
             }
             world.problems().replace(ProblemKind::LimitNear, self.near_limits(usage.as_ref()));
+            if let Some(store) = self.context.backend.store() {
+                rollouts.refresh(&store.here(State::clone));
+                world.problems().replace(ProblemKind::RolloutFailed, rollouts.causes.clone());
+            }
             world.problems().sweep();
         }
     }

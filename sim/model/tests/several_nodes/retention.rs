@@ -109,6 +109,8 @@ pub async fn rows_that_end(t: &Testbed) -> Checked {
     repeated.expect("PUT /v1/kv/a?cas=0", Value::Null, ok(true)).await?;
     t.sleep(620.0).await;
     client.expect("GET /v1/folder/status/f/", Value::Null, hosts(&[])).await?;
+    let lost = json!({"Hosts": [{"Host": "repeats", "State": "lost"}, {"Host": "silent", "State": "lost"}]});
+    client.expect("GET /v1/folder/rollout/f/?revision=2", Value::Null, ok(lost)).await?;
 
     // Time passes with entries. The index of a list does not go back when its tombstones end.
     for _ in 0..4 {
