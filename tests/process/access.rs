@@ -95,6 +95,7 @@ fn example(path: &str, ids: &Value, column: usize) -> (String, String) {
         "/v1/query" => (r#"{"Name": "other", "Service": {"Service": "other"}}"#, ""),
         "/v1/coordinate/update" => (r#"{"Node": "nowhere", "Coord": {"Vec": [0, 0, 0, 0, 0, 0, 0, 0]}}"#, ""),
         "/v1/session/create" => ("{}", ""),
+        path if path.starts_with("/v1/folder/amend/") => (r#"{"Draft": "other", "Base": 1}"#, "?cas=0"),
         path if path.starts_with("/v1/folder/draft/") => ("", "?name=other"),
         path if path.starts_with("/v1/folder/report/") => (r#"{"Host": "other"}"#, "?host=other"),
         "/v1/config" => (r#"{"Kind": "service-defaults", "Name": "other"}"#, ""),

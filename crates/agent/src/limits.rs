@@ -303,6 +303,8 @@ pub(crate) const REPLICA_PART: usize = MIB;
 pub(crate) const REPLICA_PIPELINE: usize = 64;
 /// How often a server asks the source of a replica for its newest change, and a source checks that it has a leader.
 pub(crate) const REPLICA_CHECK: Duration = Duration::from_secs(1);
+/// How often a replica asks whether it and its source have been upgraded.
+pub(crate) const REPLICA_UPGRADE_CHECK: Duration = Duration::from_secs(10);
 /// The shortest time for which such a check counts for tokens, whatever `acl.token_ttl` says.
 pub(crate) const REPLICA_TTL_MIN: Duration = Duration::from_secs(3);
 /// How often a server looks whether it has that change, and the shortest pause between two checks.

@@ -403,3 +403,8 @@ pub(crate) const PASSWORD_THREADS: usize = 2;
 /// The cost of bcrypt, as in etcd, and the costs of hashes that clients may bring. Each step doubles the time.
 pub(crate) const PASSWORD_COST: u32 = 10;
 pub(crate) const PASSWORD_COSTS: std::ops::RangeInclusive<u32> = 4..=14;
+
+/// The lines of a value that can be merged. The memory of a merge grows with them.
+pub(crate) const MERGE_LINES: usize = 100_000;
+/// The steps for finding the differences in one request. A value takes about half the square of its added and removed lines.
+pub(crate) const MERGE_STEPS: usize = 50_000_000;

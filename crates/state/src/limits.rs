@@ -144,6 +144,8 @@ pub(crate) const MAX_FILE_RULES: usize = 64;
 /// The logged changes of one rule, and of all. The oldest one makes room.
 pub(crate) const CHANGES_PER_RULE: usize = 100;
 pub(crate) const MAX_RULE_CHANGES: usize = 100_000;
+/// The erased keys that are remembered for copies in other datacenters. The oldest ones make room.
+pub(crate) const MAX_ERASURES: usize = 50_000;
 /// Versions of one key.
 pub(crate) const MAX_VERSIONS: u32 = 10_000;
 /// Versions that the change of a rule makes or drops. It is one entry, and the servers apply no other meanwhile.

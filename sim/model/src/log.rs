@@ -103,6 +103,8 @@ pub struct Write {
     /// Whether it is a push that came in parts, and whether the state has refused it as out of date.
     pub is_staged: bool,
     pub is_conflict: bool,
+    /// Whether it publishes a draft key by key, as from cluster version 10 on.
+    pub is_merge: bool,
     /// Whether it is a transaction without the reads of what its token may not see, as from cluster version 10 on.
     pub is_restricted: bool,
     /// See [`Entry::history_floor`].
@@ -242,6 +244,7 @@ fn write(tag: String, entry: &state::Entry) -> Write {
         Command::Folder(change) if let FolderChange::Commit(commit) = &**change => {
             write.is_staged = commit.upload.is_some()
         }
+        Command::Folder(change) => write.is_merge = matches!(**change, FolderChange::Merge { .. }),
         Command::Txn(operations) => {
             write.is_restricted = operations.iter().any(|it| matches!(it, state::txn::Operation::GetRanges(_)));
         }

@@ -18,9 +18,10 @@ use crate::world::{Instant, World};
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-quorate-request-id");
 
 /// The writes that are one command, and whose success follows from its reply alone.
-const PATHS: [&str; 8] = [
+const PATHS: [&str; 9] = [
     "/v1/kv/",
     "/v1/txn",
+    "/v1/folder/amend/",
     "/v1/folder/content/",
     "/v1/folder/draft/",
     "/v1/session/create",

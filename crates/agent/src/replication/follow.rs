@@ -12,7 +12,8 @@ use super::messages::{Message, Subscription, parts, receive, send};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::StreamKind;
-use crate::state::replica::{Cursor, Dataset, Position, ReplicaChange, Staged, Update};
+use crate::state::folder::Protection;
+use crate::state::replica::{Cursor, Dataset, Item, Position, ReplicaChange, Staged, Update};
 use crate::state::{FACTS_VERSION, State};
 use crate::store::ReadOptions;
 use crate::world::FaultPoint;
@@ -97,11 +98,19 @@ impl Replica {
         let state = self.newest().await?;
         let row = state.replicas().get(&self.dataset).filter(|row| row.source == self.source);
         let mut cursor = row.ok_or_else(outdated)?.cursor;
+        let protections = match &self.dataset {
+            Dataset::Prefix(prefix) => Protection::digest(state.rules().stored_protections(prefix)),
+            Dataset::Acl | Dataset::Config => 0,
+        };
         drop(state);
         let mut offer = self.accept(self.ask().await??)?;
+        let extended = self.is_extended().await?;
+        let protections = if extended { protections } else { 0 };
+        let mut upgraded = Box::pin(self.upgraded());
         let (outgoing, mut incoming) = self.link().await?.stream(StreamKind::Replica).await?;
         let describe = offer.description.is_some() && self.node.store.here(State::cluster_version) >= FACTS_VERSION;
-        send(&outgoing, &Subscription { describe, ..self.subscription(cursor.position.filter(|_| resumes)) }).await?;
+        let subscription = self.subscription(cursor.position.filter(|_| resumes));
+        send(&outgoing, &Subscription { describe, extended, protections, ..subscription }).await?;
         // Batches do not wait for each other, so that a replica can take as many writes as its source.
         let mut proposed = FuturesOrdered::new();
         let mut batch = Vec::new();
@@ -113,6 +122,7 @@ impl Replica {
                     self.advanced(attempt);
                     continue;
                 }
+                () = &mut upgraded, if !extended => return Err(Error::Retry("both datacenters are upgraded".into())),
                 message = receive(&mut incoming), if proposed.len() < limits::REPLICA_PIPELINE => message?,
             };
             let (updates, end) = match message {
@@ -136,7 +146,9 @@ impl Replica {
             let (updates, large) = (std::mem::take(&mut batch), attempt.fetched > self.part_size as u64);
             if complete || large {
                 while proposed.next().await.transpose()?.is_some() {}
-                let updates = if complete { self.differences(updates).await? } else { updates };
+                let mut updates = if complete { self.differences(updates).await? } else { updates };
+                // A server of an earlier release sends no protections, which does not end them.
+                updates.retain(|update| extended || !matches!(update, Update::Delete(Item::Protection(_))));
                 self.apply(cursor, position, updates).await?;
                 if complete {
                     self.store_lineage(&offer).await?;
@@ -146,6 +158,16 @@ impl Replica {
                 proposed.push_back(self.apply(cursor, position, updates));
             }
             (cursor.position, attempt.fetched) = (Some(position), 0);
+        }
+    }
+
+    /// Returns when a new stream would be an extended one.
+    async fn upgraded(&self) {
+        loop {
+            self.node.store.world().sleep(limits::REPLICA_UPGRADE_CHECK).await;
+            if matches!(self.is_extended().await, Ok(true)) {
+                return;
+            }
         }
     }
 

@@ -20,6 +20,12 @@ pub(super) struct Subscription {
     /// Whether the replica can read [`Newest::Described`]. In a stream: whether all its servers end tokens by the clock.
     #[serde(default)]
     pub describe: bool,
+    /// Whether the replica can store the records of cluster version 10.
+    #[serde(default)]
+    pub extended: bool,
+    /// The digest of the protections that it has at its position.
+    #[serde(default)]
+    pub protections: u128,
 }
 
 /// The messages of the source.
@@ -75,9 +81,10 @@ impl Call for SourcePosition {
 
 impl Stored for Subscription {
     const NAME: &'static str = "subscription of a replica";
-    const VERSION: u8 = 2;
+    const VERSION: u8 = 3;
     const OLDEST: u8 = 1;
-    const GROWN: &'static [Grown] = &[Grown { name: "Subscription", until: 1, fields: 4 }];
+    const GROWN: &'static [Grown] =
+        &[Grown { name: "Subscription", until: 1, fields: 4 }, Grown { name: "Subscription", until: 2, fields: 5 }];
 }
 
 stored!(Message, "message to a replica", version 1);

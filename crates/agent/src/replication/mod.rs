@@ -171,7 +171,15 @@ impl Replica {
 
     fn subscription(&self, position: Option<Position>) -> Subscription {
         let token = Secret(self.node.tokens.get(Purpose::Replication));
-        Subscription { dataset: self.dataset.clone(), hashed: self.source.hashed, token, position, describe: false }
+        Subscription {
+            dataset: self.dataset.clone(),
+            hashed: self.source.hashed,
+            token,
+            position,
+            describe: false,
+            extended: false,
+            protections: 0,
+        }
     }
 
     /// Asks the source for its newest change. The inner error is its refusal.
@@ -193,6 +201,24 @@ impl Replica {
             }
             Newest::Refused(why) => Err(Error::Operator(why)),
         })
+    }
+
+    /// Whether both datacenters know the records of cluster version 10.
+    async fn is_extended(&self) -> Result<bool> {
+        if self.node.store.here(crate::state::State::cluster_version) < crate::state::MERGE_VERSION {
+            return Ok(false);
+        }
+        let probe = Subscription { extended: true, ..self.subscription(None) };
+        match self
+            .link()
+            .await?
+            .request::<SourcePosition>(&probe, limits::REPLICA_CATCH_UP, Retry::EachServerOnce)
+            .await
+        {
+            // A source of an earlier release cannot read that.
+            Err(Error::Request(_)) => Ok(false),
+            response => response.map(|_| true),
+        }
     }
 
     /// Checks that the data of the source may replace those of this datacenter.

@@ -3,6 +3,7 @@
 //! A stream keeps a pointer to what it has sent, and sends what differs. Rights are checked before each batch. A token
 //! that may read only a part of the dataset gets nothing, because the replica could not tell that from a deletion.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -14,8 +15,9 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::{self, Call, Receiver, Sender};
 use crate::state::acl::ANONYMOUS;
-use crate::state::replica::{Dataset, Position, Update};
-use crate::state::{Key, State, Subject};
+use crate::state::folder::Protection;
+use crate::state::replica::{Dataset, Item, Position, Record, Update};
+use crate::state::{Digest, Key, State, Subject};
 use crate::store::{Event, Found, ReadOptions, Scope, Store};
 
 /// Serves the replicas of other datacenters.
@@ -27,6 +29,38 @@ pub struct Source {
 }
 
 type Table<T> = (fn(&State) -> &T, fn(&State, &T) -> Vec<Update>);
+
+/// The protections that a replica must have in a state.
+fn protections_for(subscription: &Subscription, state: &State) -> BTreeSet<Protection> {
+    match &subscription.dataset {
+        Dataset::Prefix(prefix) if subscription.extended => state.rules().exported_protections(prefix),
+        _ => BTreeSet::new(),
+    }
+}
+
+/// The protections that a replica has, and the digest of the rules that they were last compared with.
+struct Protected {
+    protections: BTreeSet<Protection>,
+    rules: Digest,
+}
+
+impl Protected {
+    fn is_current(&mut self, subscription: &Subscription, state: &State) -> bool {
+        let rules = state.rules().digest();
+        std::mem::replace(&mut self.rules, rules) == rules || self.protections == protections_for(subscription, state)
+    }
+
+    /// One batch from a revision to a state with other protections. Protections have no history, and must neither follow
+    /// the keys that they hide, nor precede the write that has replaced an erased value.
+    fn catch_up(&self, newer: &BTreeSet<Protection>, state: &State, prefix: &Key, since: u64) -> Vec<Update> {
+        let keys = state.kv().history().after(since).map(|change| &change.key);
+        let keys = BTreeSet::from_iter(keys.filter(|key| key.as_bytes().starts_with(prefix.as_bytes())));
+        let keys = keys.into_iter().map(|key| Update::of_key(key, state.kv().get(key.as_bytes()).map(|row| &**row)));
+        let removed = self.protections.difference(newer).cloned().map(Item::Protection).map(Update::Delete);
+        let added = newer.difference(&self.protections).cloned().map(Record::Protection).map(Update::Put);
+        keys.chain(removed).chain(added).collect()
+    }
+}
 
 impl Source {
     /// Answers [`rpc::CallKind::SourcePosition`].
@@ -159,24 +193,41 @@ impl Source {
     async fn send_keys(&self, subscription: &Subscription, prefix: &Key, stream: &Sender) -> Result<()> {
         let own = self.at(0)?.cluster;
         let mut sent = subscription.position.filter(|position| position.cluster == own).map(|position| position.index);
+        let mut protected = None::<Protected>;
         loop {
             let state = self.newest(subscription).await?;
             let (floor, revision) = (state.kv().history().floor(), state.revision().max(1));
+            let protections = protections_for(subscription, &state);
+            if protected.is_none() && Protection::digest(protections.iter()) != subscription.protections {
+                sent = None;
+            }
             let since = match sent.filter(|sent| (floor..=revision).contains(sent)) {
+                Some(since)
+                    if let Some(old) = &protected
+                        && old.protections != protections =>
+                {
+                    let updates = old.catch_up(&protections, &state, prefix, since);
+                    self.send_batch(subscription, stream, updates, self.at(revision)?, false)
+                        .await
+                        .map(|()| revision)?
+                }
                 Some(since) => since,
                 None => self.send_copy(subscription, stream, &state, self.at(revision)?).await.map(|()| revision)?,
             };
+            let protected = protected.insert(Protected { protections, rules: state.rules().digest() });
             drop(state);
-            sent = Some(self.send_events(subscription, prefix, stream, since).await?);
+            sent = Some(self.send_events(subscription, prefix, stream, protected, since).await?);
         }
     }
 
-    /// Sends one batch for each revision, until the history has a gap. Returns the last revision that was sent.
+    /// Sends one batch for each revision, until the history has a gap or a protection changes. Returns the last revision
+    /// that was sent.
     async fn send_events(
         &self,
         subscription: &Subscription,
         prefix: &Key,
         stream: &Sender,
+        protected: &mut Protected,
         mut sent: u64,
     ) -> Result<u64> {
         let Ok(mut events) = self.store.stream(&ReadOptions::default(), prefix.clone(), Some(sent)).await? else {
@@ -185,7 +236,11 @@ impl Source {
         let world = self.store.world();
         let mut checked = world.clock.now();
         loop {
-            let updates = match events.ready() {
+            let event = events.ready();
+            if !self.store.here(|state| protected.is_current(subscription, state)) {
+                return Ok(sent);
+            }
+            let updates = match event {
                 Some(Event::Changes { changes, .. }) => {
                     changes.iter().map(|change| Update::of_key(&change.key, change.after.as_deref())).collect()
                 }
@@ -215,8 +270,9 @@ impl Source {
     }
 
     async fn send_copy(&self, subscription: &Subscription, stream: &Sender, state: &State, at: Position) -> Result<()> {
-        let updates: Box<dyn Iterator<Item = Update> + Send> =
-            Box::new(state.records(&subscription.dataset).map(Update::Put));
+        let records = state.records(&subscription.dataset).filter(|record| !matches!(record, Record::Protection(_)));
+        let protections = protections_for(subscription, state).into_iter().map(Record::Protection);
+        let updates: Box<dyn Iterator<Item = Update> + Send> = Box::new(records.chain(protections).map(Update::Put));
         self.send_batch(subscription, stream, updates, at, true).await
     }
 
@@ -231,7 +287,8 @@ impl Source {
         let (world, hashed) = (self.store.world(), subscription.hashed);
         // A replica deletes a token when its life is over. So a clock shortens that only for one that has no other way.
         let now = if subscription.describe { 0 } else { self.store.raft().time().0 };
-        let readable = updates.into_iter().filter(|update: &Update| !update.is_identity());
+        let extended = subscription.extended;
+        let readable = updates.into_iter().filter(move |update: &Update| extended || !update.is_identity());
         let exported = readable.map(move |update: Update| update.exported(hashed, now));
         for (updates, last) in parts(exported, world.entropy.portion(limits::REPLICA_PART)) {
             send(stream, &if last { Message::Batch { updates, position, complete } } else { Message::Part(updates) })

@@ -222,6 +222,44 @@ pub struct Draft {
     pub keys: u64,
 }
 
+/// The answer of `GET /v1/folder/draft/:prefix`: what publishing a draft would do now.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct Preview {
+    /// That of the folder.
+    pub revision: u64,
+    pub draft_revision: u64,
+    /// The digest of the merged values, which publishing must name. Empty if no key was merged.
+    pub merge: String,
+    /// Who has stored the draft last.
+    pub author: String,
+    /// Whether that is the client.
+    pub own: bool,
+    /// Whether the client is among its authors, and so cannot be its reviewer.
+    pub contributed: bool,
+    pub keys: Vec<PreviewKey>,
+}
+
+/// A key of a draft. A side is `None` where the key does not exist.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct PreviewKey {
+    pub key: String,
+    /// As it is published.
+    pub before: Option<Entry>,
+    /// As it would be. In a conflict, as the draft has it.
+    pub after: Option<Entry>,
+    /// Whether the key has changed since the draft was stored, and `after` has both changes.
+    pub merged: bool,
+    /// Why the two changes cannot be merged, or empty.
+    pub conflict: String,
+    /// For a conflict of lines, the merged text with conflict markers.
+    #[serde(with = "value")]
+    pub marked: Vec<u8>,
+}
+
 /// What the filter of a canary can ask about.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Host {

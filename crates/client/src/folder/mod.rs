@@ -3,6 +3,7 @@
 //!
 //! A program that applies a folder needs a [`Follower`] and [`Http::folder_report`].
 
+mod drafts;
 mod follower;
 mod rollout;
 mod rules;
@@ -88,8 +89,7 @@ impl Http {
     /// As [`Http::folder_rules`]. The status is 409 if the folder has changed since the base, and 400 if a value breaks
     /// its rule.
     pub async fn folder_push(&self, prefix: &str, push: &Push) -> Result<u64> {
-        let reply = self.change_folder(Method::PUT, path("content", prefix), json(push)?).await?;
-        Ok(self.outcome::<Written>(&reply)?.revision)
+        self.folder_push_cas(prefix, push, None).await
     }
 
     /// Lists who has changed a folder, newest first. `before` is the last revision of the previous page.

@@ -4,7 +4,6 @@ use bytes::Bytes;
 use hyper::Method;
 
 use super::{number, path};
-use crate::api::folder::Written;
 use crate::api::rollout::Rollout;
 use crate::error::Result;
 use crate::http::Http;
@@ -35,16 +34,6 @@ impl Http {
         options: &ReadOptions,
     ) -> Result<Answer<Rollout>> {
         self.read(path("rollout", prefix).with("draft", Some(draft)), options).await
-    }
-
-    /// [`Http::folder_publish`], also if the draft has failed on a canary.
-    ///
-    /// # Errors
-    /// The same.
-    pub async fn folder_force_publish(&self, prefix: &str, draft: &str, reviewed: u64) -> Result<u64> {
-        let path = path("draft", prefix).with("name", Some(draft)).with("force", None);
-        let reply = self.change_folder(Method::PUT, number(path, "revision", Some(reviewed)), Bytes::new()).await?;
-        Ok(self.outcome::<Written>(&reply)?.revision)
     }
 
     /// Removes a host that follows exactly this prefix from all rollouts, until it reports again.

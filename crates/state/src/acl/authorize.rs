@@ -194,6 +194,12 @@ fn on_folder(state: &State, rights: &Demands<'_>, change: &FolderChange) -> Resu
             rights.demand(Resource::Operator, "", Write)?;
             rights.demand(Resource::Key, prefix.as_bytes(), Write)
         }
+        FolderChange::EraseCopies { keys, bases } => {
+            rights.demand(Resource::Operator, "", Write)?;
+            let mut keys = keys.iter().chain(bases.iter().map(|(key, _)| key));
+            keys.try_for_each(|key| rights.demand(Resource::Key, key.as_bytes(), Write))
+        }
+        FolderChange::Merge { name, merged, .. } => on_draft(&merged.prefix, name),
         FolderChange::Stage { edits, .. } => edits.iter().try_for_each(on_edit),
         FolderChange::Commit(Commit { prefix, edits, draft, .. }) => {
             if edits.is_empty() {

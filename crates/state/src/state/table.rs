@@ -106,6 +106,9 @@ pub(super) mod id {
     pub const HOSTS: u8 = 67;
     pub const INCIDENTS: u8 = 68;
     pub const RULE_CHANGES: u8 = 71;
+    pub const DRAFT_BASES: u8 = 72;
+    /// The secrecy and the erasures that follow keys into other datacenters.
+    pub const PROTECTIONS: u8 = 73;
     pub const IDENTITIES: u8 = 74;
     /// The imports from etcd and ZooKeeper that are under way.
     pub const MIGRATIONS: u8 = 76;

@@ -613,6 +613,8 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &enrollment::HOSTS,
     &folder::INCIDENTS,
     &folder::RULE_CHANGES,
+    &folder::DRAFT_BASES,
+    &folder::PROTECTIONS,
     &Rows {
         name: "identities of tokens",
         kind: "ACLIdentity",

@@ -8,6 +8,9 @@ use crate::choose::Choose;
 
 /// Only pushes write into the first one, so that its drafts live long enough to be published.
 pub const FOLDERS: &[&str] = &["gen-/f/", "gen-/f/", "gen-/f/", "gen-/", "gen-/a", "gen-/a/", "gen-/b/"];
+/// The last two are below folders whose rules refuse writes.
+pub const RULED: &[&str] =
+    &["gen-/f/", "gen-/f/", "gen-/f/", "gen-/", "gen-/a", "gen-/a/", "gen-/b/", "gen-/f/1", "gen-/b/c/"];
 pub const DRAFTS: &[&str] = &["gen-d1", "gen-d1", "gen-d1", "gen-d2"];
 pub const HOSTS: &[&str] = &["gen-h1", "gen-h2"];
 
@@ -23,6 +26,9 @@ impl Draw<'_> {
             "Secret": self.chance(30),
             "Review": is_small && self.chance(30),
         });
+        if self.chance(40) {
+            self.request.body["Inherit"] = true.into();
+        }
     }
 
     pub fn push(&mut self, is_dry: bool) {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use self::Kind::{Blocking, Read, Write};
 use super::bodies::{JWT, KINDS, LEASES, MESH, METHODS, POLICIES, QUERIES, ROLES, TOKEN_LIFE, base64};
 use super::draw::{CHECKS, Draw, INSTANCES, KEYS, LOCKS, PREFIXES, SERVICES, SPELLED_NODES};
-use super::folders::{DRAFTS, FOLDERS, HOSTS};
+use super::folders::{DRAFTS, FOLDERS, HOSTS, RULED};
 use super::memory::name_of;
 use super::types;
 use crate::choose::Choose;
@@ -61,6 +61,8 @@ pub const NOT_GENERATED: &[(&str, &str)] = &[
     ("POST /v1/connect/intentions", "`serial/mesh.rs`"),
     ("/v1/summary", "not modelled: lists for the web page"),
     ("/v1/versions/", "not modelled: a list for the web page"),
+    ("/v1/folder/amend/", "`serial/drafts.rs`"),
+    ("/v1/folder/secrecy", "needs two datacenters: `tests/several_nodes/protections.rs`"),
     ("/v1/folder/erase/", "`serial/erase.rs`"),
     ("/v1/etcd/keys", "not modelled: a list for the web page"),
     ("/v1/etcd/import", "only its limits: `serial/limits.rs`"),
@@ -90,20 +92,22 @@ const KV: &[Operation] = family! { d;
 };
 
 const FOLDER: &[Operation] = family! { d;
-    PUT "/v1/folder/rule/{*prefix}" Write 2 { d.name(FOLDERS).rule() }
-    DELETE "/v1/folder/rule/{*prefix}" Write 1 { d.name(FOLDERS) }
-    GET "/v1/folder/rules" Blocking 1 {}
+    PUT "/v1/folder/rule/{*prefix}" Write 2 { d.name(RULED).rule() }
+    DELETE "/v1/folder/rule/{*prefix}" Write 1 { d.name(RULED) }
+    GET "/v1/folder/rules" Blocking 1 { d.maybe(50, "extended", &[""]) }
     PUT "/v1/folder/content/{*prefix}" Write 6 { d.name(FOLDERS).push(false) }
     PUT "/v1/folder/content/{*prefix}" Read 1 { d.name(FOLDERS).push(true) }
     GET "/v1/folder/content/{*prefix}" Blocking 6 { d.name(FOLDERS).read_folder() }
     GET "/v1/folder/log/{*prefix}" Blocking 3 {
         let before = d.memory.index.saturating_sub(d.below(30)).to_string();
-        d.name(FOLDERS).maybe(30, "limit", &["1", "2"]).maybe(30, "before", &[&before])
+        d.name(FOLDERS).maybe(30, "limit", &["1", "2"]).maybe(30, "before", &[&before]).maybe(50, "rules", &[""])
     }
     GET "/v1/folder/drafts/{*prefix}" Blocking 1 { d.name(FOLDERS) }
+    GET "/v1/folder/draft/{*prefix}" Read 2 { d.name(FOLDERS).maybe(100, "name", DRAFTS) }
     PUT "/v1/folder/draft/{*prefix}" Write 3 {
         let name = d.pick(DRAFTS);
-        d.name(FOLDERS).with("name", name).with_index("revision", name).maybe(20, "force", &[""])
+        d.name(FOLDERS).with("name", name).with_index("revision", name);
+        d.maybe(70, "merge", &[""]).maybe(20, "force", &[""])
     }
     DELETE "/v1/folder/draft/{*prefix}" Write 1 { d.name(FOLDERS).maybe(100, "name", DRAFTS) }
     PUT "/v1/folder/report/{*prefix}" Write 4 { d.name(FOLDERS).report() }

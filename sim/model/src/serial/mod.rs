@@ -4,6 +4,7 @@
 //! what they must have done, and compares every answer at once. A new feature needs a file, and a line in [`Serial::run`].
 
 mod authority;
+mod drafts;
 mod edge_cases;
 mod elections;
 mod erase;
@@ -73,6 +74,7 @@ impl Serial {
         }
         outcomes.extend([
             Box::pin(authority::run(&mut self)).await,
+            Box::pin(drafts::run(&mut self)).await,
             Box::pin(elections::run(&mut self)).await,
             Box::pin(erase::run(&mut self)).await,
             Box::pin(mesh::run(&mut self)).await,

@@ -24,6 +24,7 @@ mod managed;
 mod members;
 mod overload;
 mod problems;
+mod protections;
 mod replicas;
 mod restore;
 mod retention;
@@ -135,6 +136,7 @@ cases! {
         corrected_key server_behind_a_broken_link failed_server_and_a_new_leader failed_host_and_a_new_leader
         recovered_host_behind_a_broken_link;
     overload: rejected_connections leader_among_busy_disks leader_with_a_long_queue;
+    protections: protections_follow_copies;
     replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota failback_of_keys
         lost_source;
     restore: large_restore restore_into_another_cluster interrupted_restore delays_after_a_recovery

@@ -26,6 +26,8 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("/v1/folder/content/", "", r#"{"Delete": ["$"]}"#),
     ("/v1/folder/content/", "", r#"{"Draft": "x"}"#),
     ("/v1/folder/draft/", "name=x", ""),
+    ("/v1/folder/draft/", "name=x&merge", ""),
+    ("/v1/folder/amend/", "cas=0", r#"{"Draft": "x", "Base": 1}"#),
     ("/v1/folder/report/", "host=x", r#"{"Host": "x"}"#),
     ("/v1/catalog/register", "", r#"{"Node": "$", "Address": "a"}"#),
     ("/v1/catalog/register", "", r#"{"Node": "$", "SkipNodeUpdate": true}"#),

@@ -30,6 +30,7 @@ pub async fn features_wait_for_their_version(t: &Testbed) -> Checked {
         (9, "PUT /v1/kv/a?expire=1h", Value::Null),
         (9, "PUT /v1/folder/rule/f/", json!({"Versions": 2})),
         (9, "PUT /v1/folder/content/f/", json!({"Delete": ["f/a"]})),
+        (10, "PUT /v1/folder/rule/g/", json!({"Inherit": true})),
     ];
     let (domain, mut backups) = (client.get("/v1/connect/ca/roots").await?["TrustDomain"].take(), Vec::new());
     for version in 7..=STATE_FORMAT {

@@ -19,14 +19,29 @@ impl AuthorizedStore {
         &self,
         caller: &Caller,
         request: Option<IdempotencyKey>,
+        commit: Commit,
+        options: &WriteOptions,
+    ) -> Result<Reply, WriteError> {
+        self.write_staged(caller, request, commit, &FolderChange::Commit, options).await
+    }
+
+    /// Stages the edits that do not fit into one entry, and writes the `change` with the rest.
+    ///
+    /// # Errors
+    /// As [`AuthorizedStore::write`].
+    pub async fn write_staged(
+        &self,
+        caller: &Caller,
+        request: Option<IdempotencyKey>,
         mut commit: Commit,
+        change: &(dyn Fn(Commit) -> FolderChange + Sync),
         options: &WriteOptions,
     ) -> Result<Reply, WriteError> {
         let world = self.0.store.world();
         let mut parts = parts(std::mem::take(&mut commit.edits), world.entropy.portion(limits::PUSH_PART));
         commit.edits = parts.pop().unwrap_or_default();
         if parts.is_empty() {
-            return self.write_with_typed(caller, request, FolderChange::Commit(commit).into(), options).await;
+            return self.write_with_typed(caller, request, change(commit).into(), options).await;
         }
         let upload = Uuid::from_u64_pair(world.entropy.below(u64::MAX), world.entropy.below(u64::MAX));
         commit.upload = Some((upload, u32::try_from(parts.len()).unwrap_or(u32::MAX)));
@@ -39,7 +54,7 @@ impl AuthorizedStore {
                 }
                 world.stall_point(FaultPoint::PushPart).await;
             }
-            self.write_with_typed(caller, request, FolderChange::Commit(commit).into(), options).await
+            self.write_with_typed(caller, request, change(commit).into(), options).await
         };
         let written = written.await;
         // After any other failure, the log may be out of reach. The parts end by themselves.

@@ -3,6 +3,7 @@
 //! The entry carries the index of the rules that this server saw, like that of the rights. If a rule of its keys has
 //! changed since, the state refuses the entry, and the write is checked again.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use super::turns::Turns;
 use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::Bearer;
 use crate::error::Error;
-use crate::state::folder::{FolderChange, KeyWrite, Rules, Stamp};
+use crate::state::folder::{Commit, FolderChange, KeyWrite, Rules, Stamp};
 use crate::state::{Command, Key, State, Subject};
 use crate::store::ReadOptions;
 use crate::{limits, validation};
@@ -135,8 +136,18 @@ impl AuthorizedStore {
                 return self.parse(caller, move || validation::check_rule(&schema, &files)).await?;
             }
             // The rules can have changed since the draft was stored.
-            Some(FolderChange::Publish { prefix, name, .. }) => {
-                for edit in state.draft(prefix, name).into_iter().flat_map(|draft| state.edits_of(draft)) {
+            Some(
+                FolderChange::Publish { prefix, name, .. }
+                | FolderChange::Merge { merged: Commit { prefix, .. }, name, .. },
+            ) => {
+                let mut merged = BTreeSet::new();
+                command.key_writes(&mut |write| {
+                    if let KeyWrite::Set(key, _) = write {
+                        merged.insert(key);
+                    }
+                });
+                let edits = state.draft(prefix, name).into_iter().flat_map(|draft| state.edits_of(draft));
+                for edit in edits.filter(|edit| !merged.contains(&edit.key)) {
                     edit.value.iter().for_each(|value| add(&edit.key, &value.bytes));
                 }
             }
@@ -179,7 +190,7 @@ impl AuthorizedStore {
     }
 
     /// The author comes from the token, or else from the connection.
-    fn stamp(&self, caller: &Caller, state: &State, message: &str) -> Stamp {
+    pub fn stamp(&self, caller: &Caller, state: &State, message: &str) -> Stamp {
         let rights = self.0.access.is_on_in(state).then(|| self.0.access.rights(state, caller.token()).ok()).flatten();
         let accessor = rights.and_then(|rights| match rights.bearer() {
             Bearer::Token(accessor) => Some(*accessor),

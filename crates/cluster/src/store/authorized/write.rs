@@ -75,6 +75,7 @@ impl AuthorizedStore {
             command.folder_change(),
             Some(
                 FolderChange::Publish { .. }
+                    | FolderChange::Merge { .. }
                     | FolderChange::Discard { .. }
                     | FolderChange::Commit(Commit { draft: Some(_), .. })
             )

@@ -135,7 +135,7 @@ impl Acl {
             Item::Role(id) => self.drop_role(id).then_some(id),
             Item::Extension(owner) => return self.copy_extension(owner, &Extension::default(), version, step),
             Item::Identity(id) => return self.copy_identity(id, None, step),
-            Item::Key(_) | Item::Config(..) => None,
+            Item::Key(_) | Item::Config(..) | Item::Protection(_) => None,
         };
         if let Some(id) = removed {
             revoke(id, step);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::merge::Base;
 use super::{Outcome, Stamp, Value, check_name, count, escaped, row, row_key};
 use crate::limits::{
     DRAFTS_PER_CLIENT, FILTER_TEXT, MAX_DRAFTS, MAX_UPLOADS, MAX_VALUE_CEILING, UPLOAD_TIMEOUT, UPLOADS_PER_CLIENT,
@@ -90,6 +91,8 @@ pub(super) struct Drafts {
     pub heads: Table<Draft>,
     /// By the id of the draft and the key.
     pub edits: Table<Edit>,
+    /// The same.
+    pub bases: Table<Base>,
     /// The number of drafts by their last author. Derived from the rows, not stored.
     counts: OrdMap<Option<String>, usize>,
 }
@@ -106,14 +109,14 @@ impl Drafts {
     }
 }
 
-fn edit_key(draft: u64, key: &Key) -> Key {
+pub(super) fn edit_key(draft: u64, key: &Key) -> Key {
     Key::from(&[&draft.to_be_bytes(), key.as_bytes()].concat()[..])
 }
 
 /// A part of an upload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Part {
-    edits: Vec<Edit>,
+    pub edits: Vec<Edit>,
     bytes: u64,
     client: String,
     /// The upload is dropped at this moment.
@@ -169,12 +172,18 @@ impl State {
         self.folders.drafts.heads.prefix(&escaped(prefix), None).map(|(_, draft)| &**draft)
     }
 
+    /// The place of a client among the authors of a draft. Whoever has stored it last is at 0.
+    pub fn author_position(&self, draft: &Draft, stamp: &Stamp) -> Option<usize> {
+        let principal = self.principal(stamp);
+        draft.authors.iter().position(|author| *author == principal)
+    }
+
     /// The edits of a draft, by key.
     pub fn edits_of<'a>(&'a self, draft: &Draft) -> impl Iterator<Item = &'a Edit> + use<'a> {
         self.folders.drafts.edits.prefix(&draft.id.to_be_bytes(), None).map(|(_, edit)| &**edit)
     }
 
-    fn is_base_of(&self, draft: &Draft) -> bool {
+    pub(super) fn is_base_of(&self, draft: &Draft) -> bool {
         let (rows, prefix) = (&self.kv.rows, draft.prefix.as_bytes());
         rows.newest(prefix).unwrap_or(0) <= draft.base && count(rows, prefix) as u64 == draft.base_keys
     }
@@ -218,13 +227,18 @@ impl State {
         Ok(())
     }
 
-    pub(super) fn commit(&mut self, commit: &Commit, step: &mut Step<'_>) -> Result<Outcome> {
-        let Commit { prefix, base, upload, edits, draft } = commit;
-        check_length(prefix)?;
+    pub(super) fn take_upload(&mut self, upload: Option<(Uuid, u32)>) -> Result<Vec<Arc<Part>>> {
         let staged = upload.map_or(Vec::new(), |(upload, _)| self.folders_mut().uploads.take(upload));
         if staged.len() != upload.map_or(0, |(_, parts)| parts as usize) {
             return Err(Refusal::UploadLost);
         }
+        Ok(staged)
+    }
+
+    pub(super) fn commit(&mut self, commit: &Commit, step: &mut Step<'_>) -> Result<Outcome> {
+        let Commit { prefix, base, upload, edits, draft } = commit;
+        check_length(prefix)?;
+        let staged = self.take_upload(*upload)?;
         if let Some(base) = base.filter(|base| !self.is_unchanged(prefix.as_bytes(), *base)) {
             return Err(self.outdated(prefix, base));
         }
@@ -296,21 +310,34 @@ impl State {
         for edit in edits {
             drafts.edits.insert(edit_key(id, &edit.key), Edit::clone(edit));
         }
+        self.store_bases(id, edits);
         step.touch(Subject::Folder, prefix.clone());
         Ok(Outcome::Written(id))
     }
 
-    pub(super) fn publish(&mut self, prefix: &Key, name: &str, revision: u64, step: &mut Step<'_>) -> Result<Outcome> {
-        let Some(draft) = self.draft(prefix, name).cloned() else { return Ok(Outcome::NoDraft) };
+    /// The draft with a name, which must have this revision.
+    pub(super) fn reviewed(&self, prefix: &Key, name: &str, revision: u64) -> Result<Option<Draft>> {
+        let Some(draft) = self.draft(prefix, name).cloned() else { return Ok(None) };
         if draft.revision != revision {
             return Err(Refusal::DraftNotAsReviewed { name: name.into(), current: draft.revision, revision });
         }
+        Ok(Some(draft))
+    }
+
+    pub(super) fn publish(&mut self, prefix: &Key, name: &str, revision: u64, step: &mut Step<'_>) -> Result<Outcome> {
+        let Some(draft) = self.reviewed(prefix, name, revision)? else { return Ok(Outcome::NoDraft) };
         if !self.is_base_of(&draft) {
             return Err(self.outdated(prefix, draft.base));
         }
         let edits = Vec::from_iter(self.edits_of(&draft).cloned());
+        self.write_draft(&draft, &edits, step)
+    }
+
+    /// Writes these edits in place of a draft, if the client may publish it.
+    pub(super) fn write_draft(&mut self, draft: &Draft, edits: &[Edit], step: &mut Step<'_>) -> Result<Outcome> {
+        let Draft { prefix, name, .. } = draft;
         let publisher = step.stamp.clone().unwrap_or_default();
-        let is_own = draft.authors.contains(&self.principal(&publisher));
+        let is_own = self.author_position(draft, &publisher).is_some();
         if is_own && edits.iter().any(|edit| self.check_unreviewed(&edit.key).is_err()) {
             return Ok(Outcome::OwnDraft);
         }
@@ -321,7 +348,7 @@ impl State {
         let note = if is_own { String::new() } else { format!("(draft {name}, published by {by})") };
         let parts = [&draft.stamp.message, &publisher.message, &note];
         let message = Vec::from_iter(parts.into_iter().map(String::as_str).filter(|part| !part.is_empty())).join(" ");
-        step.stamp = Some(Stamp { time: publisher.time, message, ..draft.stamp }.into());
+        step.stamp = Some(Stamp { time: publisher.time, message, ..draft.stamp.clone() }.into());
         self.discard(prefix, name, step);
         self.write_edits(prefix, edits.iter().collect(), step)
     }
@@ -331,6 +358,7 @@ impl State {
         let Some(draft) = drafts.remove_head(&row_key(prefix.as_bytes(), name.as_bytes())) else { return };
         for key in Vec::from_iter(drafts.edits.prefix(&draft.id.to_be_bytes(), None).map(|(key, _)| key.clone())) {
             drafts.edits.remove(key.as_bytes());
+            drafts.bases.remove(key.as_bytes());
         }
         step.touch(Subject::Folder, prefix.clone());
     }

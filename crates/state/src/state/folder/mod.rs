@@ -9,6 +9,8 @@
 mod drafts;
 mod expiry;
 mod incidents;
+mod merge;
+mod protection;
 mod reports;
 mod review;
 mod revision;
@@ -26,6 +28,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 pub use drafts::{Commit, Draft, Edit, NewDraft};
+pub use protection::Protection;
 pub use reports::{Report, ReportRow};
 pub use review::{KeyWrite, REVIEW_REQUIRED};
 pub use revision::Unreachable;
@@ -95,6 +98,19 @@ pub enum FolderChange {
         prefix: Key,
         host: String,
     },
+    /// Publishes a draft whose folder may have changed.
+    Merge {
+        name: String,
+        revision: u64,
+        /// The results for the keys that [have diverged](State::has_diverged), as they were at its base.
+        merged: Commit,
+    },
+    /// Carries an erasure to the copies of these keys in other datacenters, and to the bases of drafts.
+    EraseCopies {
+        keys: Vec<Key>,
+        /// Keys, with the [`id`](Draft::id) of the draft.
+        bases: Vec<(Key, u64)>,
+    },
 }
 
 impl FolderChange {
@@ -109,8 +125,10 @@ impl FolderChange {
             | FolderChange::Discard { .. }
             | FolderChange::Erase { .. }
             | FolderChange::Report { .. } => FACTS_VERSION,
-            FolderChange::SetExtendedRule { .. } => MERGE_VERSION,
             FolderChange::RetireHost { .. } => super::ISOLATION_VERSION,
+            FolderChange::SetExtendedRule { .. } | FolderChange::Merge { .. } | FolderChange::EraseCopies { .. } => {
+                MERGE_VERSION
+            }
         }
     }
 
@@ -223,6 +241,13 @@ impl State {
                 FolderChange::SetExtendedRule { prefix, rule, extension } => {
                     state.set_rule(prefix, Some((rule, extension)), step)?
                 }
+                FolderChange::Merge { name, revision, merged } => {
+                    return state.merge(name, *revision, merged, step).map(Reply::Folder);
+                }
+                FolderChange::EraseCopies { keys, bases } => {
+                    state.erase_bases(bases);
+                    state.record_erasures(keys, step);
+                }
                 FolderChange::Stage { upload, part, edits } => state.stage(*upload, *part, edits, step)?,
                 FolderChange::Abandon { upload } => drop(state.folders_mut().uploads.take(*upload)),
                 FolderChange::Discard { prefix, name } => state.discard(prefix, name, step),
@@ -248,7 +273,8 @@ impl State {
                 let has_no_room = commit.draft.is_some() && self.folders.drafts.edits.bytes() >= DRAFTS_BEYOND_QUOTA;
                 has_no_room || commit.edits.iter().any(writes) || staged.any(writes)
             }
-            FolderChange::Publish { prefix, name, .. } => {
+            FolderChange::Publish { prefix, name, .. }
+            | FolderChange::Merge { merged: Commit { prefix, .. }, name, .. } => {
                 self.draft(prefix, name).is_some_and(|draft| self.edits_of(draft).any(writes))
             }
             _ => false,

@@ -56,7 +56,9 @@ impl Command {
             }),
             Command::Folder(change) => match &**change {
                 FolderChange::Stage { edits, .. } => edits.iter().map(edit).for_each(visit),
-                FolderChange::Commit(commit) => commit.edits.iter().map(edit).for_each(visit),
+                FolderChange::Commit(commit) | FolderChange::Merge { merged: commit, .. } => {
+                    commit.edits.iter().map(edit).for_each(visit)
+                }
                 _ => {}
             },
             _ => {}
@@ -70,6 +72,7 @@ impl Command {
         let mut depends = match self.folder_change() {
             Some(FolderChange::Commit(commit)) => commit.draft.is_some() && overlaps(&commit.prefix),
             Some(FolderChange::Publish { prefix, .. }) => overlaps(prefix),
+            Some(FolderChange::Merge { merged, .. }) => overlaps(&merged.prefix),
             _ => false,
         };
         self.key_writes(&mut |write| {

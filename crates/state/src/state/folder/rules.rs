@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::protection::Protections;
 use super::rule_log;
 use crate::api::glob;
 use crate::codec::{Grown, Stored};
@@ -180,6 +181,11 @@ impl Stored for RuleRow {
 
 impl Row for RuleRow {
     const TABLE: u8 = id::RULES;
+
+    fn overhead(&self) -> u64 {
+        const FILE_RULE: u64 = 128;
+        self.extension.files.len() as u64 * FILE_RULE
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -187,6 +193,19 @@ pub struct Rules {
     pub(super) rows: Table<RuleRow>,
     /// The same rows in a map that finds a predecessor. Not stored.
     sorted: OrdMap<Key, Arc<RuleRow>>,
+    pub(super) protections: Protections,
+}
+
+/// The entry with the longest prefix of a key.
+pub(super) fn longest_prefix<'a, T: Clone>(map: &'a OrdMap<Key, T>, mut key: &[u8]) -> Option<(&'a Key, &'a T)> {
+    loop {
+        let (prefix, row) = map.get_prev(key)?;
+        if key.starts_with(prefix.as_bytes()) {
+            return Some((prefix, row));
+        }
+        // A prefix of the key that sorts before this entry is a prefix of both.
+        key = &key[..key.iter().zip(prefix.as_bytes()).take_while(|(a, b)| a == b).count()];
+    }
 }
 
 impl Rules {
@@ -217,8 +236,9 @@ impl Rules {
         enclosing.next().into_iter().chain(enclosing.filter(|outer| outer.extension.inherit))
     }
 
+    /// Whether a rule marks a key as secret, here or in the datacenter that it is copied from.
     pub fn is_secret(&self, key: &[u8]) -> bool {
-        self.applying(key).any(|applied| applied.rule.secret)
+        self.applying(key).any(|applied| applied.rule.secret) || self.protections.is_secret(key)
     }
 
     /// The prefix of a rule that demands a review for a key.
@@ -240,15 +260,8 @@ impl Rules {
         })
     }
 
-    fn row_of(&self, mut key: &[u8]) -> Option<(&Key, &Arc<RuleRow>)> {
-        loop {
-            let (prefix, row) = self.sorted.get_prev(key)?;
-            if key.starts_with(prefix.as_bytes()) {
-                return Some((prefix, row));
-            }
-            // A prefix of the key that sorts before this rule is a prefix of both.
-            key = &key[..key.iter().zip(prefix.as_bytes()).take_while(|(a, b)| a == b).count()];
-        }
+    fn row_of(&self, key: &[u8]) -> Option<(&Key, &Arc<RuleRow>)> {
+        longest_prefix(&self.sorted, key)
     }
 
     pub(super) fn load(&mut self, prefix: Key, row: RuleRow) {
@@ -316,6 +329,9 @@ impl State {
             self.adapt_versions(&heir, before, &mut work, step)?;
         }
         self.adapt_versions(prefix, before, &mut work, step)?;
+        if rule.is_some_and(|(rule, _)| rule.secret) {
+            self.take_over_secrecy(prefix);
+        }
         self.log_rule(prefix, old_settings, step);
         // What was validated under the old rules must not be written under the new ones.
         if self.cluster_version() < ISOLATION_VERSION {

@@ -3,9 +3,10 @@
 use super::drafts::Part;
 use super::expiry::Expiry;
 use super::incidents::Incident;
+use super::merge::Base;
 use super::rules::RuleRow;
 use super::trims::Trim;
-use super::{Draft, Edit, ReportRow, RuleChange, Stamp, Version};
+use super::{Draft, Edit, Protection, ReportRow, RuleChange, Stamp, Version};
 use crate::state::State;
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{
@@ -121,6 +122,38 @@ pub(in crate::state) static DRAFT_KEYS: Rows<Edit> = Rows {
         replication: Replication::Local,
         promotion: Promotion::Unchanged,
         quota: AtQuota::Refused,
+    },
+};
+
+pub(in crate::state) static DRAFT_BASES: Rows<Base> = Rows {
+    name: "bases of drafts",
+    kind: "Draft",
+    of: |state| &state.folders.drafts.bases,
+    load: |state, key, row| drop(state.folders_mut().drafts.bases.insert(key, row)),
+    lifecycle: Lifecycle {
+        backup: Backup::Saved,
+        restore: Restore::Replace(|row, _| Some(row.clone())),
+        rebuild: Rebuild::Nobody,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Refused,
+    },
+};
+
+pub(in crate::state) static PROTECTIONS: Rows<Protection> = Rows {
+    name: "secrecy and erasures for copies",
+    kind: "FolderRule",
+    of: |state| &state.kv.tracking.rules.protections.rows,
+    load: |state, key, row| state.tracking_mut().rules.protections.load(key, row),
+    lifecycle: Lifecycle {
+        backup: Backup::Saved,
+        restore: Restore::Replace(|row, _| Some(row.clone())),
+        rebuild: Rebuild::Nobody,
+        import: Import::Skipped,
+        replication: Replication::Copied(State::protection_records),
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Accepted,
     },
 };
 

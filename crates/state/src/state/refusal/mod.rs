@@ -37,6 +37,7 @@ impl Refusal {
             Refusal::UploadLost
                 | Refusal::FolderChanged { .. }
                 | Refusal::DraftChanged { .. }
+                | Refusal::DraftNotMerged { .. }
                 | Refusal::DraftNotAsReviewed { .. }
                 | Refusal::LegacyConflict(_)
         )

@@ -212,6 +212,8 @@ refusals! {
         "there is no role {role:?} that could publish: create it with quorate acl role create";
     223 NotPublisher { prefix: Key, role: String } =>
         "Permission denied: by the rule of \"{prefix}\", only a token with the role {role:?} may publish this draft";
+    224 DraftNotMerged { name: String, key: Key } =>
+        "\"{key}\" has changed since draft {name:?} was reviewed. Nothing was written: review it again";
     114 TooManyUploads => "too many large pushes are under way: repeat this one when they are done";
     115 KeyOutsideFolder { key: Key, prefix: Key } =>
         "\"{key}\" is not under \"{prefix}\": give the full name of each key";

@@ -12,6 +12,7 @@ use uuid::Uuid;
 use super::Dataset;
 use crate::state::acl::{Acl, Extension, Grants, Identity, Owner, Policy, Role, Token, TokenRow, hashed_secret, id_of};
 use crate::state::config::{ConfigTable, StoredEntry};
+use crate::state::folder::Protection;
 use crate::state::lifecycle::{Records, Replication};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::tables::TABLES;
@@ -29,6 +30,7 @@ pub enum Item {
     Config(String, String),
     /// By the accessor of its token.
     Identity(Uuid),
+    Protection(Protection),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +51,8 @@ pub enum Record {
     Extension(Owner, Box<Extension>),
     Config(Box<StoredEntry>),
     Identity(Uuid, Box<Identity>),
+    /// Only for a copy with cluster version 10 or later.
+    Protection(Protection),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,6 +75,7 @@ impl Record {
             Record::Extension(owner, _) => Item::Extension(*owner),
             Record::Identity(accessor, _) => Item::Identity(*accessor),
             Record::Config(entry) => Item::Config(entry.kind.clone(), entry.name.clone()),
+            Record::Protection(protection) => Item::Protection(protection.clone()),
         }
     }
 
@@ -119,6 +124,9 @@ impl Update {
             Update::Delete(Item::Key(key)) => key.as_bytes().len() + 8,
             Update::Put(Record::Config(entry)) => FIELDS + entry.name.len() + entry.fields.len(),
             Update::Delete(Item::Config(_, name)) => FIELDS + name.len(),
+            Update::Put(Record::Protection(it)) | Update::Delete(Item::Protection(it)) => {
+                it.key().as_bytes().len() + 24
+            }
             Update::Delete(_) => FIELDS,
             Update::Put(Record::Identity(_, identity)) => FIELDS + identity.name.len(),
             Update::Put(Record::Token { token, .. }) => {
@@ -268,6 +276,8 @@ impl State {
         step: &mut Step<'_>,
     ) -> Result<()> {
         let version = self.cluster_version();
+        let mut added = Vec::new();
+        let mut removed = Vec::new();
         for update in updates {
             let has = |key: &Key| matches!(dataset, Dataset::Prefix(own) if key.as_bytes().starts_with(own.as_bytes()));
             match update {
@@ -301,9 +311,12 @@ impl State {
                 Update::Delete(Item::Config(kind, name)) if *dataset == Dataset::Config => {
                     self.config.remove(kind, name, step);
                 }
+                Update::Put(Record::Protection(new)) if has(new.key()) => added.push(new),
+                Update::Delete(Item::Protection(old)) if has(old.key()) => removed.push(old),
                 _ => return Err(Refusal::UpdateOutsideDataset { dataset: dataset.clone() }),
             }
         }
+        self.copy_protections(&removed, &added, step);
         Ok(())
     }
 }

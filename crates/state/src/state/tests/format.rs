@@ -466,6 +466,32 @@ fn folders_keep_their_format() {
 }
 
 #[test]
+fn merges_and_extended_rules_keep_their_format() {
+    use crate::state::folder::{Commit, Edit, FileRule, FolderChange, NewDraft, Rule, RuleExtension, Value};
+    let files = vec![FileRule { pattern: "p".into(), format: "f".into(), encoding: "e".into(), schema: "s".into() }];
+    let extension = RuleExtension { inherit: true, publisher: String::new(), files };
+    let edits = vec![Edit { key: "a".into(), value: Some(Value { bytes: "v".into(), flags: 7 }) }];
+    let merged = Commit { prefix: "a".into(), base: None, upload: None, edits, draft: None };
+    let draft = Some(NewDraft { name: "d".into(), canary: String::new(), cas: None });
+    let changes = [
+        FolderChange::SetExtendedRule { prefix: "a".into(), rule: Rule::default(), extension },
+        FolderChange::Commit(Commit { draft, ..merged.clone() }),
+        FolderChange::Merge { name: "d".into(), revision: 1, merged },
+        FolderChange::EraseCopies { keys: vec!["a".into()], bases: vec![("a".into(), 1)] },
+    ];
+    let mut state = State::default();
+    state.upgrade(10, true);
+    let entries = changes.map(|change| {
+        let entry = entry(change.into());
+        state.apply(1, &entry, &mut Vec::new());
+        codec::hex(&codec::seal(&entry).unwrap())
+    });
+    let stored = rows(&state).into_iter().filter(|row| [36, 71, 72, 73].contains(&row.table));
+    let stored = Vec::from_iter(stored.map(|row| codec::hex(&[row.key, row.row.unwrap()].concat())));
+    assert_eq!(format!("{} {}", entries.join(" "), stored.join(" ")), "PINNED");
+}
+
+#[test]
 fn zookeepers_key_space_keeps_its_format() {
     use crate::state::zookeeper::{Acl, Batch, Change, Code, Credentials, Grant, Handshake, Import, Mode, Op, Request};
     let handshake = Handshake { session: 5, password: [1; 32], timeout: Duration::from_secs(4), zxid: 0 };

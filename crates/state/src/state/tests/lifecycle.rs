@@ -140,6 +140,8 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         (id::EXPIRIES, stamped(set(&ruled, "2"), Some(Duration::from_secs(9)))),
         (id::DRAFTS, draft("a")),
         (id::DRAFT_KEYS, draft("b")),
+        (id::DRAFT_BASES, draft("c")),
+        (id::PROTECTIONS, FolderChange::EraseCopies { keys: vec![mark.into()], bases: Vec::new() }.into()),
         (id::UPLOADS, FolderChange::Stage { upload: id, part: 0, edits }.into()),
         (
             id::INCIDENTS,
@@ -395,6 +397,7 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::RESTORE_PLAN, "one row"),
     (id::SIZING, "one row"),
     (id::JOIN_TOKENS, "MAX_JOIN_TOKENS rows"),
+    (id::PROTECTIONS, "MAX_ERASURES rows, and what the source of each replica has"),
     (id::UPLOADS, "MAX_UPLOADS"),
     (id::REPLICAS, "MAX_REPLICAS rows"),
     (id::LINEAGES, "MAX_LINEAGES rows"),

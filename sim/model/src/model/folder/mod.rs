@@ -1,7 +1,8 @@
 //! Rules, versions and expiries: what a folder adds to every write of its keys (C1, C3 to C5).
 //!
-//! `routes.rs` has `/v1/folder` itself.
+//! `routes.rs` has `/v1/folder` itself, and `merge.rs` the drafts whose folder has changed.
 
+mod merge;
 mod rollouts;
 mod routes;
 
@@ -21,6 +22,8 @@ pub struct Folders {
     rules: Table,
     /// The revision of the last change of a rule.
     pub(super) ruled: u64,
+    /// What the log shows of each change of a rule, by revision.
+    rule_log: BTreeMap<u64, Arc<Value>>,
     versions: Versions,
     /// The revision of the last change of each key, also if it was a deletion.
     changed: BTreeMap<String, u64>,
@@ -94,18 +97,28 @@ impl Model {
         rules.next_back().map_or(&Value::Null, |(_, rule)| rule)
     }
 
+    /// That rule, and those above it that are inherited.
+    fn rules<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a Value> {
+        let above = super::rows(&self.tables.folders.rules).filter(move |rule| key.starts_with(text(&rule["Prefix"])));
+        above.filter(move |rule| rule["Inherit"] == true || *rule == self.rule(key))
+    }
+
+    fn has_setting(&self, key: &str, setting: &str) -> bool {
+        self.rules(key).any(|rule| rule[setting] == true)
+    }
+
     fn versions_kept(&self, key: &str) -> usize {
-        number(&self.rule(key)["Versions"]) as usize
+        self.rules(key).map(|rule| number(&rule["Versions"]) as usize).max().unwrap_or(0)
     }
 
     /// The only schema of the generator demands a number. No key has the ending of a format.
     fn validate_value(&self, key: &str, value: &str) -> Refusable<()> {
-        let (rule, bytes) = (self.rule(key), BASE64_STANDARD.decode(value).unwrap_or_default());
+        let bytes = BASE64_STANDARD.decode(value).unwrap_or_default();
         let parsed = serde_json::from_slice::<Value>(&bytes);
-        match (text(&rule["Format"]), text(&rule["Schema"])) {
+        self.rules(key).try_for_each(|rule| match (text(&rule["Format"]), text(&rule["Schema"])) {
             ("auto", _) | ("", "") => Ok(()),
-            (_, schema) => require(parsed.is_ok_and(|value| schema.is_empty() || value.is_number()), 400),
-        }
+            (_, schema) => require(parsed.as_ref().is_ok_and(|value| schema.is_empty() || value.is_number()), 400),
+        })
     }
 
     pub(super) fn validate_values(&self, request: &Request) -> Refusable<()> {
@@ -124,7 +137,7 @@ impl Model {
     }
 
     fn refuse_reviewed(&self, key: &str) -> Refusable<()> {
-        require(self.rule(key)["Review"] != true, 400)
+        require(!self.has_setting(key, "Review"), 400)
     }
 
     /// Under review, no write may prepare a later change: by an expiry, or by a lock that creates or deletes its key.

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::expected::{Expected, Refusable, at_least, ok, require, status};
 use crate::log::Write;
 use crate::model::rights::{Level, prefix_end};
-use crate::model::{Model, Past, Rights, array, rows, under};
+use crate::model::{Model, Past, Rights, rows, under};
 use crate::request::{Request, list, number, text};
 
 /// In milliseconds.
@@ -32,7 +32,35 @@ pub(super) fn edits(change: &Value) -> impl Iterator<Item = (&str, &Value)> {
     list(&change["Set"]).iter().map(|row| (text(&row["Key"]), row)).chain(deleted)
 }
 
+/// A rule without the fields that released clients refuse.
+fn released(rule: &Value) -> Value {
+    let mut rule = rule.clone();
+    rule["Inherit"] = Value::Null;
+    rule
+}
+
 impl Model {
+    /// The innermost rule with the protection that it inherits, or null.
+    fn effective_rule(&self, prefix: &str) -> Value {
+        if self.rule(prefix).is_null() {
+            return Value::Null;
+        }
+        let mut rule = released(self.rule(prefix));
+        rule["Versions"] = self.versions_kept(prefix).into();
+        ["Secret", "Review"].into_iter().for_each(|setting| rule[setting] = self.has_setting(prefix, setting).into());
+        rule
+    }
+
+    /// Whether a request publishes its draft also if the folder has changed.
+    fn merges(&self, request: &Request) -> bool {
+        request.has("merge") && self.cluster_version >= 10
+    }
+
+    /// The generator approves no merged value, so every key that has diverged stops a draft.
+    fn refuse_diverged(&self, draft: &Value) -> Refusable<()> {
+        require(!edits(draft).any(|(key, row)| self.has_diverged(draft, key, row)), 409)
+    }
+
     /// The last change under a prefix. A server may name a later revision.
     pub(super) fn last_change(&self, prefix: &str) -> u64 {
         let changes = self.tables.folders.changed.iter().filter(|(key, _)| key.starts_with(prefix));
@@ -58,6 +86,8 @@ impl Model {
 pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
     let (prefix, folders) = (&*request.name, &model.tables.folders);
     let sees = |key: &str| rights.allows("key", key, Level::Read);
+    let is_operator = rights.allows("operator", "", Level::Read);
+    let is_seen = |rule: &&Value| is_operator || rights.allows_some("key", text(&rule["Prefix"]), Level::Read);
     match (request.method, kind(request)) {
         ("PUT", _) => {
             admit(model, request, rights)?;
@@ -67,12 +97,12 @@ pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -
             Ok(if is_old { checked.or(status(409)) } else { checked })
         }
         (_, "rules") => {
-            let is_operator = rights.allows("operator", "", Level::Read);
-            let is_seen = |rule: &&Value| is_operator || rights.allows_some("key", text(&rule["Prefix"]), Level::Read);
-            Ok(ok(array(rows(&folders.rules).filter(is_seen))).shared())
+            let shown = |rule: &Value| if request.has("extended") { rule.clone() } else { released(rule) };
+            Ok(ok(Value::from_iter(rows(&folders.rules).filter(is_seen).map(shown))).shared())
         }
         (_, "content") => read_content(model, request, rights, past),
         (_, "rollout") => super::rollouts::read(model, request, rights, past),
+        (_, "draft") => model.preview(prefix, model.draft(request), rights),
         (_, "log") => {
             let mut log: BTreeMap<u64, Value> = BTreeMap::new();
             for (key, versions) in folders.versions.iter().filter(|(key, _)| key.starts_with(prefix) && sees(key)) {
@@ -83,6 +113,15 @@ pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -
                     let own = json!({"Key": key, "Deleted": version.row.is_null()});
                     entry["Keys"] = list(&entry["Keys"]).iter().cloned().chain([own]).collect();
                     entry["Revision"] = version.revision.into();
+                }
+            }
+            for (revision, change) in folders.rule_log.range(..request.number("before").unwrap_or(u64::MAX)) {
+                let ruled = text(&change["Rule"]["Prefix"]);
+                if request.has("rules")
+                    && is_seen(&&change["Rule"])
+                    && (ruled.starts_with(prefix) || prefix.starts_with(ruled))
+                {
+                    log.entry(*revision).or_insert_with(|| Value::clone(change))["Rule"] = change["Rule"].clone();
                 }
             }
             Ok(ok(Value::from_iter(log.into_values().rev().take(request.number("limit").unwrap_or(100) as usize))))
@@ -135,8 +174,7 @@ fn read_content(model: &Model, request: &Request, rights: &Rights, past: Past<'_
     let wanted = request.get("contains").unwrap_or_default().to_ascii_lowercase();
     let shown = |(key, row): (&String, &Value)| {
         let value = String::from_utf8(BASE64_STANDARD.decode(text(&row["Value"])).ok()?).ok()?;
-        let mut shown =
-            json!({"Key": key, "Value": row["Value"], "Flags": row["Flags"], "Secret": model.rule(key)["Secret"]});
+        let mut shown = json!({"Key": key, "Value": row["Value"], "Flags": row["Flags"], "Secret": model.has_setting(key, "Secret")});
         row.get("ModifyIndex").into_iter().for_each(|index| shown["ModifyIndex"] = index.clone());
         (sees(key) && (key.contains(&wanted) || value.contains(&wanted))).then_some(shown)
     };
@@ -144,7 +182,7 @@ fn read_content(model: &Model, request: &Request, rights: &Rights, past: Past<'_
     let answer = |keys: Vec<&Value>, deleted: Vec<&String>, is_complete: bool| {
         ok(json!({
             "Revision": request.number("at").map_or(at_least(model.last_change(prefix)), Value::from),
-            "Rule": if is_complete { model.rule(prefix) } else { &Value::Null },
+            "Rule": if is_complete { model.effective_rule(prefix) } else { Value::Null },
             "Draft": draft["Draft"],
             "DraftRevision": draft["Revision"],
             "Complete": is_complete,
@@ -170,17 +208,22 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()>
     match (request.method, kind(request)) {
         (_, "rule") => {
             rights.demand("operator", "", Level::Write)?;
-            rights.demand_range("key", (prefix, &prefix_end(prefix)), Level::Write)
+            rights.demand_range("key", (prefix, &prefix_end(prefix)), Level::Write)?;
+            require(request.body["Inherit"] != true || model.cluster_version >= 10, 400)
         }
         (_, "report") => rights.demand("key", prefix, Level::Read),
         ("DELETE", _) => authorize(draft),
         (_, "draft") => {
-            authorize(draft).and_then(|()| model.check_canaries(request, draft)).and_then(|()| validate(model, draft))
+            authorize(draft)?;
+            model.check_canaries(request, draft)?;
+            if model.merges(request) && draft["Revision"].as_u64() == request.number("revision") {
+                model.refuse_diverged(draft)?;
+            }
+            validate(model, draft)
         }
         _ => {
             let mut allowed = authorize(&request.body).and(if draft.is_null() { Ok(()) } else { authorize(draft) });
-            let mut rules =
-                under(&model.tables.folders.rules, prefix).map(|(_, rule)| rule).chain([model.rule(prefix)]);
+            let mut rules = under(&model.tables.folders.rules, prefix).map(|(_, rule)| rule).chain(model.rules(prefix));
             if model.is_unlimited(text(&request.body["Canary"])) && rules.any(|rule| rule["Review"] == true) {
                 allowed = allowed.and(rights.demand("operator", "", Level::Write));
             }
@@ -229,6 +272,12 @@ fn set_rule(model: &mut Model, request: &Request) {
     folders.rules.remove(prefix);
     folders.rules.extend(rule.map(|rule| (prefix.clone(), rule.clone().into())));
     folders.ruled = model.revision;
+    if model.cluster_version >= 10 {
+        let mut change = model.stamp.clone();
+        change["Revision"] = model.revision.into();
+        change["Rule"] = json!({"Prefix": prefix});
+        folders.rule_log.insert(model.revision, change.into());
+    }
     Vec::from_iter(folders.versions.keys().cloned()).iter().for_each(|key| model.trim_versions(key));
     for key in Vec::from_iter(model.tables.keys.keys().cloned()) {
         if !model.tables.folders.versions.contains_key(&key) {
@@ -260,6 +309,7 @@ fn push(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expect
     }
     require(request.number("cas").is_none_or(|cas| cas == number(&model.draft(request)["Revision"])), 409)?;
     let mut draft = body.clone();
+    draft["Bases"] = model.bases(body);
     draft["Authors"] =
         list(&model.draft(request)["Authors"]).iter().cloned().chain([client(model, request, write)]).collect();
     (draft["Prefix"], draft["Folder"]) = (prefix.into(), model.indexes_under(prefix));
@@ -271,7 +321,10 @@ fn push(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expect
 fn publish(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {
     let draft = model.tables.folders.drafts.remove(&row_key(request)).ok_or(status(404))?;
     require(draft["Revision"].as_u64() == request.number("revision"), 409)?;
-    require(draft["Folder"] == model.indexes_under(&request.name), 409)?;
+    match write.is_merge {
+        true => model.refuse_diverged(&draft)?,
+        false => require(draft["Folder"] == model.indexes_under(&request.name), 409)?,
+    }
     if list(&draft["Authors"]).contains(&client(model, request, write)) {
         require(edits(&draft).all(|(key, _)| model.refuse_reviewed(key).is_ok()), 403)?;
     }

@@ -53,6 +53,7 @@ pub async fn create(t: &Testbed, zookeeper: &mut Session<'_>, name: &str) -> Che
         ("/v1/kv/NAME/deleted", "value".into()),
         (&*format!("/v1/kv/NAME?acquire={}", sessions[0]), "value".into()),
         ("/v1/folder/content/NAME/", json!({"Set": [edit], "Draft": name, "Canary": format!("Host == {name:?}")})),
+        ("/v1/folder/erase/NAME/key", "leak".into()),
         ("/v1/folder/report/NAME/", json!({"Host": name, "Revision": 1})),
         ("/v1/acl/role", json!({"Name": name, "Policies": [{"ID": policy}]})),
         ("/v1/acl/auth-method", json!({"Name": name, "Type": "jwt", "MaxTokenTTL": "1h", "Config": method})),

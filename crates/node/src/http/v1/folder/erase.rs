@@ -15,8 +15,8 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
-use crate::state::folder::{Erasure, FolderChange};
-use crate::state::{Command, Key, Reply, State};
+use crate::state::folder::{Edit, Erasure, FolderChange};
+use crate::state::{Command, Key, MERGE_VERSION, Reply, State};
 use crate::store::ReadOptions;
 
 /// `PUT /v1/folder/erase/:key`
@@ -35,20 +35,36 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     };
     let state = call.glance(&ReadOptions::default(), permitted).await?.value.unwrap_or_default();
     let key = prefix.clone();
-    let (found, erased) = call.edge.offload.run(move || search(&state, &key, recurse, &leaked)).await??;
+    let has_copies = state.cluster_version() >= MERGE_VERSION;
+    let (found, Copies { keys, bases }, erased) =
+        call.edge.offload.run(move || search(&state, &key, recurse, &leaked)).await??;
     let Erasure { versions, drafts, history } = found;
     let versions =
         versions.chunks(limits::ERASED_AT_ONCE).map(|part| Erasure { versions: part.into(), ..Erasure::default() });
     let drafts =
         drafts.chunks(limits::ERASED_AT_ONCE).map(|part| Erasure { drafts: part.into(), ..Erasure::default() });
     let history = (history > 0).then(|| Erasure { history, ..Erasure::default() });
-    for erasure in Vec::from_iter(versions.chain(drafts).chain(history)) {
-        match call.store.write_typed(&call.caller, None, command(erasure)).await? {
+    let keys = keys
+        .chunks(limits::ERASED_AT_ONCE)
+        .map(|part| FolderChange::EraseCopies { keys: part.into(), bases: Vec::new() });
+    let bases = bases
+        .chunks(limits::ERASED_AT_ONCE)
+        .map(|part| FolderChange::EraseCopies { keys: Vec::new(), bases: part.into() });
+    // The copies come first, because the repetition of a failed request finds only what is still here.
+    let copies = keys.chain(bases).filter(|_| has_copies).map(Command::from);
+    for command in Vec::from_iter(copies.chain(versions.chain(drafts).chain(history).map(command))) {
+        match call.store.write_typed(&call.caller, None, command).await? {
             Reply::Done(true) => {}
             refused => return kv::done(refused),
         }
     }
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&erased, call.style())))
+}
+
+/// What [`FolderChange::EraseCopies`] gets.
+struct Copies {
+    keys: Vec<Key>,
+    bases: Vec<(Key, u64)>,
 }
 
 /// The bytes, and their text as Windows saves it in UTF-16.
@@ -59,7 +75,12 @@ fn forms(leaked: &[u8]) -> Vec<Vec<u8>> {
 }
 
 /// Where the bytes are, and the answer. Without bytes, it finds all old values, also in drafts.
-fn search(state: &State, prefix: &Key, recurse: bool, leaked: &[u8]) -> Result<(Erasure, api::Erased), Failure> {
+fn search(
+    state: &State,
+    prefix: &Key,
+    recurse: bool,
+    leaked: &[u8],
+) -> Result<(Erasure, Copies, api::Erased), Failure> {
     let (prefix, forms) = (prefix.as_bytes(), forms(leaked));
     let finders = Vec::from_iter(forms.iter().map(Finder::new));
     let is_named = |key: &Key| key.as_bytes() == prefix || (recurse && key.as_bytes().starts_with(prefix));
@@ -91,7 +112,16 @@ fn search(state: &State, prefix: &Key, recurse: bool, leaked: &[u8]) -> Result<(
         [] => old_values.contains(&(key.clone(), value)),
         _ => has(value),
     };
+    let mut bases = Vec::new();
     for draft in state.drafts(b"") {
+        for Edit { key, .. } in state.edits_of(draft).filter(|edit| is_named(&edit.key)) {
+            if state
+                .base_of(draft, key)
+                .is_some_and(|base| has(&base.bytes) && state.published(key).as_ref() != Some(base))
+            {
+                bases.push((key.clone(), draft.id));
+            }
+        }
         let edits = state.edits_of(draft).filter(|edit| is_named(&edit.key));
         let leaks = edits.filter(|edit| edit.value.as_ref().is_some_and(|value| is_leak(&edit.key, &value.bytes)));
         let leaks = Vec::from_iter(leaks.map(|edit| (edit.key.clone(), draft.id)));
@@ -99,5 +129,8 @@ fn search(state: &State, prefix: &Key, recurse: bool, leaked: &[u8]) -> Result<(
         erased += leaks.len();
         found.drafts.extend(leaks);
     }
-    Ok((found, api::Erased { erased: erased as u64, discarded }))
+    // A copy can keep a value for longer than its source, so a key that is named counts also without a find.
+    let named = (!recurse).then(|| Key::from(prefix));
+    let keys = Vec::from_iter(BTreeSet::from_iter(old_values.into_iter().map(|(key, _)| key).chain(named)));
+    Ok((found, Copies { keys, bases }, api::Erased { erased: erased as u64, discarded }))
 }

@@ -3,8 +3,10 @@
 //! This file has the routes and what they share. `read.rs` and `write.rs` have most handlers.
 
 mod canaries;
+mod draft;
 mod erase;
 mod log;
+mod merge;
 mod read;
 mod rollout;
 mod write;
@@ -33,6 +35,13 @@ pub static ROUTES: &[Route] = &[
         &[FRESH, WAIT, &[flag("extended", "Also Inherit, Publisher and Files.")]],
         READ,
         |call, _| boxed(read::rules(call)),
+    ),
+    Route::summary(
+        "/v1/folder/secrecy",
+        "Says which copied prefixes are secret in their source datacenters (blocking).",
+        &[FRESH, WAIT],
+        READ,
+        |call, _| boxed(read::secrecy(call)),
     ),
     change(
         Method::PUT,
@@ -95,6 +104,26 @@ pub static ROUTES: &[Route] = &[
         READ,
         |call, _| boxed(read::drafts(call)),
     ),
+    Route::summary(
+        "/v1/folder/draft/{*prefix}",
+        "Shows a draft merged with its folder, or their conflicts.",
+        &[&[DRAFT]],
+        READ,
+        |call, _| boxed(draft::preview(call)),
+    ),
+    change(
+        Method::PUT,
+        ("/v1/folder/amend/{*prefix}", WRITE),
+        "Merges a change into a draft.",
+        (
+            &[&[
+                number("cas", "The revision of the draft, or 0 for none."),
+                flag("overwrite", "Replaces what the draft has for the same keys."),
+            ]],
+            Content::Json("The change."),
+        ),
+        |call, body| boxed(draft::amend(call, body)),
+    ),
     change(
         Method::PUT,
         ("/v1/folder/draft/{*prefix}", WRITE),
@@ -104,6 +133,7 @@ pub static ROUTES: &[Route] = &[
                 DRAFT,
                 number("revision", "The revision of the draft that was reviewed."),
                 flag("force", "Also if the draft has failed on a canary."),
+                text("merge", "Merges with later changes of the folder, if the result has this digest. Can be empty."),
             ]],
             Content::Nothing,
         ),

@@ -29,7 +29,7 @@ pub(super) enum Also {
 }
 
 /// A state, and what the client may see of it.
-type Seen = Arc<(State, Authorizer)>;
+pub(super) type Seen = Arc<(State, Authorizer)>;
 
 /// Waits as the request says, and makes the answer on another thread.
 pub(super) async fn answer<T: Serialize>(
@@ -70,7 +70,7 @@ fn seen(answer: Answer<Seen>) -> Result<(Seen, HeaderMap), Failure> {
 }
 
 /// Makes an answer on another thread.
-async fn show<T: Serialize>(
+pub(super) async fn show<T: Serialize>(
     call: &ServerCall,
     (seen, headers): (Seen, HeaderMap),
     make: impl Fn(&State, &Authorizer) -> Result<T, Failure> + Send + Sync + 'static,
@@ -135,11 +135,24 @@ pub async fn rules(call: ServerCall) -> Outcome {
             shown
         })))
     };
+    show(&call, wait_for_rules(&call).await?, rules).await
+}
+
+async fn wait_for_rules(call: &ServerCall) -> Result<(Seen, HeaderMap), Failure> {
     let found = |state: &State, sight: &Authorizer| {
         Ok(Found { value: Some(Arc::new((state.clone(), sight.clone()))), index: state.index_of(Subject::Folder) })
     };
     let answer = call.read(&call.query.read_options()?, Scope::Prefix(Subject::Folder, "".into()), found).await?;
-    show(&call, seen(answer)?, rules).await
+    seen(answer)
+}
+
+/// `GET /v1/folder/secrecy`
+pub async fn secrecy(call: ServerCall) -> Outcome {
+    let secrecy = |state: &State, authorizer: &Authorizer| {
+        let readable = state.rules().copied_secrecy().filter(|(prefix, _)| may_read_rule(authorizer, prefix));
+        Ok(BTreeMap::from_iter(readable.map(|(prefix, is_secret)| (prefix.to_string(), is_secret))))
+    };
+    show(&call, wait_for_rules(&call).await?, secrecy).await
 }
 
 /// What a client asks of the keys of a folder.

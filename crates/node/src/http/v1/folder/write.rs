@@ -62,11 +62,19 @@ pub async fn delete_rule(call: ServerCall) -> Outcome {
 
 /// `PUT /v1/folder/content/:prefix`
 pub async fn push(call: ServerCall, body: Body) -> Outcome {
-    let (prefix, cas, max_value) = (prefix(&call)?, call.query.precondition("cas")?, call.edge.config.max_value);
+    submit(&call, read_change(&call, body).await?).await
+}
+
+/// [`read_push`] for the body of a request.
+pub(super) async fn read_change(call: &ServerCall, body: Body) -> Result<(Commit, String, bool), Failure> {
+    let (prefix, cas, max_value) = (prefix(call)?, call.query.precondition("cas")?, call.edge.config.max_value);
     let body = call.read_body(body, &Limit::new("Push", limits::MAX_PUSH, "push it in parts")).await?;
     let is_small = body.len() <= limits::SMALL_REQUEST;
     let read = move || read_push(prefix, cas, &body, max_value);
-    let (commit, message, is_dry) = if is_small { read()? } else { call.edge.offload.run(read).await?? };
+    if is_small { read() } else { call.edge.offload.run(read).await? }
+}
+
+pub(super) async fn submit(call: &ServerCall, (commit, message, is_dry): (Commit, String, bool)) -> Outcome {
     let mut options = call.write_options()?;
     if !message.is_empty() {
         options = WriteOptions { message, ..options };
@@ -75,7 +83,7 @@ pub async fn push(call: ServerCall, body: Body) -> Outcome {
         true => call.store.dry_run_typed(&call.caller, commit).await?,
         false => call.store.commit_typed(&call.caller, call.request_id()?, commit, &options).await?,
     };
-    written(&call, reply, "")
+    written(call, reply, "")
 }
 
 /// The change, its message, and whether it is only checked.
@@ -122,7 +130,7 @@ fn without_values(error: &serde_json::Error) -> String {
     }
 }
 
-fn written(call: &ServerCall, reply: Reply, draft: &str) -> Outcome {
+pub(super) fn written(call: &ServerCall, reply: Reply, draft: &str) -> Outcome {
     match reply {
         Reply::Folder(folder::Outcome::Written(revision)) => Ok(reply::json(
             &call.head.headers,
@@ -142,7 +150,7 @@ fn written(call: &ServerCall, reply: Reply, draft: &str) -> Outcome {
     }
 }
 
-fn required(call: &ServerCall, name: &str) -> Result<String, Failure> {
+pub(super) fn required(call: &ServerCall, name: &str) -> Result<String, Failure> {
     let value = call.query.text(name).filter(|value| !value.is_empty());
     value.map(Into::into).ok_or_else(|| Failure::bad_request(format!("Missing parameter: ?{name}=")))
 }
@@ -158,6 +166,9 @@ pub async fn publish(call: ServerCall) -> Outcome {
         }
     };
     rollout::check_canaries(&call, &prefix, &name).await?;
+    if call.query.has("merge") {
+        return Box::pin(super::draft::publish(&call, prefix, &name, revision)).await;
+    }
     let reply = call.write(FolderChange::Publish { prefix, name: name.clone(), revision }.into()).await?;
     written(&call, reply, &name)
 }

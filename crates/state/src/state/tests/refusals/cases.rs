@@ -52,6 +52,7 @@ pub static CASES: LazyLock<Vec<Case>> = LazyLock::new(|| {
         etcd_keys,
         znodes,
         bounds,
+        merges,
     ];
     let mut script = Script::default();
     for area in areas {
@@ -494,6 +495,32 @@ fn bounds(script: &mut Script) {
     let filler = Key::from(&*above(TRANSIENT_TABLE_BYTES as usize));
     script.state.queues.rows.insert(filler, Waiter { session: A, until: LogTime(1), asked: 1 });
     script.refuses(queue(&above(MAX_NAME), B, MAX_LOCK_WAIT));
+}
+
+fn merges(script: &mut Script) {
+    use crate::state::folder::{FileRule, RuleExtension};
+    let rule = |review, files| FolderChange::SetExtendedRule {
+        prefix: "p/".into(),
+        rule: Rule { review, ..Rule::default() },
+        extension: RuleExtension { inherit: false, publisher: "r".into(), files },
+    };
+    script.state.upgrade(crate::state::MERGE_VERSION, false);
+    script.refuses(rule(true, vec![FileRule::default()]));
+    script.refuses(rule(false, Vec::new()));
+    script.refuses(rule(true, Vec::new()));
+    let merged = Commit { prefix: "p/".into(), base: None, upload: None, edits: Vec::new(), draft: None };
+    let draft = Some(NewDraft { name: "d".into(), canary: String::new(), cas: None });
+    let store =
+        FolderChange::Commit(Commit { draft, edits: vec![Edit { key: "p/k".into(), value: None }], ..merged.clone() });
+    script.given(Command::from(store).annotated(Stamp { author: "a".into(), ..Stamp::default() }, None).unwrap());
+    let merge = FolderChange::Merge { name: "d".into(), revision: script.state.revision, merged };
+    script.given(set("p/k", ""));
+    script.refuses(merge.clone());
+    script.given(Command::KvDelete { key: "p/k".into(), cas: None });
+    let role = crate::state::acl::Role { name: "r".into(), ..Default::default() };
+    script.given(Command::Acl(crate::state::acl::Change::SetRole { id: B, new: true, role }.into()));
+    script.given(rule(true, Vec::new()));
+    script.refuses(merge);
 }
 
 fn pushes(script: &mut Script) {

@@ -4,6 +4,7 @@
 //! rule PREFIX [versions=N] [review=true] [format=F]       drop-rule PREFIX       erase KEY REVISION [history=N]
 //! push PREFIX EDIT... [base=N] [parts=N] [draft=NAME]       upload PART EDIT...
 //! publish PREFIX NAME REVISION       discard PREFIX NAME       report PREFIX HOST [REVISION]
+//! merge PREFIX NAME REVISION EDIT... [base=N] [parts=N]
 //! versions PREFIX      drafts      reports PREFIX      folder PREFIX [at=N] [since=N]       reads
 //! ```
 //! Every write takes `by=AUTHOR`, `message=TEXT` and `expire=SECONDS`.
@@ -13,7 +14,7 @@ use crate::state::folder::{
     Commit, Content, Edit, Erasure, FolderChange, Format, NewDraft, Report, Rule, Stamp, Value,
 };
 
-pub const WRITES: [&str; 8] = ["rule", "drop-rule", "erase", "push", "upload", "publish", "discard", "report"];
+pub const WRITES: [&str; 9] = ["merge", "rule", "drop-rule", "erase", "push", "upload", "publish", "discard", "report"];
 
 pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
     let (first, upload) = (next(args)?, id_of("upload"));
@@ -40,6 +41,17 @@ pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
         }),
         "upload" => FolderChange::Stage { upload, part: first.parse()?, edits: edits(args) },
         "publish" => FolderChange::Publish { prefix, name: next(args)?, revision: next(args)?.parse()? },
+        "merge" => FolderChange::Merge {
+            name: next(args)?,
+            revision: next(args)?.parse()?,
+            merged: Commit {
+                prefix,
+                base: args.lookup_parse("base")?,
+                upload: args.lookup_parse("parts")?.map(|parts| (upload, parts)),
+                edits: edits(args),
+                draft: None,
+            },
+        },
         "discard" => FolderChange::Discard { prefix, name: next(args)? },
         _ => {
             let (host, revision) = (next(args)?, args.next_pos().map(|revision| revision.parse()).transpose()?);

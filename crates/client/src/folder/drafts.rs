@@ -1,0 +1,48 @@
+//! Drafts in a folder that several people change.
+
+use bytes::Bytes;
+use hyper::Method;
+
+use super::{Http, Request, json, number, path};
+use crate::api::folder::{Preview, Push, Written};
+use crate::error::Result;
+use crate::limits;
+
+impl Http {
+    /// Reads what publishing a draft would do now.
+    ///
+    /// # Errors
+    /// As [`Http::folder_rules`]. The status is 404 if there is no such draft.
+    pub async fn folder_preview(&self, prefix: &str, draft: &str) -> Result<Preview> {
+        let path = path("draft", prefix).with("name", Some(draft));
+        let request = Request { patience: limits::FOLDER_TIMEOUT, ..Request::new(Method::GET, path.into()) };
+        self.outcome(&self.accepted(request).await?)
+    }
+
+    /// Publishes a draft, if that writes exactly the values of its preview. With `force`, a failed canary does not stop
+    /// it. Returns the new revision of the folder.
+    ///
+    /// # Errors
+    /// As [`Http::folder_push`].
+    pub async fn folder_publish_merged(
+        &self,
+        prefix: &str,
+        draft: &str,
+        approved: &Preview,
+        force: bool,
+    ) -> Result<u64> {
+        let path = path("draft", prefix).with("name", Some(draft)).with("merge", Some(&approved.merge));
+        let path =
+            number(if force { path.with("force", None) } else { path }, "revision", Some(approved.draft_revision));
+        Ok(self.outcome::<Written>(&self.change_folder(Method::PUT, path, Bytes::new()).await?)?.revision)
+    }
+
+    /// [`Http::folder_push`], which with `cas` replaces only the draft of that revision. 0 stands for no draft.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn folder_push_cas(&self, prefix: &str, push: &Push, cas: Option<u64>) -> Result<u64> {
+        let reply = self.change_folder(Method::PUT, number(path("content", prefix), "cas", cas), json(push)?).await?;
+        Ok(self.outcome::<Written>(&reply)?.revision)
+    }
+}

@@ -1,0 +1,242 @@
+//! A draft merged with its folder as that is now: to review it, to publish it, and to add changes to it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::body::Body;
+use http::{HeaderMap, StatusCode};
+use sha2::{Digest as _, Sha256};
+
+use super::merge::{Conflict, Merger};
+use super::read::{Seen, show};
+use super::write::{read_change, required, submit, written};
+use super::{no_draft, prefix};
+use crate::acl::{Access, Authorizer, Resource};
+use crate::api::folder as api;
+use crate::http::server::reply::Failure;
+use crate::http::{Outcome, ServerCall};
+use crate::state::folder::{Commit, Draft, Edit, FolderChange, NewDraft, Value};
+use crate::state::{Key, MERGE_VERSION, State};
+use crate::store::ReadOptions;
+use crate::{codec, limits};
+
+/// The results for the keys of a draft that have diverged.
+type Merges = BTreeMap<Key, Result<Value, Conflict>>;
+
+async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<Seen, Failure> {
+    let clone = |state: &State, authorizer: &Authorizer| Ok(Arc::new((state.clone(), authorizer.clone())));
+    call.glance(options, clone).await?.value.ok_or_else(|| Failure::internal("bug: a state is always there"))
+}
+
+/// The other edits need no merge: whoever cannot read a key of a draft may neither publish nor replace that draft.
+fn readable<'a>(state: &'a State, authorizer: &Authorizer, draft: &Draft) -> impl Iterator<Item = &'a Edit> {
+    state.edits_of(draft).filter(|edit| authorizer.key(edit.key.as_bytes()))
+}
+
+/// Merges on another thread, in the client's turn.
+async fn merge(call: &ServerCall, seen: Seen, draft: Draft) -> Result<Merges, Failure> {
+    let mut merger = Merger::new(call.edge.config.max_value);
+    let merge_all = move || {
+        let (state, authorizer) = &*seen;
+        let diverged = readable(state, authorizer, &draft).filter(|edit| state.has_diverged(&draft, edit));
+        let mut size = 0;
+        Merges::from_iter(diverged.map(|Edit { key, value }| {
+            let published = state.published(key);
+            size += published.as_ref().map_or(0, |published| published.bytes.len());
+            let merged = match size > limits::MAX_PUSH {
+                true => Err(Conflict::TooLarge),
+                false => merger.merge(state.base_of(&draft, key), published.as_ref(), value.as_ref()),
+            };
+            (key.clone(), merged)
+        }))
+    };
+    Ok(call.store.run_parser(&call.caller, usize::MAX, merge_all).await?)
+}
+
+/// Together with the revision of the draft, it determines every value that publishing writes.
+fn digest(merges: &Merges) -> String {
+    let mut hash = None::<Sha256>;
+    for (key, value) in merges.iter().filter_map(|(key, merged)| Some((key, merged.as_ref().ok()?))) {
+        let hash = hash.get_or_insert_default();
+        for part in [key.as_bytes(), &value.bytes, &value.flags.to_be_bytes()] {
+            hash.update((part.len() as u64).to_be_bytes());
+            hash.update(part);
+        }
+    }
+    hash.map_or(String::new(), |hash| codec::hex(&hash.finalize()[..16]))
+}
+
+fn refuse(why: &str, cure: &str) -> Failure {
+    Failure::new(StatusCode::CONFLICT, format!("{why}. Nothing was written: {cure}"))
+}
+
+/// The merged values, if none is a conflict.
+fn resolved(merges: Merges, name: &str) -> Result<Vec<Edit>, Failure> {
+    let edit = |(key, merged): (Key, Result<Value, Conflict>)| match merged {
+        Ok(value) => Ok(Edit { key, value: Some(value) }),
+        Err(why) => Err(refuse(
+            &format!("Draft {name:?} conflicts with a later change of \"{key}\": {why}"),
+            "resolve the conflict, and store the draft again",
+        )),
+    };
+    merges.into_iter().map(edit).collect()
+}
+
+/// `GET /v1/folder/draft/:prefix`
+pub async fn preview(call: ServerCall) -> Outcome {
+    let prefix = prefix(&call)?;
+    let name = required(&call, "name")?;
+    let seen = snapshot(&call, &ReadOptions::default()).await?;
+    let (state, authorizer) = &*seen;
+    call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
+    if !authorizer.rights().allows_some(Resource::Key, prefix.as_bytes(), Access::Read) {
+        authorizer.demand(Resource::Key, prefix.as_bytes(), Access::Read)?;
+    }
+    let is_listed =
+        |draft: &&Draft| authorizer.key(prefix.as_bytes()) || readable(state, authorizer, draft).next().is_some();
+    let draft = state.draft(&prefix, &name).filter(is_listed).ok_or_else(|| no_draft(&prefix, &name))?.clone();
+    let position = state.author_position(&draft, &call.store.stamp(&call.caller, state, ""));
+    let merges = merge(&call, seen.clone(), draft.clone()).await?;
+    let preview = move |state: &State, authorizer: &Authorizer| {
+        let mut preview = api::Preview::default();
+        preview.revision = state.folder_revision(prefix.as_bytes());
+        preview.draft_revision = draft.revision;
+        preview.merge = digest(&merges);
+        preview.author = draft.stamp.author.clone();
+        preview.own = position == Some(0);
+        preview.contributed = position.is_some();
+        let mut size = 0;
+        for edit in readable(state, authorizer, &draft) {
+            let shown = preview_key(state, &draft, edit, merges.get(&edit.key));
+            size += shown.before.as_ref().map_or(0, |entry| entry.value.len());
+            if size > limits::MAX_FOLDER_ANSWER {
+                let text = format!(
+                    "Draft {name:?} replaces more than {} MiB: split it",
+                    limits::MAX_FOLDER_ANSWER / limits::MIB
+                );
+                return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+            }
+            preview.keys.push(shown);
+        }
+        Ok(preview)
+    };
+    show(&call, (seen, HeaderMap::new()), preview).await
+}
+
+fn preview_key(
+    state: &State,
+    draft: &Draft,
+    Edit { key, value }: &Edit,
+    merged: Option<&Result<Value, Conflict>>,
+) -> api::PreviewKey {
+    let secret = state.rules().is_secret(key.as_bytes());
+    let entry = |value: &[u8], flags, modify_index| api::Entry {
+        key: key.to_string(),
+        value: value.into(),
+        flags,
+        modify_index,
+        secret,
+    };
+    let result = merged.and_then(|merged| merged.as_ref().ok());
+    let mut shown = api::PreviewKey::default();
+    shown.key = key.to_string();
+    shown.before = state.kv().get(key.as_bytes()).map(|row| entry(&row.value, row.flags, row.modify_index));
+    shown.after = result.or(value.as_ref()).map(|value| entry(&value.bytes, value.flags, draft.revision));
+    shown.merged = result.is_some();
+    if let Some(Err(conflict)) = merged {
+        shown.conflict = conflict.to_string();
+        if let Conflict::Lines(marked) = conflict {
+            shown.marked = marked.clone();
+        }
+    }
+    shown
+}
+
+/// `PUT /v1/folder/draft/:prefix?merge=`
+pub(super) async fn publish(call: &ServerCall, prefix: Key, name: &str, revision: u64) -> Outcome {
+    let seen = snapshot(call, &ReadOptions::default()).await?;
+    let (state, authorizer) = &*seen;
+    let unmerged = FolderChange::Publish { prefix: prefix.clone(), name: name.into(), revision }.into();
+    // Without that draft, the state refuses, or returns its first response to a repeated request.
+    let reviewed = state.draft(&prefix, name).filter(|draft| draft.revision == revision);
+    let Some(draft) = reviewed.filter(|_| state.cluster_version() >= MERGE_VERSION) else {
+        return written(call, call.write(unmerged).await?, name);
+    };
+    crate::acl::permit(state, authorizer.rights(), &unmerged)?;
+    let merges = merge(call, seen.clone(), draft.clone()).await?;
+    let is_approved = digest(&merges) == call.query.text("merge").unwrap_or_default();
+    let edits = resolved(merges, name)?;
+    if !is_approved {
+        let why = format!("Draft {name:?} now merges into another result than the one that was reviewed");
+        return Err(refuse(&why, "review it again"));
+    }
+    let merged = Commit { prefix, base: Some(state.revision()), upload: None, edits, draft: None };
+    let change = |merged| FolderChange::Merge { name: name.into(), revision, merged };
+    let options = call.write_options()?;
+    written(call, call.store.write_staged(&call.caller, call.request_id()?, merged, &change, &options).await?, name)
+}
+
+/// `PUT /v1/folder/amend/:prefix`
+pub async fn amend(call: ServerCall, body: Body) -> Outcome {
+    let (mut commit, message, is_dry) = read_change(&call, body).await?;
+    let (Some(NewDraft { name, cas: Some(cas), .. }), Some(base)) = (&commit.draft, commit.base) else {
+        return Err(Failure::bad_request(
+            "Missing Draft, Base or ?cas=: name the draft, and the revisions that you have read",
+        ));
+    };
+    let seen = snapshot(&call, &ReadOptions::default()).await?;
+    // Otherwise the state could accept what was merged with an older one.
+    if base.max(*cas) > seen.0.revision().max(1) {
+        return Err(refuse("Base or cas is ahead of the store", "read the folder again"));
+    }
+    // The state refuses any other draft.
+    if let Some(draft) = seen.0.draft(&commit.prefix, name).filter(|draft| draft.revision == *cas).cloned() {
+        let merges = merge(&call, seen.clone(), draft.clone()).await?;
+        let merger = (!call.query.has("overwrite")).then(|| Merger::new(call.edge.config.max_value));
+        let added = commit.edits;
+        let combine = move || amended(&seen, &draft, merges, added, merger);
+        commit.edits = call.store.run_parser(&call.caller, usize::MAX, combine).await??;
+    }
+    submit(&call, (commit, message, is_dry)).await
+}
+
+/// The edits of a draft together with more changes of the published keys. Without a merger, those replace what the draft
+/// has for the same keys.
+fn amended(
+    seen: &Seen,
+    draft: &Draft,
+    mut merges: Merges,
+    added: Vec<Edit>,
+    mut merger: Option<Merger>,
+) -> Result<Vec<Edit>, Failure> {
+    let (state, authorizer) = &**seen;
+    let name = &draft.name;
+    if merger.is_none() {
+        added.iter().for_each(|edit| drop(merges.remove(&edit.key)));
+    }
+    let rebased = readable(state, authorizer, draft).cloned().chain(resolved(merges, name)?);
+    let mut values = BTreeMap::from_iter(rebased.map(|edit| (edit.key, edit.value)));
+    for Edit { key, value } in added {
+        authorizer.demand(Resource::Key, key.as_bytes(), Access::Write)?;
+        let base = state.published(&key);
+        let drafted = values.remove(&key).filter(|drafted| *drafted != base && *drafted != value);
+        let value = match drafted.zip(merger.as_mut()) {
+            None => value,
+            Some((drafted, _)) if value == base => drafted,
+            Some((drafted, merger)) => {
+                Some(merger.merge(base.as_ref(), drafted.as_ref(), value.as_ref()).map_err(|why| {
+                    let why = format!("This change of \"{key}\" conflicts with the one in draft {name:?}: {why}");
+                    refuse(&why, "edit the key in the draft, or overwrite it there")
+                })?)
+            }
+        };
+        values.insert(key, value);
+    }
+    values.retain(|key, value| state.published(key) != *value);
+    let edits = Vec::from_iter(values.into_iter().map(|(key, value)| Edit { key, value }));
+    if edits.iter().map(Edit::size).sum::<usize>() > limits::MAX_PUSH {
+        let text = format!("Draft {name:?} would have more than {} MiB: begin another", limits::MAX_PUSH / limits::MIB);
+        return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+    }
+    Ok(edits)
+}

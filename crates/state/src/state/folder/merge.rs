@@ -1,0 +1,85 @@
+//! Drafts whose folder has changed since they were stored (C4).
+//!
+//! A draft keeps the *base* of each key that it writes: the value that the key had then. The state never merges texts,
+//! because servers can have different releases of the library. The server that gets the request merges, and the entry
+//! carries the result, with the revision that it has read.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::drafts::edit_key;
+use super::{Commit, Draft, Edit, Outcome, Value};
+use crate::codec::stored;
+use crate::state::refusal::{Refusal, Result};
+use crate::state::table::{Row, id};
+use crate::state::{Key, MERGE_VERSION, State, Step};
+
+/// `None` if the key did not exist.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::state) struct Base(Option<Value>);
+
+stored!(Base, "base of a draft", version MERGE_VERSION);
+
+impl Row for Base {
+    const TABLE: u8 = id::DRAFT_BASES;
+}
+
+impl State {
+    /// The value and the flags that a key has now.
+    pub fn published(&self, key: &Key) -> Option<Value> {
+        self.kv.get(key.as_bytes()).map(|row| Value { bytes: row.value.clone(), flags: row.flags })
+    }
+
+    /// The value that a key had when a draft was stored, if it had one that is still known.
+    pub fn base_of(&self, draft: &Draft, key: &Key) -> Option<&Value> {
+        self.folders.drafts.bases.get(edit_key(draft.id, key).as_bytes())?.0.as_ref()
+    }
+
+    /// Whether writing an edit of a draft as it is could undo a later change of its key.
+    pub fn has_diverged(&self, draft: &Draft, Edit { key, value }: &Edit) -> bool {
+        let published = self.published(key);
+        let is_at_base = match self.folders.drafts.bases.get(edit_key(draft.id, key).as_bytes()) {
+            Some(base) => base.0 == published,
+            // A deletion, a draft from before cluster version 10, or an erased base.
+            None => self.exists_since(key, draft.base) || self.is_base_of(draft),
+        };
+        !is_at_base && *value != published
+    }
+
+    /// Whether a key exists, and has not changed after a revision.
+    fn exists_since(&self, key: &Key, revision: u64) -> bool {
+        self.kv.get(key.as_bytes()).is_some_and(|row| row.modify_index <= revision)
+    }
+
+    /// A deletion cannot be merged, and must take no room at the quota, so it has no base.
+    pub(super) fn store_bases(&mut self, draft: u64, edits: &[&Edit]) {
+        if self.cluster_version() >= MERGE_VERSION {
+            for Edit { key, .. } in edits.iter().filter(|edit| edit.value.is_some()) {
+                let base = Base(self.published(key));
+                self.folders_mut().drafts.bases.insert(edit_key(draft, key), base);
+            }
+        }
+    }
+
+    pub(super) fn erase_bases(&mut self, bases: &[(Key, u64)]) {
+        for (key, draft) in bases {
+            self.folders_mut().drafts.bases.remove(edit_key(*draft, key).as_bytes());
+        }
+    }
+
+    /// Executes [`FolderChange::Merge`](super::FolderChange::Merge).
+    pub(super) fn merge(&mut self, name: &str, revision: u64, merged: &Commit, step: &mut Step<'_>) -> Result<Outcome> {
+        let staged = self.take_upload(merged.upload)?;
+        let Some(draft) = self.reviewed(&merged.prefix, name, revision)? else { return Ok(Outcome::NoDraft) };
+        let results = staged.iter().flat_map(|part| &part.edits).chain(&merged.edits);
+        let results = BTreeMap::from_iter(results.map(|edit| (&edit.key, edit)));
+        let resolve = |edit: &Edit| match results.get(&edit.key) {
+            Some(result) if self.exists_since(&edit.key, merged.base.unwrap_or(0)) => Ok(Edit::clone(result)),
+            None if !self.has_diverged(&draft, edit) => Ok(edit.clone()),
+            _ => Err(Refusal::DraftNotMerged { name: name.into(), key: edit.key.clone() }),
+        };
+        let edits = self.edits_of(&draft).map(resolve).collect::<Result<Vec<_>>>()?;
+        self.write_draft(&draft, &edits, step)
+    }
+}

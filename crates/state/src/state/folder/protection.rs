@@ -1,0 +1,188 @@
+//! What follows replicated keys into other datacenters: their secrecy, and the erasure of their old values (C7).
+//!
+//! Rules stay in their datacenter. A source derives the secrecy from them, and a copy stores it beside its own rules. An
+//! erasure names only its key, because neither the leaked bytes nor a digest of them may be stored. So a copy erases all
+//! old values of that key.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::rules::longest_prefix;
+use super::{Erasure, Rules};
+use crate::codec::stored;
+use crate::limits::MAX_ERASURES;
+use crate::state::index::OrdMap;
+use crate::state::lifecycle::Records;
+use crate::state::replica::{Dataset, Record};
+use crate::state::revocations::rule_key;
+use crate::state::table::{Row, Table, id, row_digest};
+use crate::state::{Digest, Key, MERGE_VERSION, State, Step, Subject};
+
+/// The first bytes of the keys of rows.
+const SECRECY: u8 = b's';
+const ERASURE: u8 = b'e';
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Protection {
+    /// The one with the longest prefix applies to a key.
+    Secrecy { prefix: Key, is_secret: bool },
+    /// The revision is that of the source, and tells one erasure of a key from the next.
+    Erasure { revision: u64, key: Key },
+}
+
+stored!(Protection, "protection of keys", version MERGE_VERSION);
+
+impl Row for Protection {
+    const TABLE: u8 = id::PROTECTIONS;
+}
+
+fn row_key(kind: u8, key: &Key) -> Key {
+    Key::from(&[&[kind], key.as_bytes()].concat()[..])
+}
+
+impl Protection {
+    /// The key or the prefix that it is about.
+    pub(in crate::state) fn key(&self) -> &Key {
+        let (Protection::Secrecy { prefix: key, .. } | Protection::Erasure { key, .. }) = self;
+        key
+    }
+
+    fn row_key(&self) -> Key {
+        row_key(if matches!(self, Protection::Secrecy { .. }) { SECRECY } else { ERASURE }, self.key())
+    }
+
+    /// The digest of a set. That of the empty one is 0.
+    pub fn digest<'a>(all: impl Iterator<Item = &'a Protection>) -> u128 {
+        let mut digest = Digest::default();
+        all.for_each(|protection| digest.add(row_digest(protection.key(), protection)));
+        digest.0
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Default)]
+pub(super) struct Protections {
+    pub rows: Table<Protection>,
+    /// The secrecy in a map that finds a predecessor. Not stored.
+    secrecy: OrdMap<Key, bool>,
+}
+
+impl Protections {
+    pub fn load(&mut self, key: Key, protection: Protection) {
+        if let Protection::Secrecy { prefix, is_secret } = &protection {
+            self.secrecy.insert(prefix.clone(), *is_secret);
+        }
+        self.rows.insert(key, protection);
+    }
+
+    pub fn is_secret(&self, key: &[u8]) -> bool {
+        longest_prefix(&self.secrecy, key).is_some_and(|(_, is_secret)| *is_secret)
+    }
+
+    fn remove(&mut self, protection: &Protection) {
+        if let Protection::Secrecy { prefix, .. } = protection {
+            self.secrecy.remove(prefix);
+        }
+        self.rows.remove(protection.row_key().as_bytes());
+    }
+
+    fn under<'a>(&'a self, kind: u8, prefix: &Key) -> impl Iterator<Item = &'a Protection> + use<'a> {
+        self.rows.under(row_key(kind, prefix)).map(|(_, protection)| &**protection)
+    }
+}
+
+impl Rules {
+    /// The protections that are stored for the keys with a prefix.
+    pub fn stored_protections<'a>(&'a self, prefix: &Key) -> impl Iterator<Item = &'a Protection> + use<'a> {
+        self.protections.under(SECRECY, prefix).chain(self.protections.under(ERASURE, prefix))
+    }
+
+    /// The secrecy that the sources of replicas have sent. The longest prefix decides.
+    pub fn copied_secrecy(&self) -> impl Iterator<Item = (&Key, bool)> {
+        self.protections.secrecy.iter().map(|(prefix, is_secret)| (prefix, *is_secret))
+    }
+
+    /// The protections that a copy of a prefix must store.
+    pub fn exported_protections(&self, copied: &Key) -> BTreeSet<Protection> {
+        let ruled = self.under(copied.as_bytes()).map(|(prefix, _)| prefix);
+        let prefixes = ruled.chain(self.protections.under(SECRECY, copied).map(Protection::key)).chain([copied]);
+        let boundaries = prefixes.filter_map(|prefix| {
+            let is_secret = self.is_secret(prefix.as_bytes());
+            let outer = prefix.as_bytes().split_last().filter(|_| prefix != copied);
+            let is_boundary = is_secret != outer.is_some_and(|(_, outer)| self.is_secret(outer));
+            is_boundary.then(|| Protection::Secrecy { prefix: prefix.clone(), is_secret })
+        });
+        boundaries.chain(self.protections.under(ERASURE, copied).cloned()).collect()
+    }
+
+    /// It changes with each rule and each protection.
+    pub fn digest(&self) -> Digest {
+        let mut digest = self.rows.digest();
+        digest.add(self.protections.rows.digest());
+        digest
+    }
+}
+
+impl State {
+    pub(super) fn protection_records<'a>(&'a self, dataset: &Dataset) -> Option<Records<'a>> {
+        let Dataset::Prefix(prefix) = dataset else { return None };
+        Some(Box::new(self.rules().stored_protections(prefix).cloned().map(Record::Protection)))
+    }
+
+    /// Remembers an erasure for the copies of these keys. A copy passes on only those of its source.
+    pub(super) fn record_erasures(&mut self, keys: &[Key], step: &mut Step<'_>) {
+        for key in keys {
+            if self.check_own_key(key).is_ok() {
+                let erasure = Protection::Erasure { revision: step.revision, key: key.clone() };
+                self.tracking_mut().rules.protections.load(erasure.row_key(), erasure);
+            }
+        }
+        let protections = &self.rules().protections;
+        if protections.rows.count(&[ERASURE]) > MAX_ERASURES {
+            let own = protections.under(ERASURE, &Key::from("")).filter(|it| self.check_own_key(it.key()).is_ok());
+            for oldest in BTreeSet::from_iter(own.cloned()).iter().rev().skip(MAX_ERASURES) {
+                self.tracking_mut().rules.protections.remove(oldest);
+            }
+        }
+        step.touch(Subject::Folder, Key::from(""));
+    }
+
+    /// The keys of a former copy stay secret, until a rule of this datacenter takes over.
+    pub(super) fn take_over_secrecy(&mut self, prefix: &Key) {
+        let former = self.rules().protections.under(SECRECY, prefix).filter(|it| self.check_own_key(it.key()).is_ok());
+        for protection in Vec::from_iter(former.cloned()) {
+            self.tracking_mut().rules.protections.remove(&protection);
+        }
+    }
+
+    /// Applies the protections of a batch. Its keys are written already, so the values that they replace are old.
+    pub(in crate::state) fn copy_protections(
+        &mut self,
+        removed: &[&Protection],
+        added: &[&Protection],
+        step: &mut Step<'_>,
+    ) {
+        removed.iter().for_each(|old| self.tracking_mut().rules.protections.remove(old));
+        added.iter().for_each(|&new| self.tracking_mut().rules.protections.load(new.row_key(), new.clone()));
+        for changed in removed.iter().chain(added) {
+            step.touch(Subject::Folder, changed.key().clone());
+            if let Protection::Secrecy { prefix, .. } = changed {
+                step.touch(Subject::Revoked, rule_key(prefix.as_bytes()));
+            }
+        }
+        let erased = added.iter().filter(|new| matches!(new, Protection::Erasure { .. }));
+        let erased = BTreeSet::from_iter(erased.map(|erasure| erasure.key()));
+        if erased.is_empty() {
+            return;
+        }
+        let mut erasure = Erasure::default();
+        for &key in &erased {
+            erasure.versions.extend(self.versions().of(key.as_bytes()).map(|version| (key.clone(), version.revision)));
+        }
+        let changes = self.kv.history().after(self.kv.history().floor());
+        let replacements = changes.filter(|change| change.before.is_some() && erased.contains(&change.key));
+        erasure.history = replacements.map(|change| change.revision).max().unwrap_or(0);
+        self.erase(&erasure, step);
+    }
+}

@@ -1,0 +1,78 @@
+//! Drafts whose folder has changed: their previews and their conflicts (C4).
+//!
+//! Generated values have one line, so here only a value and its flags merge. `serial/drafts.rs` has files with more lines.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::routes::edits;
+use crate::expected::{Expected, Refusable, ok, require, status};
+use crate::model::rights::Level;
+use crate::model::{Model, Rights};
+use crate::request::{number, text};
+
+/// A key as drafts compare it. Null if it does not exist.
+fn side(row: &Value) -> Value {
+    if row.is_null() {
+        return Value::Null;
+    }
+    json!({"Key": row["Key"], "Value": text(&row["Value"]), "Flags": number(&row["Flags"])})
+}
+
+/// `None` for a conflict.
+fn merge(base: &Value, ours: &Value, theirs: &Value) -> Option<Value> {
+    if base == ours || ours == theirs {
+        return Some(theirs.clone());
+    }
+    if [base, ours, theirs].iter().all(|side| side.is_object()) {
+        let field = |name: &'static str| Some((name, merge(&base[name], &ours[name], &theirs[name])?));
+        return ["Key", "Value", "Flags"].into_iter().map(field).collect();
+    }
+    (base == theirs).then(|| ours.clone())
+}
+
+impl Model {
+    fn published(&self, key: &str) -> Value {
+        self.tables.keys.get(key).map_or(Value::Null, |row| side(row))
+    }
+
+    /// The bases that a new draft stores.
+    pub(super) fn bases(&self, change: &Value) -> Value {
+        let written = edits(change).filter(|(_, row)| !row.is_null() && self.cluster_version >= 10);
+        written.map(|(key, _)| (key, self.published(key))).collect()
+    }
+
+    pub(super) fn has_diverged(&self, draft: &Value, key: &str, row: &Value) -> bool {
+        let has_old_index = self.tables.keys.get(key).is_some_and(|now| now["ModifyIndex"] == draft["Folder"][key]);
+        let is_at_base = match draft["Bases"].get(key) {
+            Some(base) => *base == self.published(key),
+            None => has_old_index || draft["Folder"] == self.indexes_under(text(&draft["Prefix"])),
+        };
+        !is_at_base && side(row) != self.published(key)
+    }
+
+    /// What publishing writes into a key of a draft. `None` for a conflict.
+    fn merged(&self, draft: &Value, key: &str, row: &Value) -> Option<Value> {
+        if !self.has_diverged(draft, key, row) {
+            return Some(side(row));
+        }
+        merge(draft["Bases"].get(key)?, &self.published(key), &side(row)).filter(Value::is_object)
+    }
+
+    pub(super) fn preview(&self, prefix: &str, draft: &Value, rights: &Rights) -> Refusable<Expected> {
+        require(rights.allows_some("key", prefix, Level::Read), 403)?;
+        let shown = |(key, row): (&str, &Value)| {
+            let merged = self.merged(draft, key, row);
+            let is_merged = merged.is_some() && self.has_diverged(draft, key, row);
+            let after = merged.unwrap_or_else(|| side(row));
+            (key.to_owned(), json!({"Key": key, "Before": self.published(key), "After": after, "Merged": is_merged}))
+        };
+        let keys =
+            BTreeMap::from_iter(edits(draft).filter(|(key, _)| rights.allows("key", key, Level::Read)).map(shown));
+        if draft.is_null() || keys.is_empty() && !rights.allows("key", prefix, Level::Read) {
+            return Err(status(404));
+        }
+        Ok(ok(json!({"DraftRevision": draft["Revision"], "Keys": Value::from_iter(keys.into_values())})))
+    }
+}
