@@ -180,6 +180,7 @@ fn help_of_every_command_has_examples() {
         "kv draft publish",
         "kv erase",
         "kv log",
+        "kv promote",
         "kv push",
         "kv rollback",
         "kv rule",

@@ -139,6 +139,7 @@ fn every_command_refuses_another_datacenter() {
             ["keyring"] => &["-list"],
             ["kv", "import"] => &[r#"[{"key": "a", "value": ""}]"#],
             ["kv", "diff" | "rollback"] => &["-to=1", "a/"],
+            ["kv", "promote"] => &["a/", "b/"],
             ["kv", "push"] => &[&folder, "a/"],
             ["kv", "sync"] => &["-once", "a/", &folder],
             ["kv", "draft", "publish" | "discard"] => &["a/", "d"],

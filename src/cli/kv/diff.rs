@@ -7,6 +7,7 @@ use anyhow::bail;
 use clap::{ArgGroup, Args};
 
 use super::changes::{Changes, Detail, Secrets, is_marker, leave_out_locks, values};
+use super::review::Review;
 use super::{directory, folder};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
@@ -63,6 +64,16 @@ const DIFFERENT: u8 = 2;
 pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
     let (client, options) = (diff.http.client(cx).await?, diff.http.read_options());
     let prefix = folder(&diff.prefix);
+    let has_other_side = diff.from.is_some() || diff.to_prefix.is_some() || diff.to_datacenter.is_some();
+    if let Some(draft) = diff.draft.as_ref().filter(|_| !has_other_side) {
+        let review = Review::read(&client, &prefix, draft, &options).await?;
+        writeln!(cx.out, "Draft {draft:?} has revision {}.", review.preview.draft_revision)?;
+        review.print(&mut cx.out, &diff.detail)?;
+        if !review.preview.merge.is_empty() {
+            writeln!(cx.out, "To approve exactly this result, add to -revision: -merge={}", review.preview.merge)?;
+        }
+        return Ok(exit_code(diff.exit_code, &review.changes()));
+    }
     let base =
         client.folder_content(&prefix, &Selection { at: diff.from, ..Selection::default() }, &options).await?.data;
     let mut old = values(&prefix, &base);
@@ -93,5 +104,9 @@ pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
     let changes = Changes::between(&prefix, &old, &new);
     let secrets = Secrets::read(&client, &base, &options).await?;
     changes.print(&mut cx.out, &diff.detail, &secrets)?;
-    Ok(if diff.exit_code && !changes.is_empty() { DIFFERENT.into() } else { ExitCode::SUCCESS })
+    Ok(exit_code(diff.exit_code, &changes))
+}
+
+fn exit_code(is_wanted: bool, changes: &Changes<'_>) -> ExitCode {
+    if is_wanted && !changes.is_empty() { DIFFERENT.into() } else { ExitCode::SUCCESS }
 }

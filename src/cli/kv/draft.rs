@@ -5,13 +5,13 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 
-use super::changes::{Changes, Detail, Secrets, values};
+use super::changes::Detail;
+use super::review::Review;
 use super::rollout::{Target, Wait};
 use super::{folder, printable};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::table;
-use crate::client::folder::Selection;
 
 #[derive(Subcommand)]
 #[command(after_help = "Examples:\n  \
@@ -24,7 +24,7 @@ pub enum Drafts {
     Discard(Discard),
     /// Lists drafts
     List(List),
-    /// Publishes a draft as one revision
+    /// Publishes a draft as one revision, merged with the later changes of its folder
     Publish(Publish),
 }
 
@@ -57,6 +57,9 @@ pub struct Publish {
     /// Publish only if the draft still has this revision, which `kv diff -draft` has printed
     #[arg(long)]
     revision: Option<u64>,
+    /// The digest of the merged files, if `kv diff -draft` has printed one
+    #[arg(long, value_name = "DIGEST", requires = "revision")]
+    merge: Option<String>,
     /// Publish it although it has failed on a canary
     #[arg(long)]
     force: bool,
@@ -108,21 +111,18 @@ async fn list(cx: &mut Context, list: List) -> anyhow::Result<ExitCode> {
 async fn publish(cx: &mut Context, publish: Publish) -> anyhow::Result<ExitCode> {
     let (client, options) = (publish.http.client(cx).await?, publish.http.read_options());
     let (prefix, name) = (folder(&publish.prefix), publish.name);
-    let now = client.folder_content(&prefix, &Selection::default(), &options).await?.data;
-    let selection = Selection { draft: Some(name.clone()), ..Selection::default() };
-    let drafted = client.folder_content(&prefix, &selection, &options).await?.data;
-    let reviewed = drafted.draft_revision;
+    let review = Review::read(&client, &prefix, &name, &options).await?;
+    let reviewed = review.preview.draft_revision;
     if let Some(other) = publish.revision.filter(|other| *other != reviewed) {
         bail!("the draft has revision {reviewed}, and not {other}: review it again with kv diff -draft");
     }
-    let (old, new) = (values(&prefix, &now), values(&prefix, &drafted));
-    let secrets = Secrets::read(&client, &now, &options).await?;
-    let changes = Changes::between(&prefix, &old, &new);
-    changes.print(&mut cx.out, &publish.detail, &secrets)?;
-    let revision = match publish.force {
-        true => super::busy(cx, "publishing", client.folder_force_publish(&prefix, &name, reviewed)).await?,
-        false => super::busy(cx, "publishing", client.folder_publish(&prefix, &name, reviewed)).await?,
-    };
+    if publish.revision.is_some() && publish.merge.unwrap_or_default() != review.preview.merge {
+        bail!("the draft now merges into another result: review it again with kv diff -draft, which prints its -merge");
+    }
+    review.print(&mut cx.out, &publish.detail)?;
+    let changes = review.changes();
+    let request = client.folder_publish_merged(&prefix, &name, &review.preview, publish.force);
+    let revision = super::busy(cx, "publishing", request).await?;
     writeln!(cx.out, "Success! Published revision {revision} of {prefix}")?;
     publish.wait.run(cx, &client, &prefix, &Target { revision, change: changes.request() }).await
 }

@@ -11,8 +11,10 @@ mod export;
 mod get;
 mod import;
 mod log;
+mod promote;
 mod push;
 mod put;
+mod review;
 mod rollout;
 mod rule;
 mod sync;
@@ -56,6 +58,8 @@ pub enum Kv {
     Import(import::Import),
     /// Lists who has changed the keys with a prefix, when and why
     Log(log::Log),
+    /// Stores the differences between two folders as a draft of the second
+    Promote(promote::Promote),
     /// Writes the files of a directory to a folder, as one revision
     Push(push::Push),
     /// Writes a key, or takes or releases a lock
@@ -84,6 +88,7 @@ pub async fn run(cx: &mut Context, kv: Kv) -> anyhow::Result<ExitCode> {
         Kv::Get(get) => get::run(cx, get).await,
         Kv::Import(import) => import::run(cx, import).await,
         Kv::Log(log) => log::run(cx, log).await,
+        Kv::Promote(promote) => promote::run(cx, promote).await,
         Kv::Push(push) => push::push(cx, push).await,
         Kv::Put(put) => put::run(cx, put).await,
         Kv::Rollback(rollback) => push::rollback(cx, rollback).await,

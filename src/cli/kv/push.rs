@@ -70,10 +70,10 @@ pub struct Rollback {
 }
 
 #[derive(Args)]
-struct Submit {
+pub struct Submit {
     /// Why; `kv log` shows it
     #[arg(long, value_name = "TEXT")]
-    message: Option<String>,
+    pub message: Option<String>,
     /// Print the difference and check the values, but write nothing
     #[arg(long, conflicts_with = "wait")]
     dry_run: bool,
@@ -82,7 +82,10 @@ struct Submit {
     base: Option<u64>,
     /// Store the change under this name, and do not publish it
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
-    draft: Option<String>,
+    pub draft: Option<String>,
+    /// Replace the draft also if somebody else has stored it
+    #[arg(long, requires = "draft")]
+    replace: bool,
     /// Give the draft to the hosts that this filter selects by Host and Meta
     #[arg(long, value_name = "FILTER", requires = "draft", value_parser = NonEmptyStringValueParser::new())]
     canary: Option<String>,
@@ -145,7 +148,7 @@ pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Resul
 }
 
 /// Refuses a change that would put a file beside a directory of the same name. No host could apply the folder.
-fn check_collisions<'a>(
+pub fn check_collisions<'a>(
     prefix: &str,
     kept: impl Iterator<Item = &'a String>,
     old: &Values,
@@ -165,7 +168,7 @@ fn check_collisions<'a>(
 
 impl Submit {
     /// The folder as it is now.
-    async fn base(&self, client: &Http, prefix: &str, http: &HttpFlags) -> anyhow::Result<Content> {
+    pub async fn base(&self, client: &Http, prefix: &str, http: &HttpFlags) -> anyhow::Result<Content> {
         if self.wait.watch.wait && self.draft.is_some() && self.canary.is_none() {
             bail!("no host applies a draft without -canary, so -wait would never end");
         }
@@ -178,7 +181,7 @@ impl Submit {
         }
     }
 
-    async fn run(
+    pub async fn run(
         self,
         cx: &mut Context,
         client: &Http,
@@ -206,7 +209,9 @@ impl Submit {
             ..changes.request()
         };
         super::rollout::limit_canaries(cx, client, prefix, &mut change).await?;
-        let revision = super::busy(cx, "writing", client.folder_push(prefix, &change)).await?;
+        let is_guarded = !change.draft.is_empty() && !self.replace;
+        let cas = if is_guarded { super::review::replaceable(cx, client, prefix, &change.draft).await? } else { None };
+        let revision = super::busy(cx, "writing", client.folder_push_cas(prefix, &change, cas)).await?;
         match (change.dry_run, &change.draft) {
             (true, _) => writeln!(cx.out, "Valid, and not written. The folder has revision {}.", now.revision)?,
             (_, draft) if draft.is_empty() => writeln!(cx.out, "Success! Published revision {revision} of {prefix}")?,

@@ -1,5 +1,6 @@
 //! The commands for folders of configuration, with a real agent and real directories.
 
+mod drafts;
 mod files;
 mod rights;
 mod rollouts;

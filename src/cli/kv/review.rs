@@ -1,0 +1,92 @@
+//! A draft as its reviewer sees it: merged with the later changes of its folder, or in conflict with them.
+
+use std::io::{self, Write};
+
+use anyhow::{bail, ensure};
+
+use super::changes::{Changes, Detail, Secrets, Values, values};
+use super::printable;
+use crate::api::folder::{Content, Entry, Preview, PreviewKey};
+use crate::cli::context::Context;
+use crate::client::folder::Selection;
+use crate::client::http::Http;
+use crate::client::kv::ReadOptions;
+
+const NOT_FOUND: u16 = 404;
+/// The response to a preview from an agent of a release that does not merge.
+const METHOD_NOT_ALLOWED: u16 = 405;
+
+pub struct Review<'a> {
+    prefix: &'a str,
+    pub preview: Preview,
+    old: Values,
+    new: Values,
+    secrets: Secrets,
+}
+
+impl<'a> Review<'a> {
+    pub async fn read(client: &Http, prefix: &'a str, name: &str, options: &ReadOptions) -> anyhow::Result<Review<'a>> {
+        let (preview, old, new) = match client.folder_preview(prefix, name).await {
+            Ok(preview) => {
+                let old = side(&preview, |key| key.before.clone());
+                let new = side(&preview, with_markers);
+                (preview, old, new)
+            }
+            Err(error) if error.http_status() == Some(METHOD_NOT_ALLOWED) => {
+                let old = client.folder_content(prefix, &Selection::default(), options).await?.data;
+                let selection = Selection { draft: Some(name.into()), ..Selection::default() };
+                let new = client.folder_content(prefix, &selection, options).await?.data;
+                let mut preview = Preview::default();
+                preview.draft_revision = new.draft_revision;
+                (preview, old, new)
+            }
+            Err(error) => return Err(error.into()),
+        };
+        let secrets = Secrets::read(client, &old, options).await?;
+        Ok(Review { prefix, preview, old: values(prefix, &old), new: values(prefix, &new), secrets })
+    }
+
+    pub fn changes(&self) -> Changes<'_> {
+        Changes::between(self.prefix, &self.old, &self.new)
+    }
+
+    pub fn print(&self, out: &mut dyn Write, detail: &Detail) -> io::Result<()> {
+        self.changes().print(out, detail, &self.secrets)?;
+        for PreviewKey { key, merged, conflict, .. } in &self.preview.keys {
+            if *merged {
+                writeln!(out, "Merged with a later change: {}", printable(key))?;
+            } else if !conflict.is_empty() {
+                writeln!(out, "Conflict in {}: {conflict}", printable(key))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn side(preview: &Preview, entry: fn(&PreviewKey) -> Option<Entry>) -> Content {
+    Content { keys: preview.keys.iter().filter_map(entry).collect(), ..Content::default() }
+}
+
+fn with_markers(key: &PreviewKey) -> Option<Entry> {
+    let after = key.after.clone()?;
+    Some(if key.marked.is_empty() { after } else { Entry { value: key.marked.clone(), ..after } })
+}
+
+/// The revision of the draft that a push may replace without being told to: the client's own one, or 0 for none.
+pub async fn replaceable(cx: &mut Context, client: &Http, prefix: &str, name: &str) -> anyhow::Result<Option<u64>> {
+    let preview = match client.folder_preview(prefix, name).await {
+        Ok(preview) => preview,
+        Err(error) if error.http_status() == Some(NOT_FOUND) => return Ok(Some(0)),
+        Err(error) if error.http_status() == Some(METHOD_NOT_ALLOWED) => return Ok(None),
+        Err(error) => bail!(error),
+    };
+    ensure!(
+        preview.own,
+        "somebody else has stored a draft {name:?} (author: {:?}). Nothing was written: choose another name, or use -replace",
+        preview.author
+    );
+    for PreviewKey { key, .. } in preview.keys.iter().filter(|key| key.merged || !key.conflict.is_empty()) {
+        writeln!(cx.err, "Warning: {key:?} has changed since your last draft: check that the diff does not undo that")?;
+    }
+    Ok(Some(preview.draft_revision))
+}
