@@ -378,10 +378,10 @@ test('a folder is searched by value, exported, and imported into another with it
   });
 });
 
-test('a draft that is older than its folder is stored again before it is published, and one is discarded', async () => {
+test('a draft that is older than its folder is published as merged, and one is discarded', async () => {
   const folder = 'shop/old/';
-  const Base = await push(folder, { a: '1', b: '1' });
-  await push(folder, { a: '2' }, { Base, Draft: 'mine' });
+  const Base = await push(folder, { a: '1\nx', b: '1' });
+  await push(folder, { a: '2\nx' }, { Base, Draft: 'mine' });
   await push(folder, { a: '3' }, { Base, Draft: 'bad' });
   await at(developer, `keys/${folder}?show=drafts&draft=bad`, async (page) => {
     await page.click('Discard the draft');
@@ -390,18 +390,100 @@ test('a draft that is older than its folder is stored again before it is publish
     await page.sees('bad is discarded.');
     await page.click('mine');
     await page.sees('1 1 1 2');
-    await push(folder, { b: '2' });
-    await page.sees('The folder has changed since this draft was stored.');
-    assert.equal(await page.run('document.querySelector(".pair-detail .first").disabled'), true);
-    await page.click('Store it again');
-    await page.click('Store the draft');
-    await page.sees('Choose canaries');
+    await push(folder, { a: '1\ny', b: '2' });
+    await page.sees('merged with a later change', '1 1 1 2 2 y 2 y');
     await page.click('Publish');
     await page.sees('Publish mine?');
     await page.click('Publish');
     await page.sees('mine is published');
-    assert.deepEqual(await values(folder), { a: '2', b: '2' });
+    assert.deepEqual(await values(folder), { a: '2\ny', b: '2' });
     assert.deepEqual(await operator.get(`/v1/folder/drafts/${folder}`), []);
+  });
+});
+
+test('quick: a second edit joins the first, and a conflict with a colleague is shown and resolved', async () => {
+  const folder = 'shop/merge/';
+  const file = (pool, host, port) => `pool: ${pool}\nhost: ${host}\n\nport: ${port}\n`;
+  await push(folder, { 'db.yaml': file(5, 'a', 1) });
+  await at(developer, 'keys', async (page) => {
+    for (const text of [file(6, 'a', 1), file(5, 'b', 1)]) {
+      await page.visit(`key/${folder}db.yaml`);
+      await enter(page, 'textarea', text);
+      await page.click('Save');
+      await page.click('Store it as a draft, and publish it later');
+      await enter(page, '[name=draft]', 'tune');
+      if (text.includes('host: b')) await page.sees('Your change is merged into it.');
+      await page.click('Store the draft');
+      await page.sees('Edit in the draft', 'pool: 6');
+    }
+    await page.sees('host: b');
+    await push(folder, { 'db.yaml': file(9, 'a', 2) });
+    await page.sees('One key conflicts with a later change', 'the same lines');
+    assert.equal(await page.run('document.querySelector(".pair-detail .first").disabled'), true);
+    await picture(page, 'conflict');
+    await page.click('Resolve the conflicts');
+    await page.sees(/<<<<<<< published.*pool: 9.*=======.*pool: 6.*>>>>>>> draft.*port: 2/);
+    assert.equal(await page.run('document.querySelector("dialog .first").disabled'), true);
+    await picture(page, 'resolve');
+    await enter(page, 'textarea', file(10, 'b', 2));
+    await page.click('Store the draft');
+    await page.sees('Edit in the draft', 'pool: 10');
+    await page.click('Publish');
+    await page.sees('Publish tune?');
+    await page.click('Publish');
+    await page.sees('tune is published');
+    assert.deepEqual(await values(folder), { 'db.yaml': file(10, 'b', 2) });
+  });
+});
+
+test('two folders are compared, and the chosen files become a draft', async () => {
+  await rule('shop/staging/password', { Secret: true });
+  await push('shop/staging/', { routes: 'new', db: 'test-db', equal: 'x', password: 'hunter1' });
+  await push('shop/prod/', { routes: 'old', db: 'live-db', equal: 'x', unused: 'x' });
+  await at(developer, 'keys/shop/staging/', async (page) => {
+    await page.click('Compare');
+    await enter(page, '[name=target]', 'shop/prod');
+    await page.press('Enter');
+    await page.sees('1 created, 2 changed, 1 deleted', '1 live-db 1 test-db', 'Secret here, but not in shop/prod/');
+    await page.seesNo('hunter1');
+    await page.click('Promote routes');
+    await page.click('Promote unused');
+    await picture(page, 'compare');
+    await page.click('Promote 2 files');
+    await page.click('Store the draft');
+    await page.sees('Edit in the draft');
+    assert.equal((await values('shop/prod/')).routes, 'old');
+    await page.click('Publish');
+    await page.sees('2 keys change in one revision');
+    await page.click('Publish');
+    await page.sees('is published');
+    assert.deepEqual(await values('shop/prod/'), { routes: 'new', db: 'live-db', equal: 'x' });
+  });
+});
+
+test('the form of a rule names what escapes it, until it is inherited, and the log shows that change', async () => {
+  const folder = 'shop/heirs/';
+  await push(folder, { 'db/password': 'hunter1' });
+  await rule(folder, { Secret: true, Review: true });
+  await rule(`${folder}db/`);
+  await operator.put('/v1/acl/role', { Name: 'release' });
+  await at(operator, `keys/${folder}?show=rule`, async (page) => {
+    await page.sees(`${folder}db/ escapes the rule of ${folder}, which is not inherited: secrecy, review.`);
+    await enter(page, '[name=Publisher]', 'release');
+    await page.click('Add settings for some files');
+    await enter(page, '[name=FilePattern]', '*.conf');
+    await enter(page, '[name=FileFormat]', 'json');
+    await picture(page, 'escapes');
+    await page.click('Inherit: this rule also holds in subfolders with rules of their own');
+    await page.seesNo('escapes');
+    await page.click('Set the rule');
+    await page.sees('Saved.');
+    await page.click('Log');
+    await page.sees(/secret review → versions=10 files=\w+ secret review publisher=release inherit/);
+    await page.visit(`keys/${folder}db/?show=rule`);
+    await page.sees(`also inherits the rule of ${folder}`);
+    await page.visit(`key/${folder}db/password`);
+    await page.sees('This value is secret.');
   });
 });
 
@@ -438,6 +520,7 @@ test('the sides of a folder fit a phone, and wait on two connections at most', a
       ['show=history', 'whywhy'],
       [`show=history&revision=${revision}`, 'created'],
       ['show=drafts&draft=next', 'created'],
+      ['show=compare&to=shop/other/', 'Choose all'],
       ['show=rollout', 'failedfailed'],
       ['show=rule', 'Set the rule'],
       ['import=yes', 'Choose a file'],

@@ -322,6 +322,11 @@ for (const exists of [false, true]) {
       await page.sees(/has changed meanwhile|The agent refuses|is stored/);
       assert.deepEqual(await drafted(folder), { a: 'old', ...theirs });
       await holds(page, '[name=canary]', 'Host == "web-1"');
+      if (theirs.a) {
+        await page.click('Store the draft');
+        await page.sees('conflicts with the one in draft');
+        await page.click('Overwrite what the draft has for these keys');
+      }
       await page.click('Store the draft');
       await page.sees('Draft d is stored.');
       assert.deepEqual(await drafted(folder), { ...theirs, a: 'mine' });

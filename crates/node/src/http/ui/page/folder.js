@@ -8,6 +8,7 @@ import { t } from './texts.js';
  * @typedef {{ Key: string, Value: string | null, Flags: number | string, Secret?: boolean }} Entry `Value` is in base64.
  * @typedef {{ Revision: number, Keys: Entry[] }} Content
  * @typedef {{ key: string, before?: Entry, after?: Entry }} Change A side is missing where the key does not exist.
+ * @typedef {Change & { merged: boolean, conflict: string, marked: string | null }} Previewed A key of a draft.
  * @typedef {{ Prefix: string, Name: string, Base: number, Revision: number, Time: string, Author: string,
  *   Accessor: string, Message: string, Canary: string, Keys: number }} Draft
  */
@@ -16,7 +17,7 @@ import { t } from './texts.js';
  * The path of a route for folders.
  * @param {string} route
  * @param {string} folder
- * @param {Record<string, string | number | undefined>} [parameters]
+ * @param {Record<string, string | number | boolean | undefined>} [parameters]
  */
 export function folderPath(route, folder, parameters = {}) {
   return query(keyPath(`/v1/folder/${route}/`, folder), parameters);
@@ -90,43 +91,51 @@ export function stringify(value, indent) {
  * @param {string} folder
  * @param {Change[]} changes
  * @param {{ Base: number, Message: string, Draft?: string, Canary?: string }} head
- * @param {number} [cas] The revision of the draft that this one replaces, or 0 for none.
+ * @param {{ cas: number, overwrite?: boolean }} [draft] The revision of the draft that gets the changes, or 0 for a new one.
  */
-export function push(folder, changes, head, cas) {
+export function push(folder, changes, head, draft) {
   const set = changes.flatMap(({ key, after }) => (after ? [{ Key: key, Value: after.Value ?? '', Flags: after.Flags }] : []));
   const gone = changes.filter(({ after }) => !after).map(({ key }) => key);
-  return act('PUT', folderPath('content', folder, { cas }), stringify({ ...head, Set: set, Delete: gone }));
+  const path = folderPath(draft?.cas ? 'amend' : 'content', folder, draft);
+  return act('PUT', path, stringify({ ...head, Set: set, Delete: gone }));
 }
 
 /**
- * The changes of a draft, against the folder as it is now.
+ * What publishing a draft would do now. `merge` is the digest that approves this result.
  * @param {Draft} draft
- * @returns {Promise<{ changes: Change[], revision: number }>}
+ * @returns {Promise<{ changes: Previewed[], conflicts: Previewed[], merge: string, contributed: boolean }>}
  */
-export async function changesOf(draft) {
-  const [now, laid] = await Promise.all([content(draft.Prefix), content(draft.Prefix, { draft: draft.Name })]);
-  // Otherwise somebody else's change would look like a part of the draft.
-  if (now.Revision !== laid.Revision) throw new Error(t('folder.changed'));
-  return { changes: changesBetween(now.Keys, laid.Keys), revision: now.Revision };
+export async function preview(draft) {
+  const { data } = await get(folderPath('draft', draft.Prefix, { name: draft.Name }));
+  if (data?.DraftRevision !== draft.Revision) throw new Error(t('folder.changed'));
+  const all = data.Keys.map(({ Key, Before, After, Merged, Conflict, Marked }) => ({
+    key: Key,
+    before: Before ?? undefined,
+    after: After ?? undefined,
+    merged: Merged,
+    conflict: Conflict,
+    marked: Marked,
+  }));
+  return {
+    changes: all.filter((one) => !one.conflict && !same(one.before, one.after)),
+    conflicts: all.filter((one) => one.conflict),
+    merge: data.Merge,
+    contributed: data.Contributed,
+  };
 }
 
 /**
- * Stores changes in a draft. The server replaces a draft of the same name, so its other changes are sent again. It
- * refuses if that draft has keys that the token may not write.
+ * Stores changes in a draft. The server merges them with what the draft has for the same keys, unless they `overwrite` it.
  * @param {string} folder
  * @param {Change[]} changes
  * @param {{ Message: string, Draft: string, Canary: string }} head
- * @param {number} seen The revision of the draft that the user was told about, or 0. Another one is not replaced.
+ * @param {{ cas: number, overwrite?: boolean }} draft The revision that the user was told about, or 0. Another one stays.
  */
-export async function addToDraft(folder, changes, head, seen) {
+export async function addToDraft(folder, changes, head, draft) {
   const [now, { data: drafts }] = await Promise.all([content(folder), get(folderPath('drafts', folder))]);
   const current = new Map(now.Keys.map((one) => [one.Key, one]));
   if (changes.some(({ key, before }) => !same(before, current.get(key)))) throw new Error(t('folder.changed'));
   const old = drafts.find((/** @type {Draft} */ one) => one.Prefix === folder && one.Name === head.Draft);
-  if ((old?.Revision ?? 0) !== seen) throw new Error(t('draft.changed', { name: head.Draft }));
-  if (!old) return push(folder, changes, { ...head, Base: now.Revision }, seen);
-  const others = await changesOf(old);
-  if (old.Base < now.Revision) throw new Error(t('draft.old.add', { name: old.Name }));
-  const all = new Map([...others.changes, ...changes].map((change) => [change.key, change]));
-  return push(folder, [...all.values()], { ...head, Message: head.Message || old.Message, Base: now.Revision }, seen);
+  if ((old?.Revision ?? 0) !== draft.cas) throw new Error(t('draft.changed', { name: head.Draft }));
+  return push(folder, changes, { ...head, Message: head.Message || (old?.Message ?? ''), Base: now.Revision }, draft);
 }

@@ -1,8 +1,9 @@
 // The keys: one folder at a time, a search through everything below it, and the open key next to the list. A folder also
-// has a history, drafts, a rollout and a rule, each with its own file.
+// has a history, drafts, a comparison, a rollout and a rule, each with its own file.
 
 import { act, get, keyPath, query } from './api.js';
 import { useReplica } from './cluster.js';
+import { Compare } from './compare.js';
 import { folderOf } from './entry.js';
 import { Found } from './found.js';
 import { html, useEffect, useState } from './html.js';
@@ -24,6 +25,7 @@ const SIDES = {
   keys: List,
   history: Log,
   drafts: Drafts,
+  compare: ({ folder, search, frame }) => frame(html`<${Compare} key=${search.to} folder=${folder} target=${search.to} />`),
   rollout: ({ folder, frame }) => frame(html`<${Rollout} folder=${folder} />`),
   rule: ({ folder, frame }) => frame(html`<${FolderRule} folder=${folder} />`),
 };

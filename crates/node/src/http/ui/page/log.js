@@ -13,7 +13,8 @@ import { When } from './time.js';
 
 /**
  * @typedef {{ Revision: number, Time: string, Author: string, Accessor: string, Message: string,
- *   Keys: { Key: string, Deleted: boolean, Erased: boolean }[] }} Commit
+ *   Keys: { Key: string, Deleted: boolean, Erased: boolean }[],
+ *   Rule?: { Prefix: string, Before: string[], After: string[] } }} Commit
  * @typedef {{ before?: string, revision?: string }} Search
  */
 
@@ -27,7 +28,7 @@ const NAMED = 5;
  * @param {{ folder: string, search: Search, frame: (list: unknown, detail: unknown) => unknown }} properties
  */
 export function Log({ folder, search: { before, revision }, frame }) {
-  const { data, error } = useLive(folderPath('log', folder, { limit: PAGE, before }));
+  const { data, error } = useLive(folderPath('log', folder, { limit: PAGE, before, rules: true }));
   /** @type {Commit[]} */
   const commits = data ?? [];
   const to = (/** @type {Search} */ change) => link('keys', folder, { show: 'history', before, ...change });
@@ -40,9 +41,9 @@ export function Log({ folder, search: { before, revision }, frame }) {
         const more = one.Keys.length > NAMED ? ` ${t('more.n', { n: one.Keys.length - NAMED })}` : '';
         return html`<li key=${one.Revision}>
           <a href=${to({ revision: String(one.Revision) })} aria-current=${String(one.Revision) === revision ? 'true' : undefined}>
-            <strong class="name">${one.Message || t('revision', { n: one.Revision })}</strong>
+            <strong class="name">${one.Message || (one.Rule ? t('log.rule', { prefix: one.Rule.Prefix || t('keys.all') }) : t('revision', { n: one.Revision }))}</strong>
             <span class="faint when"><${When} index=${one.Revision} time=${one.Time} /></span>
-            <span class="faint mono name">${names.join(', ')}${more}</span>
+            <span class="faint mono name">${one.Rule ? settings(one.Rule) : names.join(', ') + more}</span>
             <span class="faint when">${one.Author}</span>
           </a>
         </li>`;
@@ -56,6 +57,11 @@ export function Log({ folder, search: { before, revision }, frame }) {
   const commit = commits.find((one) => String(one.Revision) === revision);
   const newest = commits[0]?.Revision;
   return frame(list, revision && html`<${Revision} key=${revision} folder=${folder} at=${Number(revision)} commit=${commit} newest=${newest} close=${to({})} />`);
+}
+
+/** @param {Commit['Rule']} change */
+function settings({ Before, After }) {
+  return [Before, After].map((side) => side.join(' ') || t('log.rule.none')).join(' → ');
 }
 
 /** @param {{ folder: string, at: number, commit?: Commit, newest?: number, close: string }} properties */
@@ -80,6 +86,7 @@ function Revision({ folder, at, commit, newest, close }) {
       <a class="close" href=${close} aria-label=${t('close')}>×</a>
     </header>
     ${commit && html`<${Authored} of=${commit} />`}
+    ${commit?.Rule && html`<p class="message mono">${settings(commit.Rule)}</p>`}
     <div class="narrow">
       <${Choices}
         label=${t('compare')}

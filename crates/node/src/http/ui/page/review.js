@@ -1,7 +1,7 @@
 // The drafts that the server has for a folder: review one, try it on canaries, publish or discard it.
 
 import { act } from './api.js';
-import { changesOf, folderPath, push } from './folder.js';
+import { addToDraft, folderPath, preview } from './folder.js';
 import { html, useLayoutEffect, useState } from './html.js';
 import { arrows } from './list.js';
 import { useLive, useTask } from './live.js';
@@ -9,12 +9,11 @@ import { Authored } from './log.js';
 import { Grow, Question, Trouble, say } from './parts.js';
 import { goLater, link } from './place.js';
 import { Canary, Differences } from './proposal.js';
+import { Resolve } from './resolve.js';
 import { Hosts } from './rollout.js';
 import { useRule } from './rules.js';
-import { useShared } from './shared.js';
 import { t } from './texts.js';
 import { When } from './time.js';
-import { bearer } from './token.js';
 
 /** @typedef {import('./folder.js').Draft} Draft */
 
@@ -53,21 +52,33 @@ export function Drafts({ folder, search, frame }) {
 function Review({ draft }) {
   const { Prefix: folder, Name: name } = draft;
   const { data: status, error: unknown } = useLive(folderPath('status', folder));
-  const { data, error } = useTask(async () => (status || unknown) && changesOf(draft), [status?.Revision ?? Boolean(unknown)]);
+  const [failures, setFailures] = useState(0);
+  const { data, error } = useTask(async () => (status || unknown) && preview(draft), [status?.Revision ?? Boolean(unknown), failures]);
+  const [editing, setEditing] = useState();
   const [asking, setAsking] = useState('');
   const [canary, setCanary] = useState(draft.Canary);
-  const reviewed = Boolean(useRule(folder)?.Review);
-  const own = useShared(bearer)?.AccessorID === draft.Accessor && reviewed;
-  const old = data && data.revision > draft.Base;
+  const rule = useRule(folder);
+  const reviewed = Boolean(rule?.Review);
+  const own = data?.contributed && reviewed;
+  const conflicts = data?.conflicts ?? [];
+  const ready = data && !conflicts.length;
   const hosts = status?.Hosts.filter((/** @type {import('./rollout.js').Host} */ host) => host.Draft === name) ?? [];
   const failed = hosts.filter((host) => host.Error && host.Revision === draft.Revision).length;
   const onNo = () => setAsking('');
   // Publishing and storing are about the differences that were shown when the question was asked.
-  useLayoutEffect(() => setAsking((/** @type {string} */ now) => (now === 'discard' ? now : '')), [status?.Revision]);
+  useLayoutEffect(() => setAsking((/** @type {string} */ now) => (now === 'discard' ? now : '')), [status?.Revision, failures]);
 
   const publish = async () => {
     const go = goLater();
-    const answer = await act('PUT', folderPath('draft', folder, { name, revision: draft.Revision }));
+    const path = folderPath('draft', folder, { name, revision: draft.Revision });
+    const answer = await act('PUT', `${path}&merge=${data.merge}`).catch((failure) => {
+      // A token for a part of the folder gets no status, so only this tells it to look again.
+      if (failure.status === 409 && unknown) {
+        say(t('folder.changed'));
+        setFailures(failures + 1);
+      }
+      throw failure;
+    });
     say(t('draft.published', { name, n: (await answer.json()).Revision }));
     go('keys', folder, { show: status?.Hosts.length ? 'rollout' : 'history' });
   };
@@ -79,7 +90,7 @@ function Review({ draft }) {
   };
   const store = async () => {
     try {
-      await push(folder, data.changes, { Base: data.revision, Message: draft.Message, Draft: name, Canary: canary }, draft.Revision);
+      await addToDraft(folder, [], { Message: draft.Message, Draft: name, Canary: canary }, { cas: draft.Revision });
     } catch (failure) {
       // The change that has won closes the question, and the error in it.
       if (failure.status === 409) say(t('folder.changed'));
@@ -87,14 +98,20 @@ function Review({ draft }) {
     }
     say(t('draft.stored', { name }));
   };
+  const titles = [t('version.now'), t('draft')];
+  const tools = (/** @type {import('./folder.js').Previewed} */ change) => html`
+    ${change.merged && html`<span class="faint">· ${t('draft.merged.key')}</span>`}
+    ${ready && html`<button type="button" class="quiet" onClick=${() => setEditing([change])}>${t('draft.edit')}</button>`}
+  `;
   return html`
     <${Authored} of=${draft} />
     <${Trouble} error=${error} />
-    ${old && html`<p class="notice">${t('draft.old')}</p>`}
+    ${data?.merge && html`<p class="notice">${t('draft.merged')}</p>`}
+    ${rule?.Publisher && html`<p class="notice">${t('draft.publisher', { role: rule.Publisher })}</p>`}
     ${own && html`<p class="notice">${t('draft.own')}</p>`}
     <p class="buttons">
-      <button type="button" class="first" disabled=${!data || old || own} onClick=${() => setAsking('publish')}>${t('draft.publish')}</button>
-      <button type="button" disabled=${!data} onClick=${() => setAsking('store')}>${old ? t('draft.again') : t('canary.choose')}</button>
+      <button type="button" class="first" disabled=${!ready || own} onClick=${() => setAsking('publish')}>${t('draft.publish')}</button>
+      <button type="button" disabled=${!ready} onClick=${() => setAsking('store')}>${t('canary.choose')}</button>
       <button type="button" class="quiet bad end" onClick=${() => setAsking('discard')}>${t('draft.discard')}</button>
     </p>
     ${draft.Canary &&
@@ -103,7 +120,17 @@ function Review({ draft }) {
       <${Trouble} error=${unknown} />
       ${hosts.length ? html`<${Hosts} hosts=${hosts} revision=${status.Revision} drafts=${[draft]} />` : status && html`<p class="empty">${t('canary.none')}</p>`}
     </section>`}
-    ${data && html`<section><${Differences} changes=${data.changes} titles=${[t('version.now'), t('draft')]} /></section>`}
+    ${conflicts.length > 0 &&
+    html`<section class="conflict" role="alert">
+      <h2>${t('draft.conflicts', { n: conflicts.length })}</h2>
+      <${Differences} changes=${conflicts} titles=${titles} tools=${({ conflict }) => html`<span class="faint">· ${conflict}</span>`} />
+      <p class="buttons"><button type="button" onClick=${() => setEditing(conflicts)}>${t('resolve')}</button></p>
+    </section>`}
+    ${(ready || data?.changes.length > 0) && html`<section><${Differences} changes=${data.changes} titles=${titles} tools=${tools} /></section>`}
+    ${editing &&
+    html`<${Resolve} draft=${draft} keys=${editing} onEnd=${() => setEditing(undefined)}>
+      ${reviewed && !own && html`<p class="notice">${t('draft.author')}</p>`}
+    <//>`}
     ${asking === 'publish' &&
     html`<${Question} gentle=${!failed} title=${t('draft.publish.title', { name })} action=${t('draft.publish')} onYes=${publish} onNo=${onNo}>
       <p>${t('draft.publish.text', { n: draft.Keys })}</p>
@@ -114,7 +141,7 @@ function Review({ draft }) {
       <p>${t('draft.discard.text')}</p>
     <//>`}
     ${asking === 'store' &&
-    html`<${Question} gentle title=${old ? t('draft.again') : t('canary.choose')} action=${t('draft.store')} disabled=${!data} onYes=${store} onNo=${onNo}>
+    html`<${Question} gentle title=${t('canary.choose')} action=${t('draft.store')} disabled=${!data} onYes=${store} onNo=${onNo}>
       <p>${t('canary.text')}</p>
       <${Canary} value=${canary} onType=${setCanary} />
       ${reviewed && !own && html`<p class="notice">${t('draft.author')}</p>`}

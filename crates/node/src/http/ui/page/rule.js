@@ -7,34 +7,79 @@ import { useDraft } from './drafts.js';
 import { Editor } from './editor.js';
 import { folderPath } from './folder.js';
 import { html, useLayoutEffect, useState } from './html.js';
-import { Copy, Question, Tick, Trouble, say } from './parts.js';
+import { Copy, Field, Question, Tick, Trouble, say } from './parts.js';
 import { link } from './place.js';
-import { loadRules, useRule } from './rules.js';
+import { applying, loadRules, useRules } from './rules.js';
 import { useShared } from './shared.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./rules.js').Rule} Rule */
 
 /** What the page offers for a folder without a rule. */
-const OFFER = { Versions: 50, Format: '', Schema: '', Secret: false, Review: false };
+const OFFER = { Versions: 50, Format: '', Schema: '', Secret: false, Review: false, Inherit: false, Publisher: '', Files: [] };
 const FORMATS = ['json', 'yaml', 'toml', 'properties', 'csv'];
+const PROTECTIONS = ['Format', 'Schema', 'Files', 'Secret', 'Review', 'Publisher'];
 
 /** @param {{ folder: string }} properties */
 export function FolderRule({ folder }) {
-  const rule = useRule(folder);
+  const rules = useRules();
   const fixed = useShared(operates) === false;
   const { shown } = useDatacenter();
-  if (rule === undefined) return null;
+  if (!rules) return null;
+  const [rule = null, ...inherited] = applying(rules, folder);
   return html`<div class="rule">
     ${!rule && html`<p class="empty">${t('rule.none')}</p>`}
     ${rule &&
     rule.Prefix !== folder &&
-    html`<p class="notice">${t('rule.above')} <a class="mono" href=${link('keys', rule.Prefix, { show: 'rule' })}>${rule.Prefix || t('keys.all')}</a></p>`}
+    html`<p class="notice">${t('rule.above')} <${RuleLink} of=${rule} /></p>`}
+    ${inherited.map((outer) => html`<p class="notice">${t('rule.inherited')} <${RuleLink} of=${outer} /></p>`)}
     ${fixed && html`<p class="notice">${t('rule.right')}</p>`}
     ${fixed && !rule
       ? shown && html`<${Copy} text=${commandLine(`kv rule set -versions=${OFFER.Versions}`, shown, folder)} />`
       : html`<${Form} key=${JSON.stringify(rule)} folder=${folder} rule=${rule} fixed=${fixed} />`}
   </div>`;
+}
+
+/** @param {{ of: Rule }} properties */
+function RuleLink({ of: { Prefix } }) {
+  return html`<a class="mono" href=${link('keys', Prefix, { show: 'rule' })}>${Prefix || t('keys.all')}</a>`;
+}
+
+/**
+ * Names the inner rules that escape a rule, and what that one escapes of the rule above it.
+ * @param {{ rule: Rule }} properties
+ */
+function Escapes({ rule }) {
+  const others = useRules().filter(({ Prefix }) => Prefix !== rule.Prefix);
+  const pairs = others.filter(({ Prefix }) => Prefix.startsWith(rule.Prefix)).map((inner) => [inner, rule]);
+  const has = (/** @type {Rule} */ one, /** @type {string} */ setting) => one[setting] === true || one[setting]?.length > 0;
+  return [...applying(others, rule.Prefix).map((outer) => [rule, outer]), ...pairs].map(([inner, outer]) => {
+    const held = applying([...others, rule], inner.Prefix);
+    const lost = PROTECTIONS.filter((setting) => has(outer, setting) && !held.some((one) => has(one, setting)));
+    const settings = lost.map((setting) => t(`setting.${setting.toLowerCase()}`)).join(', ');
+    return settings && html`<p class="notice"><${RuleLink} of=${inner} /> ${t('rule.escapes', { outer: outer.Prefix || t('keys.all'), settings })}</p>`;
+  });
+}
+
+/** @param {{ files: import('./rules.js').FileRule[], onChange: (files: unknown[]) => void }} properties */
+function Files({ files, onChange }) {
+  const row = (/** @type {import('./rules.js').FileRule} */ file, /** @type {number} */ at) => {
+    const field = (/** @type {string} */ name, /** @type {string} */ placeholder) =>
+      html`<${Field}
+        name=${`File${name}`}
+        class="mono"
+        label=${t(`rule.file.${name.toLowerCase()}`)}
+        placeholder=${placeholder}
+        required=${name === 'Pattern'}
+        value=${file[name]}
+        onType=${(text) => onChange(files.with(at, { ...file, [name]: text }))}
+      />`;
+    return html`<div class="fields">${field('Pattern', '*.csv')} ${field('Format', 'none')} ${field('Encoding', 'gbk')} ${field('Schema', '')}</div>
+      <p class="buttons"><button type="button" class="quiet bad" onClick=${() => onChange(files.toSpliced(at, 1))}>${t('rule.file.remove')}</button></p>`;
+  };
+  const add = () => onChange([...files, { Pattern: '', Format: '', Encoding: '', Schema: '' }]);
+  return html`${files.map(row)}
+    <p class="buttons"><button type="button" onClick=${add}>${t('rule.file.add')}</button></p>`;
 }
 
 /** @param {{ folder: string, rule: Rule | null, fixed: boolean }} properties */
@@ -59,7 +104,8 @@ function Form({ folder, rule, fixed }) {
     say(t('saved'));
     await loadRules();
   };
-  const save = () => send('PUT', JSON.stringify(now));
+  // Servers of an earlier release refuse the newer settings, also if they are empty.
+  const save = () => send('PUT', JSON.stringify(now, (_, value) => (value === false || value.length === 0 ? undefined : value)));
   const submit = (/** @type {Event} */ event) => {
     event.preventDefault();
     setError(undefined);
@@ -81,7 +127,11 @@ function Form({ folder, rule, fixed }) {
           </select>
         </label>
         <${Tick} label=${t('rule.secret')} checked=${now.Secret} onChange=${(Secret) => set({ Secret })} />
-        <${Tick} label=${t('rule.review')} checked=${now.Review} onChange=${(Review) => set({ Review })} />
+        <${Tick} label=${t('rule.review')} checked=${now.Review} onChange=${(Review) => set({ Review, Publisher: Review ? there.Publisher : '' })} />
+        ${now.Review && html`<${Field} name="Publisher" label=${t('rule.publisher')} value=${now.Publisher} onType=${(Publisher) => set({ Publisher })} />`}
+        <${Tick} label=${t('rule.inherit')} checked=${now.Inherit} onChange=${(Inherit) => set({ Inherit })} />
+        <${Escapes} rule=${now} />
+        <${Files} files=${now.Files} onChange=${(Files) => set({ Files })} />
       </fieldset>
       ${(!fixed || now.Schema) &&
       html`<p class="label">${t('rule.schema')}</p>

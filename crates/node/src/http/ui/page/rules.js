@@ -9,12 +9,18 @@ import { link, place } from './place.js';
 import { shared, useShared } from './shared.js';
 import { t } from './texts.js';
 
-/** @typedef {{ Prefix: string, Versions: number, Format: string, Schema: string, Secret: boolean, Review: boolean }} Rule */
+/**
+ * @typedef {{ Pattern: string, Format: string, Encoding: string, Schema: string }} FileRule
+ * @typedef {{ Prefix: string, Versions: number, Format: string, Schema: string, Secret: boolean, Review: boolean,
+ *   Inherit?: boolean, Publisher?: string, Files?: FileRule[] }} Rule
+ */
 
 const PAUSE = 5000;
 
 /** All rules that the token may see. Undefined until they are known. */
 const rules = shared(undefined);
+/** Whether copied keys are secret in their source datacenter, by prefix. The longest one decides. */
+const copied = shared({});
 /** The secret keys that the user has asked to see, in this view. */
 const revealed = shared([]);
 
@@ -24,26 +30,67 @@ export function watchRules() {
   repeat(PAUSE, loadRules);
 }
 
-export async function loadRules() {
+/**
+ * @param {string} route
+ * @param {{ value: unknown }} into
+ * @param {unknown} none The value for servers of a release without the route.
+ */
+async function load(route, into, none) {
   let found;
   try {
-    found = (await get(query('/v1/folder/rules', { stale: leaderless.value, extended: true }))).data;
+    found = (await get(query(route, { stale: leaderless.value }))).data;
   } catch (error) {
-    // Servers of an earlier release have no rules.
     if (error.status !== 404) throw error;
   }
-  if (JSON.stringify(found ?? []) !== JSON.stringify(rules.value)) rules.value = found ?? [];
+  if (JSON.stringify(found ?? none) !== JSON.stringify(into.value)) into.value = found ?? none;
+}
+
+export async function loadRules() {
+  // In this order, because all values are masked until the rules are known.
+  await load('/v1/folder/secrecy', copied, {});
+  await load('/v1/folder/rules?extended', rules, []);
+}
+
+/** @returns {Rule[] | undefined} */
+export function useRules() {
+  return useShared(rules);
 }
 
 /**
- * The rule with the longest prefix of a key or a folder. Null if there is none, and undefined while that is unknown.
+ * The rule with the longest prefix of a key or a folder, and then the inherited ones from the inside out.
+ * @param {Rule[]} all
  * @param {string} name
- * @returns {Rule | null | undefined}
+ */
+export function applying(all, name) {
+  const above = all.filter(({ Prefix }) => name.startsWith(Prefix)).sort((a, b) => b.Prefix.length - a.Prefix.length);
+  return above.filter((rule, at) => at === 0 || rule.Inherit);
+}
+
+/**
+ * The first of these, with the protection that it inherits.
+ * @param {Rule[]} all
+ * @param {string} name
+ * @returns {Rule | null}
+ */
+export function effective(all, name) {
+  const held = applying(all, name);
+  if (held.length < 2) return held[0] ?? null;
+  return {
+    ...held[0],
+    Versions: Math.max(...held.map((rule) => rule.Versions)),
+    Secret: held.some((rule) => rule.Secret),
+    Review: held.some((rule) => rule.Review),
+    Publisher: [...new Set(held.flatMap((rule) => rule.Publisher ?? []))].join(', '),
+  };
+}
+
+/**
+ * The effective rule of a key or a folder. Null if there is none, and undefined while that is unknown.
+ * @param {string} name
  */
 export function useRule(name) {
-  /** @type {Rule[] | undefined} */
-  const all = useShared(rules);
-  return all && (all.filter(({ Prefix }) => name.startsWith(Prefix)).sort((a, b) => b.Prefix.length - a.Prefix.length)[0] ?? null);
+  const all = useRules();
+  return all && effective(all, name);
 }
 
 /** @param {string} key */
@@ -58,7 +105,9 @@ export function reveal(key) {
  */
 export function useMasked(key, secret) {
   const rule = useRule(key);
-  return !useShared(revealed).includes(key) && Boolean(secret || rule === undefined || rule?.Secret);
+  const above = Object.entries(useShared(copied)).filter(([prefix]) => key.startsWith(prefix));
+  const atSource = above.sort(([a], [b]) => b.length - a.length)[0]?.[1];
+  return !useShared(revealed).includes(key) && Boolean(secret || atSource || rule === undefined || rule?.Secret);
 }
 
 /**
@@ -66,8 +115,7 @@ export function useMasked(key, secret) {
  * @param {string} key
  */
 export function useEncoding(key) {
-  const enclosing = (useShared(rules) ?? []).filter(({ Prefix }) => key.startsWith(Prefix)).sort((a, b) => b.Prefix.length - a.Prefix.length);
-  return enclosing.filter((rule, depth) => depth === 0 || rule.Inherit).map((rule) => encodingIn(rule, key)).find(Boolean);
+  return applying(useRules() ?? [], key).map((rule) => encodingIn(rule, key)).find(Boolean);
 }
 
 export const MASK = '••••••••';
