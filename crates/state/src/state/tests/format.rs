@@ -328,6 +328,21 @@ fn replicas_keep_their_format() {
 }
 
 #[test]
+fn identities_keep_their_format() {
+    use crate::state::acl::{Change, Extension, Identity, IdentityChange, Token};
+    let token = Token { secret: crate::secret::Secret("s".into()), ..Token::default() };
+    let identity = Identity::new(id(), "n".into());
+    let extension = Extension::default();
+    let change = IdentityChange::CreateToken { accessor: id(), token, life: None, extension, identity };
+    let encoded = codec::seal(&entry(Command::Acl(Change::Identity(change).into()))).unwrap();
+    // Behind the version and the checksum. The identity is also the row.
+    assert_eq!(
+        codec::hex(&encoded[5..]),
+        "0000150e00100102030405060708090a0b0c0d0e0f1001730000000000000000000000100102030405060708090a0b0c0d0e0f10016e00"
+    );
+}
+
+#[test]
 fn login_keeps_its_format() {
     use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, TemplatedPolicy};
     let method = AuthMethod { name: "m".into(), kind: "jwt".into(), config: "{}".into(), ..AuthMethod::default() };
