@@ -66,6 +66,7 @@ fn auto_knows_xml_and_the_files_that_may_have_comments() {
         ("a.xml", "<a b='' b=''/>", "attribute twice"),
         ("a.xml", "<a/>\n<a/>", "line 2: expected a single root"),
         ("a.xml", "\n<?xml version='1.0'?><a/>", "line 2"),
+        ("a.xml", "<?xml;version='1.0'?><a/>", "needs a space"),
         ("a.xml", "", "no element"),
     ];
     expect(&ruled(json!({"Format": "auto"})), &cases);
@@ -90,6 +91,8 @@ fn a_field_has_the_type_that_its_schema_wants() {
         ("a.properties", "pin=0000\n", "subschema of not"),
         ("a.csv", "pool;ssl\n5;TRUE\n\"6\";\n", VALID),
         ("a.csv", "pool;ssl\n5;\n1,000;\n", "line 3: /1/pool: want integer"),
+        ("a.csv", "pool;ssl\n1.000;\n", "write numbers as 1500"),
+        ("a.csv", "pool,ssl\n1.000,\n", VALID),
         ("a.json", r#"{"pool": "5"}"#, "want integer"),
     ];
     expect(&ruled(json!({"Schema": schema.to_string()})), &cases);
@@ -113,6 +116,7 @@ fn patterns_choose_format_encoding_and_schema_also_below_an_inner_rule() {
         ("a.json", b"{{ a }}".to_vec(), "demands json"),
         ("a.csv", [GBK, b"100"].concat(), VALID),
         ("a.csv", [GBK, b"x"].concat(), "line 2: /0/价格: want integer"),
+        ("a.csv", "名称, 价格\na, 1".into(), "remove the spaces around the names"),
         ("de.csv", b"Gr\xf6\xdfe\n1".to_vec(), VALID),
         ("tw/a.csv", [BIG5, b"100"].concat(), VALID),
         ("tw/a.csv", [BIG5, b"x"].concat(), "demands csv in Big5 that fits"),

@@ -200,6 +200,7 @@ fn reader(text: &str, delimiter: u8) -> csv::Reader<&[u8]> {
 /// Without a delimiter, the header has one field, and the number of fields is not checked: it may be a title.
 fn table(text: &str, delimiter: Option<u8>, wants_rows: bool) -> Result<Node, Invalid> {
     let (mut header, mut rows) = (None::<Vec<Arc<str>>>, Vec::new());
+    let conversion = if delimiter == Some(b';') { Conversion::SemicolonField } else { Conversion::Field };
     let mut reader = reader(text, delimiter.unwrap_or(0));
     let mut records = reader.records().flatten().peekable();
     while let Some(record) = records.next() {
@@ -228,7 +229,7 @@ fn table(text: &str, delimiter: Option<u8>, wants_rows: bool) -> Result<Node, In
         }
         if wants_rows {
             let filled = names.iter().zip(&record).filter(|(name, field)| !name.is_empty() || !field.is_empty());
-            let fields = filled.map(|(name, field)| (name.clone(), Node::convertible(line, field, Conversion::Field)));
+            let fields = filled.map(|(name, field)| (name.clone(), Node::convertible(line, field, conversion)));
             rows.push(Node::map(line, fields.collect())?);
         }
     }

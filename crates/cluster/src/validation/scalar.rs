@@ -7,6 +7,8 @@ use serde_json::Value;
 pub enum Conversion {
     /// A field of properties or CSV.
     Field,
+    /// A field of CSV with semicolons. Spreadsheets write those in countries where `1.500` is 1500.
+    SemicolonField,
     /// A scalar that is a text in YAML 1.2, such as `yes`.
     Yaml11,
 }
@@ -14,10 +16,16 @@ pub enum Conversion {
 impl Conversion {
     pub fn apply(self, text: &str) -> Option<Value> {
         match self {
-            Conversion::Field => field(text.trim()),
+            Conversion::SemicolonField if may_group_thousands(text.trim()) => None,
+            Conversion::Field | Conversion::SemicolonField => field(text.trim()),
             Conversion::Yaml11 => yaml_1_1(text),
         }
     }
+}
+
+fn may_group_thousands(text: &str) -> bool {
+    let parts = text.trim_start_matches(['-', '+']).split_once('.');
+    parts.is_some_and(|(whole, rest)| (1..=3).contains(&whole.len()) && !whole.starts_with('0') && rest.len() == 3)
 }
 
 fn decimal(text: &str) -> Option<Value> {

@@ -89,6 +89,24 @@ fn a_schema_checks_every_format_and_quotes_no_value() {
 }
 
 #[test]
+fn a_rule_of_an_earlier_release_checks_no_further_endings() {
+    use crate::state::folder::{FolderChange, Format, Rule};
+    use crate::state::{ClusterChange, Command, Entry, FACTS_VERSION, STATE_FORMAT, State};
+    let mut state = State::default();
+    for (version, prefix) in [(FACTS_VERSION, "old/"), (STATE_FORMAT, "new/")] {
+        let rule = Some(Rule { format: Some(Format::Auto), ..Rule::default() });
+        let upgrade = Command::Cluster(ClusterChange::Upgrade { version, new: false });
+        for command in [upgrade, FolderChange::SetRule { prefix: prefix.into(), rule }.into()] {
+            let entry = Entry { time: state.log_time(), request: None, command, rights: None };
+            assert!(state.apply_typed(1, &entry, &mut Vec::new()).reply.is_ok());
+        }
+    }
+    let accepts = |key: &str| check(state.rules(), &[(key.into(), Bytes::from("{} // a"))]).is_ok();
+    assert_eq!(["old/a.xml", "old/tsconfig.json"].map(accepts), [true, false]);
+    assert_eq!(["new/a.xml", "new/tsconfig.json"].map(accepts), [false, true]);
+}
+
+#[test]
 fn a_schema_reads_no_file() {
     let file = tempfile::Builder::new().suffix(".json").tempfile().unwrap();
     std::io::Write::write_all(&mut file.as_file(), b"{}").unwrap();

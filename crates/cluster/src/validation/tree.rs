@@ -66,6 +66,13 @@ impl Node {
         Some(Node::scalar(self.line, self.conversion?.apply(self.as_str()?)?))
     }
 
+    /// Whether it is such a text, and has only digits and separators.
+    pub fn resembles_number(&self) -> bool {
+        let is_numeric =
+            |character: char| character.is_numeric() || character.is_whitespace() || "-.,'".contains(character);
+        self.conversion.is_some() && self.as_str().is_some_and(|text| text.chars().all(is_numeric))
+    }
+
     pub fn list(line: usize, items: Vec<Node>) -> Result<Node, Invalid> {
         Node::bounded(line, Kind::List(items.into()))
     }

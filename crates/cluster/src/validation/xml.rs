@@ -54,6 +54,9 @@ pub fn check(text: &str, budget: &mut Budget) -> Result<(), Invalid> {
                     return Err(Invalid::at(text, offset, cause));
                 }
             }
+            Token::ProcessingInstruction { target, content: Some(content), .. } if target.end() == content.start() => {
+                return Err(Invalid::at(text, offset, "the processing instruction needs a space after its name"));
+            }
             Token::Text { text: content } => entities.check_references(text, content)?,
             _ => {}
         }

@@ -10,6 +10,8 @@ use quorate_api::pattern::Pattern;
 
 use crate::validation::tree::{Kind, Node};
 
+const NUMBER_CURE: &str = ": write numbers as 1500 or 1.5, and between semicolons 1.234 as 1234 or 1.2340";
+
 /// A position in [`super::Schema::subschemas`].
 pub type Target = usize;
 
@@ -90,7 +92,9 @@ impl Keyword {
         match self {
             Keyword::Type(names) => {
                 let names = Vec::from_iter(names.iter().filter_map(Node::as_str));
-                format!("want {}, but got {}", names.join(" or "), value.type_name())
+                let wants_number = names.contains(&"number") || names.contains(&"integer");
+                let cure = if wants_number && value.resembles_number() { NUMBER_CURE } else { "" };
+                format!("want {}, but got {}{cure}", names.join(" or "), value.type_name())
             }
             Keyword::Enum { values, .. } if values.len() == 1 => format!("value must be {}", listed(values)),
             Keyword::Enum { values, .. } => format!("value must be one of {}", listed(values)),
@@ -112,7 +116,9 @@ impl Keyword {
             Keyword::UniqueItems => format!("item {detail} equals an earlier one"),
             Keyword::Required { names, trigger } => {
                 let reason = trigger.as_ref().map_or(String::new(), |trigger| format!(", which '{trigger}' requires"));
-                format!("missing properties {}{reason}", listed(missing(names, value)))
+                let is_padded = value.fields().iter().any(|(name, _)| name.trim().len() < name.len());
+                let cure = if is_padded { ": remove the spaces around the names" } else { "" };
+                format!("missing properties {}{reason}{cure}", listed(missing(names, value)))
             }
             Keyword::Properties { .. } => format!("additionalProperties '{detail}' not allowed"),
             Keyword::PropertyNames(_) => format!("the name '{detail}' does not fit propertyNames"),
