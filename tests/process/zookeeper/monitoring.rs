@@ -60,12 +60,15 @@ fn full_ports_answer_probes_and_nothing_else() {
     let mut few_files = Command::new("sh");
     few_files.args(["-c", "ulimit -n 256; exec \"$0\" \"$@\""]).arg(program());
     let ports = format!("-hcl=ports {{ http = {http}, etcd = {etcd}, zookeeper = {zookeeper} }}");
-    let agent = Agent::spawn_by(few_files, &["agent".into(), "-dev".into(), ports], http);
+    // With `-dev`, the ports do not follow the limit of open files.
+    let dir = tempfile::tempdir().unwrap();
+    let args = ["agent", "-server", "-bootstrap", "-bind=127.0.0.1", "-data-dir", dir.path().to_str().unwrap(), &ports];
+    let agent = Agent::spawn_by(few_files, &args.map(String::from), http);
     agent.wait_for_leader();
     let server = Server { agent, port: ([127, 0, 0, 1], zookeeper).into() };
     let _first = server.open();
     let hello = Hello { timeout: 40_000, ..Hello::default() };
-    let sessions = Vec::from_iter(std::iter::from_fn(|| server.connect(0, &hello)));
+    let sessions = Vec::from_iter(std::iter::from_fn(|| server.connect(0, &hello)).take(32));
     assert!((1..32).contains(&sessions.len()));
     assert_eq!([server.word("ruok"), server.word("isro")], ["imok", "rw"]);
 
