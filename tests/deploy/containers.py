@@ -35,11 +35,13 @@ class Container:
 
     def __init__(self, hostname, dns_name, arguments, mounts):
         self.hostname, self.dns_name, self.arguments, self.mounts = hostname, dns_name, arguments, mounts
+        self.entrypoint = ENTRYPOINT
+        self.has_tls = False
 
     def start(self):
         number = next(NUMBERS)
         self.network, self.address = f"c{number}", f"10.1.0.{number}"
-        self.api = f"http://{self.address}:8500"
+        self.api = f"https://{self.dns_name}:8501" if self.has_tls else f"http://{self.address}:8500"
         run("ip", "netns", "add", self.network)
         run("ip", "link", "add", self.network, "type", "veth", "peer", "name", "eth0", "netns", self.network)
         run("ip", "link", "set", self.network, "master", "containers", "up")
@@ -50,8 +52,8 @@ class Container:
         hosts.write_text("\n".join([*others, f"{self.address} {self.dns_name}", ""]))
         inside = ["ip", "netns", "exec", self.network, "unshare", "--uts", "--pid", "--fork", "--mount-proc"]
         named = ["sh", "-c", f'hostname {self.hostname} && exec "$@"', "sh"]
-        arguments = [word.replace("$(POD_IP)", self.address) for word in self.arguments]
-        self.process = start(self.hostname, *inside, *named, *confined(self.mounts), *as_user(USER), *ENTRYPOINT, *arguments)
+        arguments = [word.replace("$(POD_IP)", self.address) for word in [*self.entrypoint, *self.arguments]]
+        self.process = start(self.hostname, *inside, *named, *confined(self.mounts), *as_user(USER), *arguments)
 
     def stop(self):
         os.kill(child_of(self.process), signal.SIGTERM)

@@ -7,75 +7,14 @@ Packages: etcd-server openssl
 Conda: kube-apiserver:kubernetes-server=1.34 kubectl:kubernetes-client=1.34
 """
 
-import base64
 import json
-import os
 import sys
 import uuid
 
-from containers import USER, Container, exercise, make_network, volume
+from containers import exercise, make_network
+from control_plane import container_of, kubectl, read, start_control_plane
 from harness import QUICK, run, wait_until
-from support import FILES, ROOT, install_program, isolate, request, start
-
-
-def kubectl(*arguments, **options):
-    return run("kubectl", "--namespace=quorate", f"--cache-dir={FILES}/cache", *arguments, **options)
-
-
-def read(*what):
-    return json.loads(kubectl("get", *what, "--output=json"))
-
-
-def start_control_plane():
-    key, certificate, token = FILES / "key.pem", FILES / "certificate.pem", uuid.uuid4()
-    subject = ["-subj", "/CN=test", "-addext", "subjectAltName=IP:127.0.0.1"]
-    run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", certificate, *subject)
-    (FILES / "tokens").write_text(f"{token},test,test,system:masters\n")
-    os.environ["KUBECONFIG"] = str(FILES / "kubeconfig")
-    run("kubectl", "config", "set-cluster", "test", "--server=https://127.0.0.1:6443", f"--certificate-authority={certificate}")
-    run("kubectl", "config", "set-credentials", "test", f"--token={token}")
-    run("kubectl", "config", "set-context", "test", "--cluster=test", "--user=test")
-    run("kubectl", "config", "use-context", "test")
-    start("etcd", "etcd", f"--data-dir={FILES}/etcd")
-    start(
-        "kube-apiserver",
-        "kube-apiserver",
-        "--etcd-servers=http://127.0.0.1:2379",
-        "--bind-address=127.0.0.1",
-        "--advertise-address=127.0.0.1",
-        "--endpoint-reconciler-type=none",
-        "--service-cluster-ip-range=10.96.0.0/24",
-        f"--tls-cert-file={certificate}",
-        f"--tls-private-key-file={key}",
-        f"--token-auth-file={FILES}/tokens",
-        "--service-account-issuer=test",
-        f"--service-account-key-file={key}",
-        f"--service-account-signing-key-file={key}",
-    )
-    wait_until("the API server", lambda: kubectl("create", "namespace", "quorate", check=False).returncode == 0)
-    controllers = "--controllers=statefulset,disruption,serviceaccount"
-    own = [f"--kubeconfig={FILES}/kubeconfig", "--leader-elect=false", "--secure-port=0"]
-    start("kube-controller-manager", "kube-controller-manager", controllers, *own)
-
-
-def container_of(pod):
-    spec, name = pod["spec"], pod["metadata"]["name"]
-    (container,) = spec["containers"]
-    assert str(spec["securityContext"]["runAsUser"]) == USER
-    assert [(variable["name"], variable["valueFrom"]["fieldRef"]["fieldPath"]) for variable in container["env"]] == [
-        ("POD_IP", "status.podIP")
-    ]
-    directories = {}
-    for source in spec["volumes"]:
-        # A volume belongs to root, and `fsGroup` opens it.
-        directory = directories[source["name"]] = volume(f"{source['name']}-{name}", owner=0, mode="2770")
-        for part in source.get("projected", {}).get("sources", []):
-            ((kind, reference),) = part.items()
-            for file, text in read(kind, reference["name"])["data"].items():
-                (directory / file).write_bytes(base64.b64decode(text) if kind == "secret" else text.encode())
-                (directory / file).chmod(source["projected"]["defaultMode"])
-    mounts = {mount["mountPath"]: directories[mount["name"]] for mount in container["volumeMounts"]}
-    return Container(spec["hostname"], f"{spec['hostname']}.{spec['subdomain']}", container["args"], mounts)
+from support import ROOT, install_program, isolate, request
 
 
 def evict(name):
@@ -86,7 +25,6 @@ def evict(name):
 isolate()
 install_program()
 start_control_plane()
-kubectl("label", "namespace", "quorate", *(f"pod-security.kubernetes.io/{mode}=restricted" for mode in ("enforce", "warn")))
 # With access control, to show that the probe needs no token.
 management = uuid.uuid4()
 acl = f'acl {{ enabled = true, default_policy = "deny", tokens {{ initial_management = "{management}" }} }}'
