@@ -111,7 +111,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         enable_debug: read.flag("enable_debug", false),
         memory: super::memory::read(&read)?,
         worker_threads: worker_threads(&read)?,
-        await_restore: read.flag("await_restore", false),
+        await_restore: read.flag("await_restore", read.text("init_from").is_some_and(|file| !file.is_empty())),
         lease_reads: read.flag("performance.lease_reads", false),
         performance: Performance { raft_multiplier: raft_multiplier(&read)? },
         log_segment_bytes: log_segment_bytes(&read)?,
