@@ -133,4 +133,9 @@ fn verify_names_each_difference_and_none_after_a_restore() {
     assert_eq!(snapshot("verify"), (2, lines.into()));
     assert_eq!(snapshot("restore").0, 0);
     assert_eq!(snapshot("verify"), (0, String::new()));
+    for (mode, code) in [("", 0), ("local", 2)] {
+        let service = json!({"Service": "web", "Proxy": {"MeshGateway": {"Mode": mode}}});
+        agent.put("/v1/catalog/register", json!({"Node": "n", "Address": "127.0.0.9", "Service": service}).to_string());
+        assert_eq!(snapshot("verify").0, code, "only an empty field is no difference");
+    }
 }

@@ -3,9 +3,11 @@
 //! Each row is compared as a restore would write it. So indexes, sessions and locks make no difference, and a new table
 //! needs no code here.
 
+use serde_json::Value;
 use uuid::Uuid;
 
 use super::acl::{ANONYMOUS, MANAGEMENT, READ_ONLY};
+use super::catalog::Service;
 use super::lifecycle::Restoring;
 use super::restore::Jump;
 use super::table::id;
@@ -59,16 +61,43 @@ impl State {
     /// Whether a running cluster makes this change by itself.
     fn is_upkeep(&self, backup: &State, table: u8, key: &[u8], mismatch: Mismatch) -> bool {
         let address = |state: &State| state.catalog.nodes.get(key).map(|row| row.node.address.clone());
+        let service = |state: &State| state.catalog.services.get(key).map(|row| normalized(&row.service));
         match (table, mismatch) {
             (id::CHECKS, Mismatch::Changed) => true,
             // The metadata of a node and of a server's own service have the version of the program.
             (id::NODES, Mismatch::Changed) => address(self) == address(backup),
-            (id::SERVICES, Mismatch::Changed) => key.ends_with(b"\0consul"),
+            (id::SERVICES, Mismatch::Changed) => key.ends_with(b"\0consul") || service(self) == service(backup),
             (id::POLICIES, Mismatch::Added) => key == MANAGEMENT.as_bytes() || key == READ_ONLY.as_bytes(),
             (id::TOKENS, Mismatch::Added) => key == ANONYMOUS.as_bytes(),
             _ => false,
         }
     }
+}
+
+/// A snapshot of Consul has the empty fields of a proxy, and an agent leaves them out.
+fn normalized(service: &Service) -> (Service, Option<Value>) {
+    let mesh = serde_json::from_str(&service.mesh).ok().and_then(without_defaults);
+    (Service { mesh: String::new(), ..service.clone() }, mesh)
+}
+
+/// `None` if nothing is left.
+fn without_defaults(value: Value) -> Option<Value> {
+    let value: Value = match value {
+        Value::Object(fields) => {
+            fields.into_iter().filter_map(|(name, it)| Some((name, without_defaults(it)?))).collect()
+        }
+        Value::Array(items) => items.into_iter().filter_map(without_defaults).collect(),
+        other => other,
+    };
+    let is_default = match &value {
+        Value::Null => true,
+        Value::Bool(flag) => !*flag,
+        Value::Number(number) => number.as_u64() == Some(0),
+        Value::String(text) => text.is_empty(),
+        Value::Array(items) => items.is_empty(),
+        Value::Object(fields) => fields.is_empty(),
+    };
+    (!is_default).then_some(value)
 }
 
 /// A key is text, whose parts a zero byte separates, or an id.
