@@ -93,14 +93,33 @@ async fn rebuild_once(calm: &Calm, backup: Bytes) -> Result<Client, String> {
     let shared = &calm.shared;
     // Until the restore, they would see an empty cluster.
     shared.end_clients();
+    let servers = || shared.hosts.iter().filter(|host| host.is_server() && host.enlisted());
+    let awaits = calm.client().rng.chance(500);
+    servers().for_each(|host| host.edit(&[("await_restore", json!(awaits))]));
     for switch in [Switch::Off, Switch::Wipe, Switch::On] {
-        let servers = shared.hosts.iter().filter(|host| host.is_server() && host.enlisted());
-        servers.for_each(|host| shared.machines.switch(host.ip, switch));
+        servers().for_each(|host| shared.machines.switch(host.ip, switch));
         calm.client().pause(100, 5_000).await;
     }
     let (mut client, retry) = (calm.client_of(shared.nodes[0]), calm.retry(TIME));
-    while retry.again(client.put("/v1/kv/recovery", Value::Null).await).await? {}
+    if awaits {
+        while retry.again(client.get::<Value>("/v1/operator/cluster").await.map(drop)).await? {}
+        refuses_all(calm).await?;
+    } else {
+        while retry.again(client.put("/v1/kv/recovery", Value::Null).await).await? {}
+    }
     restore_into(&mut client, backup).await.map(|()| client)
+}
+
+/// No node of a cluster that waits for its data shows an empty catalog, or acknowledges a write.
+async fn refuses_all(calm: &Calm) -> Result<(), String> {
+    for node in &calm.nodes {
+        for (method, target) in [(Method::GET, "/v1/catalog/services?stale"), (Method::PUT, "/v1/kv/recovery")] {
+            if let Reply::Answer { status: 200, .. } = calm.client_of(*node).send(method, target, "", PATIENCE).await {
+                return Err(format!("{node} serves {target} before the restore"));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Tries the lock with a new session, and releases it; the fence if it was granted.
