@@ -13,6 +13,7 @@ use super::monitor::Monitor;
 use super::protection::Protection;
 use super::server::{self, Server};
 use super::service::Edges;
+use super::unsafe_settings::ExposedPort;
 use super::{Node, Stopping, access_control, defined, mesh, pool, settings, worker_threads};
 use crate::agent::watches::{self, Watches};
 use crate::agent::{self, Agent, Distant, Servers, SyncService, exec};
@@ -139,6 +140,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         context: context.clone(),
         members: gossip.as_ref().map(Gossip::follow),
         ports: ports.connections.clone(),
+        etcd: ExposedPort::of_etcd(config),
         data_dir: config.data_dir.clone(),
     };
     let files = CertificateFiles {

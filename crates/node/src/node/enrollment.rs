@@ -25,7 +25,7 @@ use crate::store::{ReadOptions, Store};
 use crate::tls::Credential;
 use crate::tls::issue::{self, KeyPair, Wanted};
 use crate::tokens::Tokens;
-use crate::world::World;
+use crate::world::{ProblemKind, World};
 
 /// The file with the certificate and its key.
 pub(super) const CERTIFICATE: &str = "certificate";
@@ -133,9 +133,13 @@ impl Enrollment {
             if !servers.is_empty() && (is_due || self.forwarder.is_cut_off()) {
                 let server = servers[world.entropy.below(servers.len() as u64) as usize];
                 match self.enroll(server).await {
-                    Ok(new) => (renew_at, chain) = (new.renew_at, new.chain),
+                    Ok(new) => {
+                        (renew_at, chain) = (new.renew_at, new.chain);
+                        world.problems().resolve(ProblemKind::RenewalFailed, "auto_encrypt");
+                    }
                     Err(error) if is_due => {
-                        tracing::warn!(%server, %error, "this agent gets no certificate (auto_encrypt)")
+                        let cause = format!("this agent gets no certificate from {server}: {error}");
+                        world.problems().report(ProblemKind::RenewalFailed, "auto_encrypt", cause);
                     }
                     Err(_) => {}
                 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use super::unsafe_settings::ExposedPort;
 use crate::budget::Resource;
 use crate::context::Context;
 use crate::gossip::Members;
@@ -22,6 +23,7 @@ pub(super) struct Monitor {
     pub members: Option<watch::Receiver<Members>>,
     /// The connections of each port, by its name in `ports`.
     pub ports: Vec<(&'static str, Arc<Seats>)>,
+    pub etcd: Option<ExposedPort>,
     pub data_dir: Option<PathBuf>,
 }
 
@@ -74,6 +76,10 @@ impl Monitor {
             if let Some(store) = self.context.backend.store() {
                 rollouts.refresh(&store.here(State::clone));
                 world.problems().replace(ProblemKind::RolloutFailed, rollouts.causes.clone());
+            }
+            if let Some((port, store)) = self.etcd.as_ref().zip(self.context.backend.store()) {
+                let outcome = port.check(store.here(|state| state.users().is_enabled()));
+                world.problems().observe(ProblemKind::UnsafeSetting, "ports.etcd", &outcome);
             }
             world.problems().sweep();
         }

@@ -7,29 +7,58 @@ use std::net::SocketAddr;
 use crate::config::{Certificates, Config};
 use crate::state::AclMode;
 
+/// A port for clients that other hosts can reach.
+pub(super) struct ExposedPort {
+    addr: SocketAddr,
+    has_tls: bool,
+    /// Whether a client needs a token or a certificate.
+    authenticates: bool,
+}
+
+impl ExposedPort {
+    fn new(config: &Config, addrs: Vec<SocketAddr>, tls: Option<&Certificates>) -> Option<ExposedPort> {
+        let addr = addrs.into_iter().find(|addr| !addr.ip().to_canonical().is_loopback())?;
+        let authenticates = denies_by_default(config) || tls.is_some_and(|tls| tls.verify_incoming);
+        Some(ExposedPort { addr, has_tls: tls.is_some(), authenticates })
+    }
+
+    /// [`find`] leaves it out, because `etcdctl auth enable` can protect it at any time.
+    pub fn of_etcd(config: &Config) -> Option<ExposedPort> {
+        ExposedPort::new(config, config.etcd_addrs(), config.etcd.as_ref()?.tls.as_ref())
+    }
+
+    /// The error is the risk with its cure.
+    pub fn check(&self, needs_password: bool) -> Result<(), String> {
+        let addr = self.addr;
+        if !self.authenticates && !needs_password {
+            let cure = "set acl.enabled with acl.default_policy = \"deny\", or require certificates (verify_incoming)";
+            Err(format!("whoever reaches {addr} can read and change data without a token: {cure}"))
+        } else if !self.has_tls {
+            Err(format!("tokens and data reach {addr} unencrypted: use TLS, or listen on loopback"))
+        } else {
+            Ok(())
+        }
+    }
+}
+
+fn denies_by_default(config: &Config) -> bool {
+    super::access_control(config).configured_mode() == AclMode::Deny
+}
+
 /// The key at fault, and the risk with its cure.
 pub(super) fn find(config: &Config) -> Vec<(&'static str, String)> {
-    let mode = super::access_control(config).configured_mode();
-    let denies = mode == AclMode::Deny;
-    let exposed = |addrs: Vec<SocketAddr>| addrs.into_iter().find(|addr| !addr.ip().to_canonical().is_loopback());
     // With a port for TLS of its own, the usual port accepts plain connections.
     let zookeeper = config.zookeeper.as_ref().filter(|zookeeper| zookeeper.tls_port.is_none());
-    let ports: [(_, _, Option<&Certificates>); 4] = [
+    let ports = [
         ("ports.http", config.http_addrs(), None),
         ("ports.https", config.https_addrs(), Some(&config.tls.https)),
-        ("ports.etcd", config.etcd_addrs(), config.etcd.as_ref().and_then(|etcd| etcd.tls.as_ref())),
         ("ports.zookeeper", config.zookeeper_addrs(), zookeeper.and_then(|it| it.tls.as_ref())),
     ];
     let mut found = Vec::new();
     for (key, addrs, tls) in ports {
-        let Some(addr) = exposed(addrs) else { continue };
-        if !denies && !tls.is_some_and(|tls| tls.verify_incoming) {
-            let cure = "set acl.enabled with acl.default_policy = \"deny\", or require certificates (verify_incoming)";
-            found.push((key, format!("whoever reaches {addr} can read and change data without a token: {cure}")));
-        } else if tls.is_none() {
-            found.push((key, format!("tokens and data reach {addr} unencrypted: use TLS, or listen on loopback")));
-        }
+        found.extend(ExposedPort::new(config, addrs, tls).and_then(|port| Some((key, port.check(false).err()?))));
     }
+    let denies = denies_by_default(config);
     if config.check_rules.remote_scripts && !denies {
         let risk = "every client of the HTTP API can run commands on this host: use enable_local_script_checks";
         found.push(("enable_script_checks", risk.into()));
