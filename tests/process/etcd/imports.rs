@@ -8,7 +8,7 @@ fn importer<'a>(source: &Etcd, target: &'a Etcd, flags: &str) -> Importer<'a> {
 }
 
 fn get(etcd: &Etcd, key: &str) -> Value {
-    etcd.call("kv/range", json!({"key": STANDARD.encode(key)}))["kvs"][0].take()
+    etcd.call("kv/range", json!({"key": STANDARD.encode(key)}))["kvs"][0].clone()
 }
 
 fn is_read_only(response: &Value) -> bool {

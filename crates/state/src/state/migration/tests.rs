@@ -1,7 +1,9 @@
 //! What the importer's tests cannot arrange: delayed batches, wrong steps, and the state after each of them.
 
 use super::*;
+use crate::codec;
 use crate::state::etcd::{self, KeyRow};
+use crate::state::refusal::TypedResponse;
 use crate::state::restore::Stage;
 use crate::state::{Command, Entry, STATE_FORMAT, Standing};
 
@@ -93,4 +95,19 @@ fn a_migration_touches_nothing_of_others() {
     assert_eq!(run(state, Command::Migration(other.into())), Err(in_use));
     let many = (0..MAX_MIGRATIONS).map(|number| run(state, begin(Protocol::Etcd, &format!("{number}/"))));
     assert_eq!(many.filter(|done| *done == Err(Refusal::TooManyImports)).count(), 2);
+}
+
+#[test]
+fn the_refusals_have_pinned_bytes() {
+    for (refusal, pinned) in [
+        (Refusal::ReadOnlyImport { root: "a".into() }, "02ea0161"),
+        (Refusal::TooManyImports, "01eb"),
+        (Refusal::ImportsOverlap { root: "a".into() }, "02ec0161"),
+        (Refusal::ImportConflict { name: "a".into() }, "02ed0161"),
+        (Refusal::ImportedLeaseInUse { lease: 7, key: "a".into() }, "03ee0e0161"),
+    ] {
+        let response = TypedResponse { revision: 1, reply: Err(refusal) }.encode(ISOLATION_VERSION);
+        let found = codec::hex(&codec::seal(&response).unwrap());
+        assert!(found.ends_with(pinned), "{found}");
+    }
 }
