@@ -46,16 +46,23 @@ class Gateway:
                 yield message.get("result", message)
 
 
-def start_etcd(name):
-    """Starts a real etcd with one member."""
+def start_etcd(name, is_secure=False):
+    """Starts a real etcd with one member. A secure one asks for the certificates of `start_secure_servers`."""
     host = Host(name)
-    clients, peers = (f"http://{host.address}:{port}" for port in (2379, 2380))
-    host.start(
+    clients, peers = endpoints([host], "https" if is_secure else "http"), f"http://{host.address}:2380"
+    tls = "--client-cert-auth --trusted-ca-file={} --cert-file={} --key-file={}".format(*certificate("server"))
+    host.etcd_command = (
         f"etcd --name={name} --data-dir=data --listen-client-urls={clients} --advertise-client-urls={clients} "
-        f"--listen-peer-urls={peers} --initial-advertise-peer-urls={peers} --initial-cluster={name}={peers}"
+        f"--listen-peer-urls={peers} --initial-advertise-peer-urls={peers} --initial-cluster={name}={peers} "
+        f"--listen-metrics-urls=http://{host.address}:2381 {tls if is_secure else ''}"
     )
-    wait_until("etcd", lambda: host.request("GET", 2379, "/health")[0]["health"] == "true")
+    restart_etcd(host)
     return host
+
+
+def restart_etcd(host):
+    host.etcd = host.start(host.etcd_command)
+    wait_until("etcd", lambda: host.request("GET", 2381, "/health")[0]["health"] == "true")
 
 
 def start_agent(host):

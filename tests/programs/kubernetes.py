@@ -132,12 +132,12 @@ class Watcher:
         return None
 
 
-def start_api_server(servers):
-    host = Host("kubernetes")
+def start_api_server(servers, name="kubernetes"):
+    host = Host(name)
     authority, own, own_key = certificate("server")
     _, client, client_key = certificate("kube-apiserver")
     host.write("tokens", f"{TOKEN},test,test,system:masters\n")
-    process = host.start(
+    process = host.api_server = host.start(
         f"kube-apiserver --etcd-servers={endpoints(servers, 'https')} --etcd-cafile={authority} --etcd-certfile={client} "
         f"--etcd-keyfile={client_key} --etcd-compaction-interval=20s --watch-cache-sizes=secrets#0 "
         f"--bind-address={host.address} --advertise-address={host.address} --endpoint-reconciler-type=none "
@@ -212,4 +212,5 @@ def main():
         print(f"{watcher.kind}: all {len(alive)} objects are there, {events} events, listed again {watcher.lists - 1} times")
 
 
-main()
+if __name__ == "__main__":
+    main()

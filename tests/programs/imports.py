@@ -1,0 +1,174 @@
+"""The imports follow a real etcd and a real ZooKeeper under random writes, while the source, the cluster and the follower
+are killed. Clients of both protocols then compare the two sides, without the importer. So they do after the way back.
+
+Packages: etcd-server zookeeper iproute2
+"""
+
+import contextlib
+import random
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from http.client import HTTPException
+from typing import Any
+
+import jute
+from gateway import Gateway, endpoints, restart_etcd, start_agent, start_etcd
+from harness import wait_until
+from importer import Importer, create, kill, session, start_zookeeper
+from loopback import Host, prepare
+
+PREFIX = {"key": b"/app/", "range_end": b"/app0"}
+EPHEMERAL, SEQUENTIAL = 1, 2
+NO_NODE, NO_AUTH = -101, -102
+draw = random.Random(1)
+
+
+@contextlib.contextmanager
+def load(write: Callable[[], None]) -> Iterator[None]:
+    stopped = threading.Event()
+
+    def repeat() -> None:
+        while not stopped.wait(0.02):
+            with contextlib.suppress(OSError, HTTPException):
+                write()
+
+    with ThreadPoolExecutor() as pool:
+        job = pool.submit(repeat)
+        try:
+            yield
+        finally:
+            stopped.set()
+        job.result()
+
+
+def disturb(importer: Importer, restart_source: Callable[[], None]) -> None:
+    importer.follow()
+    importer.refused("-cutover -quiet-period=3s", "still changes")
+    restart_source()
+    importer.wait_for_lag()
+    kill(importer.host.agent)
+    start_agent(importer.host)
+    importer.wait_for_lag()
+    kill(importer.follower)
+    importer.follow()
+    importer.wait_for_lag()
+
+
+def write_keys(host: Host) -> None:
+    gateway = Gateway(host)
+    first, second = (b"/%s/%d" % (draw.choice([b"app", b"other"]), number) for number in draw.sample(range(300), 2))
+    lease = draw.choice([0, 0, 7]) if first.startswith(b"/app/") else 0
+    put = {"request_put": {"key": first, "value": draw.randbytes(20), "lease": lease}}
+    gateway.call("kv/txn", {"success": [put, {"request_delete_range": {"key": second}}]})
+
+
+def keys(host: Host) -> list[dict[str, str]]:
+    return Gateway(host).call("kv/range", PREFIX)[1]["kvs"]
+
+
+def from_etcd(target: Host) -> None:
+    source = start_etcd("etcd")
+    importer = Importer(target, "etcd", f"-prefix=/app/ {endpoints([source])}")
+    Gateway(source).call("lease/grant", {"ID": 7, "TTL": 3600})
+
+    def restart() -> None:
+        kill(source.etcd)
+        restart_etcd(source)
+
+    with load(lambda: write_keys(source)):
+        disturb(importer, restart)
+        # The follower misses changes that are compacted then.
+        kill(importer.follower)
+        missed = Gateway(source).revision() + 50
+        wait_until("more writes", lambda: Gateway(source).revision() > missed)
+        assert Gateway(source).call("kv/compaction", {"revision": missed, "physical": True})[0] == 200
+        importer.follow()
+    importer.cut_over("-verify")
+    assert keys(target) == keys(source) and Gateway(target).revision() > Gateway(source).revision()
+
+    for _ in range(100):
+        write_keys(target)
+    Gateway(source).call("lease/revoke", {"ID": 7})
+    importer.run("-copy-back -overwrite-source")
+    ours, theirs = ([(row["key"], row["value"], row.get("lease")) for row in keys(host)] for host in (target, source))
+    assert ours == theirs
+
+
+def write_nodes(host: Host) -> None:
+    def request() -> tuple[object, ...]:
+        path = "/apps/one" + "".join(draw.choices(["/a", "/b", "/a-b"], k=draw.randint(1, 3)))
+        creations = [create(path), create(path, flags=EPHEMERAL), create("/apps/one/n", flags=SEQUENTIAL)]
+        changes = [(jute.DELETE, path, -1), (jute.SET_DATA, path, draw.randbytes(9), -1)]
+        return draw.choices([*creations, *changes], [20, 3, 1, 25, 10])[0]
+
+    session(host, *(request() for _ in range(20)))
+
+
+def nodes(host: Host, paths: list[str]) -> dict[str, list[Any]]:
+    """The data, the Stat and the access list of each node in these subtrees."""
+    found = {}
+    while paths:
+        reads = [[(jute.GET_DATA, path, False), (jute.GET_ACL, path), (jute.CHILDREN, path, False)] for path in paths]
+        replies = iter(session(host, *(read for three in reads for read in three)))
+        level, paths = paths, []
+        for path in level:
+            found[path] = next(replies).body + next(replies).body[:1]
+            paths += [f"{path}/{name}" for name in next(replies).body[0]]
+    return found
+
+
+def from_zookeeper(target: Host) -> None:
+    source = Host("zookeeper")
+    processes = [start_zookeeper(source)]
+    session(source, *map(create, ["/apps", "/apps/one", "/apps/one/acl", "/apps/two", "/top"]))
+    importer = Importer(target, "zookeeper", f"{source.address}/apps/one")
+
+    session(source, create("/apps/one/large", bytes(5_000_000)))
+    importer.refused("", "nothing was copied", "/apps/one/large", "too large")
+    assert session(target, (jute.EXISTS, "/apps", False))[0].error == NO_NODE
+    session(source, (jute.SET_DATA, "/apps/one/large", bytes(4_096_000), -1))
+
+    def restart() -> None:
+        kill(processes.pop())
+        processes.append(start_zookeeper(source))
+
+    with load(lambda: write_nodes(source)):
+        disturb(importer, restart)
+    assert [reply.error for reply in session(target, create("/apps/one/x"), create("/own"))] == [NO_AUTH, 0]
+    # It has no event.
+    acl = [(31, "ip", "127.0.0.0/8")]
+    session(source, (jute.SET_ACL, "/apps/one/acl", acl, -1))
+    wait_until("the access list", lambda: session(target, (jute.GET_ACL, "/apps/one/acl"))[0].body[0] == acl)
+    # The restart can have left a session behind.
+    wait_until("no sessions", lambda: not target.ask("/v1/zookeeper/imports")["Imports"][0]["Progress"]["Ephemerals"])
+    importer.cut_over("-verify")
+    assert nodes(target, ["/apps/one"]) == nodes(source, ["/apps/one"])
+
+    rest = Importer(target, "zookeeper", source.address)
+    rest.refused("", "already", "-exclude")
+    rest.run("-exclude=/apps/one")
+    assert nodes(target, ["/apps/one", "/apps/two", "/top"]) == nodes(source, ["/apps/one", "/apps/two", "/top"])
+    rest.refused("-verify -exclude=/apps/one", '"/own": only in this cluster', "1 differences")
+
+    for _ in range(20):
+        write_nodes(target)
+    session(target, (jute.SET_ACL, "/apps/one/acl", jute.OPEN, -1))
+    importer.run("-copy-back -overwrite-source")
+    for host in (target, source):
+        assert session(host, create("/apps/one/n", flags=SEQUENTIAL))[0].error == 0
+    ours, theirs = ({path: node[::2] for path, node in nodes(host, ["/apps/one"]).items()} for host in (target, source))
+    assert ours == theirs
+
+
+def main() -> None:
+    prepare()
+    target = Host("target")
+    target.configure_agent([target], ports={"etcd": 2379, "zookeeper": 2181}, acl={})
+    start_agent(target)
+    wait_until("a leader", lambda: target.ask("/v1/status/leader"))
+    from_etcd(target)
+    from_zookeeper(target)
+
+
+main()
