@@ -110,6 +110,8 @@ pub(crate) const IMPORT_PROBLEMS: usize = 20;
 pub(crate) const IMPORT_CHECKED_LEASES: usize = 400_000;
 /// The bytes of events after which an importer that is behind writes them.
 pub(crate) const ETCD_IMPORT_EVENTS: usize = 8 * MIB;
+/// The bytes of events that an importer holds while it copies. Further ones wait in the history of the source.
+pub(crate) const ETCD_IMPORT_BACKLOG: usize = 512 * MIB;
 /// Keys that an import reads from its source at once: at first, and at most. etcd counts all further keys for each page,
 /// so pages grow while their bytes stay below the third number.
 pub(crate) const ETCD_IMPORT_PAGE: (i64, i64, usize) = (100, 10_000, 4 * MIB);

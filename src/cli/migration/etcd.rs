@@ -1,9 +1,12 @@
-//! An etcd as a source: pages at one revision, and then a watch from that revision on.
+//! An etcd as a source: pages at one revision, and a watch from that revision on.
+//!
+//! The watch is read during the copy too. Otherwise a source that compacts more often than a copy takes would never be reached.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
+use futures_util::FutureExt;
 use indicatif::ProgressBar;
 use prost::Message;
 use quorate_node::etcd::client::{Client, Watch};
@@ -29,6 +32,9 @@ pub struct EtcdSource {
     scope: Scope,
     cluster: u64,
     watch: Option<Watch>,
+    /// Its responses that no poll has taken yet, and their size.
+    backlog: VecDeque<WatchResponse>,
+    backlog_bytes: usize,
     /// Whether its progress notifications never overtake events. Otherwise all keys are watched, so that each revision
     /// has an event.
     has_ordered_progress: bool,
@@ -58,6 +64,8 @@ impl Source for EtcdSource {
             scope: endpoint.scope.clone(),
             cluster: 0,
             watch: None,
+            backlog: VecDeque::new(),
+            backlog_bytes: 0,
             has_ordered_progress: status.is_ok_and(|status| orders_progress(&status.version)),
             ttls: BTreeMap::new(),
         };
@@ -74,13 +82,17 @@ impl Source for EtcdSource {
         let response: RangeResponse = self.client.call("KV/Range", &request).await?;
         let header = response.header.context("the response of the source has no header")?;
         self.cluster = header.cluster_id;
+        self.fill_backlog()?;
         Ok(header.revision.try_into()?)
     }
 
     async fn snapshot(&mut self, bar: &ProgressBar) -> anyhow::Result<Snapshot> {
         self.watch = None;
+        self.backlog.clear();
+        self.backlog_bytes = 0;
         self.ttls.clear();
         let position = self.head().await?;
+        self.watch = Some(self.open_watch(position).await?);
         let (least, most, bytes) = limits::ETCD_IMPORT_PAGE;
         let (key, range_end) = range(&self.scope.root);
         let mut request =
@@ -92,6 +104,7 @@ impl Source for EtcdSource {
                 if page.encoded_len() < bytes { request.limit * 2 } else { request.limit / 2 }.clamp(least, most);
             bar.set_length(bar.position() + page.count.unsigned_abs());
             bar.inc(page.kvs.len() as u64);
+            self.fill_backlog()?;
             let next = page.kvs.last().filter(|_| page.more).map(|last| [&last.key[..], &[0]].concat());
             rows.extend(page.kvs.into_iter().filter(|row| self.scope.covers(&row.key)));
             let Some(next) = next else { break };
@@ -157,18 +170,36 @@ impl Source for EtcdSource {
 }
 
 impl EtcdSource {
+    async fn open_watch(&mut self, after: u64) -> anyhow::Result<Watch> {
+        let (key, range_end) = range(if self.has_ordered_progress { &self.scope.root } else { "" });
+        // One revision early, because etcd can lose the deletions of the revision at which it has compacted.
+        let start_revision = after.try_into()?;
+        let create = WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() };
+        Ok(self.client.watch(create).await?)
+    }
+
+    /// Takes the responses that have arrived, so that the watch does not fall behind in the source.
+    fn fill_backlog(&mut self) -> anyhow::Result<()> {
+        while self.backlog_bytes < limits::ETCD_IMPORT_BACKLOG {
+            let Some(response) = self.watch.as_mut().and_then(|watch| watch.receive().now_or_never()) else { break };
+            let response = response?;
+            self.backlog_bytes += response.encoded_len();
+            self.backlog.push_back(response);
+        }
+        Ok(())
+    }
+
     /// The next response of the watch, which is behind the source.
     async fn receive(&mut self, after: u64) -> anyhow::Result<WatchResponse> {
-        let watch = match &mut self.watch {
+        if let Some(response) = self.backlog.pop_front() {
+            self.backlog_bytes -= response.encoded_len();
+            return Ok(response);
+        }
+        let watch = match self.watch.take() {
             Some(watch) => watch,
-            none => {
-                let (key, range_end) = range(if self.has_ordered_progress { &self.scope.root } else { "" });
-                // One revision early, because etcd can lose the deletions of the revision at which it has compacted.
-                let start_revision = after.try_into()?;
-                let create = WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() };
-                none.insert(self.client.watch(create).await?)
-            }
+            None => self.open_watch(after).await?,
         };
+        let watch = self.watch.insert(watch);
         let deadline = self.world.clock.now() + limits::IMPORT_TIMEOUT;
         while self.world.clock.now() < deadline {
             match self.world.timeout(limits::IMPORT_POLL, watch.receive()).await {
