@@ -69,7 +69,7 @@ impl Call {
     /// Whether this is a list without a token that may lack rows. It looks only at permissions, so a stranger does not
     /// learn whether such rows exist.
     pub(super) async fn may_hide_from_anonymous(&self) -> bool {
-        let is_one_key = self.route.declares("recurse") && !self.query.has("recurse") && !self.query.has("keys");
+        let is_one_key = self.route.declares("keys") && !self.query.has("recurse") && !self.query.has("keys");
         if !self.caller.token().is_empty() || !self.route.method.is_safe() || self.route.needs.is_empty() || is_one_key
         {
             return false;
