@@ -107,6 +107,8 @@ impl Watch {
     }
 
     async fn follow(&self, cx: &mut Context, http: &Http, prefix: &str, target: &Target) -> anyhow::Result<Outcome> {
+        // Whoever reads the log of a job must see what was written, also if the job is killed.
+        cx.out.flush()?;
         let timeout = self.timeout.map_or(limits::ROLLOUT_TIMEOUT, |timeout| timeout.to_std().unwrap_or_default());
         let deadline = cx.world.clock.now() + timeout;
         let least = self.hosts.unwrap_or(1);
