@@ -3,8 +3,11 @@
 use std::time::Duration;
 
 use super::*;
-use crate::limits::{MAX_KEY, MAX_NAME, MAX_REPORT_ERROR, MAX_VALUE_CEILING, MIN_QUOTA_MARGIN, TRANSIENT_TABLE_BYTES};
-use crate::state::folder::{FolderChange, Report};
+use crate::limits::{
+    INCIDENTS_PER_CLIENT, MAX_KEY, MAX_NAME, MAX_REPORT_ERROR, MAX_VALUE_CEILING, MIN_QUOTA_MARGIN,
+    TRANSIENT_TABLE_BYTES,
+};
+use crate::state::folder::{FolderChange, Report, Stamp};
 use crate::state::txn::{CatalogVerb, KvVerb, Operation};
 
 const A: Uuid = Uuid::from_u128(0xa);
@@ -96,6 +99,29 @@ fn long_keys_fill_neither_the_tombstones_nor_the_reports() {
     apply(&mut state, report("short")).unwrap();
     assert_eq!(state.reports(b"short").next().unwrap().1.report.error.len(), MAX_NAME);
     assert!(state.kv.tombstones.rows.bytes() <= TRANSIENT_TABLE_BYTES && state.kv.tombstones.floor() > 0);
+}
+
+#[test]
+fn a_flood_of_dropouts_displaces_only_those_of_its_own_client() {
+    let drop_out = |state: &mut State, client: &str, host: usize| {
+        for report in [Some(Report::default()), None] {
+            let report = Command::from(FolderChange::Report { prefix: client.into(), host: host.to_string(), report });
+            apply(state, report.annotated(Stamp { author: client.into(), ..Stamp::default() }, None).unwrap()).unwrap();
+        }
+    };
+    let mut state = released();
+    apply(&mut state, set("before/key", "")).unwrap();
+    drop_out(&mut state, "before", 0);
+    state.upgrade(ISOLATION_VERSION, false);
+    apply(&mut state, set("quiet/key", "")).unwrap();
+    apply(&mut state, set("flood/key", "")).unwrap();
+    drop_out(&mut state, "quiet", 0);
+    (0..=INCIDENTS_PER_CLIENT).for_each(|host| drop_out(&mut state, "flood", host));
+    assert_eq!(
+        Vec::from_iter(state.failed_rollouts()),
+        [(Key::from("flood"), INCIDENTS_PER_CLIENT), (Key::from("quiet"), 1)]
+    );
+    assert_eq!(state.rollout(&Key::from("flood"), 2)[0].host, "1");
 }
 
 #[test]

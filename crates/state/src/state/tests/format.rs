@@ -553,3 +553,20 @@ fn zookeepers_key_space_keeps_its_format() {
          101010163 019d99c2f10300 c4f45bfa929ac568d6f6c222af05e9e0"
     );
 }
+
+#[test]
+fn rollouts_keep_their_bytes() {
+    use crate::state::folder::{FolderChange, Report};
+    let mut state = State::default();
+    state.upgrade(10, true);
+    for report in [Some(Report { revision: 1, draft: "d".into(), error: "e".into() }), None] {
+        let report = FolderChange::Report { prefix: "a".into(), host: "h".into(), report };
+        state.apply(1, &entry(report.into()), &mut Vec::new());
+    }
+    let rows = (crate::state::folder::tables::INCIDENTS.of)(&state).prefix(b"", None);
+    let mut found = Vec::from_iter(rows.map(|(_, row)| codec::hex(&codec::seal(&**row).unwrap())));
+    let retire = Command::from(FolderChange::RetireHost { prefix: "a".into(), host: "h".into() });
+    assert_eq!(retire.first_version(), 10);
+    found.push(codec::hex(&codec::seal(&entry(retire)).unwrap()));
+    assert_eq!(found, ["PIN"]);
+}
