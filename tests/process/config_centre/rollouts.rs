@@ -48,6 +48,8 @@ fn a_wait_counts_the_hosts_above_and_those_below_whose_files_change() {
     has(&desk.kv("status -wait -draft=d app"), "2 of 2 canaries");
     has(&desk.kv("status -wait app"), "Warning: the canary db runs the draft \"d\"");
     has(&desk.exits(1, "status -wait -all-hosts -timeout=1ms app"), "missing: all, db\n");
+    desk.write("in/db/a", "hotfix");
+    has(&desk.kv("push in app"), "Warning: the canary db runs the draft");
 }
 
 #[test]

@@ -59,10 +59,17 @@ enum Outcome {
 }
 
 impl Wait {
-    /// For a change that this command has written. Returns at once without `-wait`.
+    /// For a change that this command has written. Without `-wait`, it only warns of canaries.
     pub async fn run(&self, cx: &mut Context, http: &Http, prefix: &str, target: &Target) -> anyhow::Result<ExitCode> {
         if self.rollback_on_failure && target.edits().next().is_some() {
             return Box::pin(self.run_or_undo(cx, http, prefix, target)).await;
+        }
+        // A token for a part of the folder cannot read the rollout, and its write has succeeded anyway.
+        if !self.watch.wait
+            && target.change.draft.is_empty()
+            && let Ok(rollout) = Box::pin(http.folder_rollout(prefix, None, &ReadOptions::default())).await
+        {
+            warn_of_canaries(cx, &target.affected(rollout.data.hosts))?;
         }
         self.watch.run(cx, http, prefix, target).await
     }
