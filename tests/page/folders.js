@@ -562,3 +562,21 @@ test('an instance of this agent, and one of a node without an agent, go into mai
     }
   });
 });
+
+test('a rollout shows a host that has dropped out, and a failed draft is published only after a warning', async () => {
+  const folder = 'shop/dropout/';
+  await rule(folder);
+  const first = await push(folder, { 'db/pool': '1' });
+  await report(`${folder}db/`, { Host: 'db-1', Revision: first });
+  const Revision = await push(folder, { 'db/pool': '2' }, { Draft: 'pool', Canary: 'Host == "web-1"' });
+  await report(folder, { Host: 'web-1', Revision, Draft: 'pool', Error: 'too large' });
+  await at(developer, `keys/${folder}?show=drafts&draft=pool`, async (page) => {
+    await page.sees('too large', 'db/pool');
+    await page.click('Publish');
+    await page.sees('It has failed on one canary');
+    await page.click('Publish');
+    await page.sees('0 of 2 hosts have revision');
+    await fetch(`${developer.url}/v1/folder/report/${folder}db/?host=db-1`, { method: 'DELETE', headers: { 'X-Consul-Token': developer.token } });
+    await page.sees('0 of 2 hosts have revision', '1 dropped out');
+  });
+});

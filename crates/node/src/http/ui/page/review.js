@@ -62,16 +62,18 @@ function Review({ draft }) {
   const own = data?.contributed && reviewed;
   const conflicts = data?.conflicts ?? [];
   const ready = data && !conflicts.length;
-  const hosts = status?.Hosts.filter((/** @type {import('./rollout.js').Host} */ host) => host.Draft === name) ?? [];
-  const failed = hosts.filter((host) => host.Error && host.Revision === draft.Revision).length;
+  const { data: rollout } = useLive(draft.Canary && folderPath('rollout', folder, { draft: name }));
+  /** @type {import('./rollout.js').Host[]} */
+  const hosts = rollout?.Hosts ?? [];
+  const failed = hosts.filter((host) => host.State === 'failed').length;
   const onNo = () => setAsking('');
   // Publishing and storing are about the differences that were shown when the question was asked.
-  useLayoutEffect(() => setAsking((/** @type {string} */ now) => (now === 'discard' ? now : '')), [status?.Revision, failures]);
+  useLayoutEffect(() => setAsking((/** @type {string} */ now) => (now === 'discard' ? now : '')), [status?.Revision, failures, failed]);
 
   const publish = async () => {
     const go = goLater();
     const path = folderPath('draft', folder, { name, revision: draft.Revision });
-    const answer = await act('PUT', `${path}&merge=${data.merge}`).catch((failure) => {
+    const answer = await act('PUT', `${path}&merge=${data.merge}&force=${failed > 0}`).catch((failure) => {
       // A token for a part of the folder gets no status, so only this tells it to look again.
       if (failure.status === 409 && unknown) {
         say(t('folder.changed'));
@@ -118,7 +120,7 @@ function Review({ draft }) {
     html`<section aria-labelledby="canary">
       <h2 id="canary">${t('canaries')} <code class="faint">${draft.Canary}</code></h2>
       <${Trouble} error=${unknown} />
-      ${hosts.length ? html`<${Hosts} hosts=${hosts} revision=${status.Revision} drafts=${[draft]} />` : status && html`<p class="empty">${t('canary.none')}</p>`}
+      ${hosts.length ? html`<${Hosts} hosts=${hosts} folder=${folder} drafts=${[draft]} />` : status && html`<p class="empty">${t('canary.none')}</p>`}
     </section>`}
     ${conflicts.length > 0 &&
     html`<section class="conflict" role="alert">
@@ -143,6 +145,7 @@ function Review({ draft }) {
     ${asking === 'store' &&
     html`<${Question} gentle title=${t('canary.choose')} action=${t('draft.store')} disabled=${!data} onYes=${store} onNo=${onNo}>
       <p>${t('canary.text')}</p>
+      ${reviewed && html`<p>${t('canary.optin')} <code>Meta.QuorateCanary == yes and</code></p>`}
       <${Canary} value=${canary} onType=${setCanary} />
       ${reviewed && !own && html`<p class="notice">${t('draft.author')}</p>`}
     <//>`}

@@ -9,7 +9,7 @@ import { t } from './texts.js';
 import { When } from './time.js';
 
 /**
- * @typedef {{ Host: string, Revision: number, Draft: string, Error: string, Time: string }} Host
+ * @typedef {{ Host: string, Prefix: string, State: string, Revision: number, Draft: string, Error: string, Time: string }} Host
  * @typedef {import('./folder.js').Draft} Draft
  */
 
@@ -17,45 +17,50 @@ const ORDER = ['critical', 'warning', 'passing'];
 
 /** @param {{ folder: string }} properties */
 export function Rollout({ folder }) {
-  const { data, error } = useLive(folderPath('status', folder));
+  const { data, error } = useLive(folderPath('rollout', folder));
   const { data: drafts } = useLive(folderPath('drafts', folder));
   if (!data?.Hosts.length) return html`<${Trouble} error=${error} />${data && html`<p class="empty">${t('rollout.none')}</p>`}`;
   /** @type {{ Hosts: Host[], Revision: number }} */
   const { Hosts: hosts, Revision: revision } = data;
-  const n = hosts.filter((host) => !host.Error && !host.Draft && host.Revision >= revision).length;
+  const n = hosts.filter((host) => host.State === 'applied').length;
   const failed = hosts.filter((host) => host.Error).length;
-  const tried = hosts.filter((host) => host.Draft).length;
+  const lost = hosts.filter((host) => host.State === 'lost').length;
+  const tried = hosts.filter((host) => host.State === 'canary').length;
   const own = drafts?.filter((/** @type {Draft} */ one) => one.Prefix === folder) ?? [];
   return html`<section aria-labelledby="rollout">
     <h2 id="rollout" role="status">${t('rollout.state', { n, all: hosts.length, revision })}</h2>
     <p class="lead">
       ${failed > 0 && html`<span class="count"><${State} of="critical" hidden />${t('rollout.failed', { n: failed })}</span>`}
+      ${lost > 0 && html`<span class="count"><${State} of="critical" hidden />${t('rollout.lost', { n: lost })}</span>`}
       ${tried > 0 && html`<span>${t('rollout.canaries', { n: tried })}</span>`}
     </p>
     <${Trouble} error=${error} />
-    <${Hosts} hosts=${hosts} revision=${revision} drafts=${own} />
+    <${Hosts} hosts=${hosts} folder=${folder} drafts=${own} />
   </section>`;
 }
 
 /**
  * Hosts with what they have applied. Those that have failed come first, then those that are behind.
- * @param {{ hosts: Host[], revision: number, drafts: Draft[] }} properties
+ * @param {{ hosts: Host[], folder: string, drafts: Draft[] }} properties
  */
-export function Hosts({ hosts, revision, drafts }) {
+export function Hosts({ hosts, folder, drafts }) {
   const judged = hosts.map((host) => {
     const draft = drafts.find((one) => one.Name === host.Draft);
-    const current = host.Draft ? host.Revision === draft?.Revision : host.Revision >= revision;
-    return { host, draft, current, state: host.Error ? 'critical' : current ? 'passing' : 'warning' };
+    const current = host.State === 'applied';
+    return { host, draft, state: host.Error || host.State === 'lost' ? 'critical' : current ? 'passing' : 'warning' };
   });
+  /** @type {Record<string, string>} */
+  const states = { applied: t('host.applied'), behind: t('host.behind'), lost: t('host.lost'), canary: t('host.canary') };
   const sorted = ORDER.flatMap((state) => judged.filter((one) => one.state === state));
-  const row = (/** @type {(typeof judged)[0]} */ { host, draft, current, state }) => {
+  const row = (/** @type {(typeof judged)[0]} */ { host, draft, state }) => {
     const what = host.Draft ? t('draft.named', { name: host.Draft }) : t('revision', { n: host.Revision });
-    return html`<li key=${host.Host}>
+    return html`<li key=${`${host.Prefix} ${host.Host}`}>
       <${State} of=${state} hidden />
       <strong class="name">${host.Host}</strong>
       <span class="name">
         ${draft ? html`<a href=${link('keys', draft.Prefix, { show: 'drafts', draft: draft.Name })}>${what}</a>` : what}
-        <span class="faint"> · ${host.Error ? t('host.failed') : current ? t('host.applied') : t('host.behind')}</span>
+        <span class="faint"> · ${host.Error ? t('host.failed') : states[host.State]}</span>
+        ${host.Prefix !== folder && html`<span class="faint"> · ${host.Prefix || '/'}</span>`}
       </span>
       <span class="faint when"><${When} index=${host.Revision} time=${host.Time} /></span>
       ${host.Error && html`<pre tabindex="0">${host.Error}</pre>`}
