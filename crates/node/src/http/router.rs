@@ -51,6 +51,7 @@ impl Router {
     pub fn new(edge: &Opaque<Edge>) -> Self {
         let mut endpoints = axum::Router::new();
         let mut patterns: Vec<&'static str> = routes::all().map(|route| route.path).collect();
+        patterns.sort_unstable();
         patterns.dedup();
         for pattern in patterns {
             // axum clones the service for each request.
