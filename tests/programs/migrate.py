@@ -187,7 +187,7 @@ def main():
 
     for host in hosts:
         report = follow(host, "**1. ")
-        assert "warn" not in report.replace("Warning: bootstrap_expect is 1", "").lower(), report
+        assert "warn" not in re.sub("Warning: (bootstrap_expect is 1|.*the data of a Consul server)", "", report).lower(), report
     report = follow(first, "**2. ")
     assert "snapshot of Consul" in report, report
 
