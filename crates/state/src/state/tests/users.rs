@@ -85,5 +85,5 @@ fn changes_rows_and_refusals_keep_their_format() {
         codec::seal(&response.encode(ISOLATION_VERSION)).unwrap()
     });
     let lines = String::from_iter(entries.chain(stored).chain(refusals).map(|bytes| codec::hex(&bytes) + "\n"));
-    assert_eq!(lines, std::fs::read_to_string("src/state/tests/users.txt").unwrap());
+    assert_eq!(lines, include_str!("users.txt"));
 }
