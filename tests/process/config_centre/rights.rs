@@ -60,5 +60,7 @@ fn a_developer_cannot_avoid_a_review_with_a_canary() {
         assert_eq!(developer.get(&format!("{path}?host=web-1"))["Keys"], json!([]));
         root.put(path, draft("Host != \"\""));
         assert_eq!(developer.get(&format!("{path}?host=web-1"))["Draft"], "d");
+        // It would also reach the hosts of the other folder.
+        developer.put(path, draft(""));
     }
 }

@@ -395,7 +395,7 @@ fn a_wait_for_a_draft_counts_a_canary_that_still_has_an_older_one() {
     desk.write("in/a", "1");
     desk.kv("push -draft=old -canary=Host_==_slow in app");
     desk.kv("sync -once -host=slow app slow");
-    desk.kv("sync -once -host=fast app fast");
+    desk.kv("sync -once -allow-empty -host=fast app fast");
     let _running = Running::start(&desk, "sync -host=fast app fast");
     has(&desk.exits(1, "push -draft=new -canary=Host_!=_none -wait -timeout=3s in app"), "of 2 canaries");
 }
