@@ -16,6 +16,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("acl", "acl policy create -name=etcd -rules='etcd_key_prefix \"\" { policy = \"read\" }'", "etcd_key_prefix"),
     ("acl policy update", "acl policy update -name=etcd -rules='etcd_key \"k\" { policy = \"write\" }'", "write"),
     ("acl {0} list", "acl policy list && quorate acl role list && quorate acl token list", "global-management"),
+    ("acl bootstrap", "acl bootstrap 2>&1 | grep allowed", "no longer allowed"),
     ("acl auth-method list", "acl auth-method list -format=json", "[]"),
     ("acl binding-rule list", "acl binding-rule list -format=json", "[]"),
     ("acl templated-policy list", "acl templated-policy list", "builtin/service"),
@@ -33,6 +34,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("lock", "lock job echo held", "held"),
     ("members", "members", "s2"),
     ("members -wan", "members -wan", "s1.dc1"),
+    ("operator cluster set -await-restore=false", "operator cluster set -await-restore=false", "updated"),
     ("operator cluster set -enforce-agent-tokens=true", "operator cluster set -enforce-agent-tokens=true", "updated"),
     ("operator cluster set -lock-delay=0s", "operator cluster set -lock-delay=0s", "updated"),
     ("operator cluster set -quota-bytes", "operator cluster set -quota-bytes=4000000000", "updated"),
@@ -144,7 +146,7 @@ fn each_command_of_a_message_has_a_row_and_each_example_names_real_flags() {
             examples += 1;
             let page = help.page(&command);
             let options =
-                BTreeSet::from_iter(page.split([' ', '[', ']', ',', '\n']).filter_map(|w| w.strip_prefix('-')));
+                BTreeSet::from_iter(page.split([' ', '[', ']', ',', '=', '\n']).filter_map(|w| w.strip_prefix('-')));
             if page.is_empty() || !flags.iter().all(|flag| options.contains(flag.split('=').next().unwrap())) {
                 wrong.push(format!("{file}: the example `quorate {said}` has an unknown command or flag"));
             }
