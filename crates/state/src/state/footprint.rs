@@ -18,8 +18,8 @@ use super::{Session, State, users, zookeeper};
 pub(super) const fn row_overhead(table: u8) -> u64 {
     match table {
         id::PLACES | id::ETCD_LEASES => 100,
-        id::USER_ROLES => 130,
-        id::ETCD_KEYS | id::DRAFT_KEYS | id::DRAFT_BASES => 170,
+        id::USER_ROLES | id::DRAFT_BASES | id::PROTECTIONS | id::IDENTITIES => 130,
+        id::ETCD_KEYS | id::DRAFT_KEYS => 170,
         id::KV => 180,
         id::VERSIONS => 240,
         id::RULES | id::QUERIES | id::AUTH_METHODS | id::USERS => 280,

@@ -503,7 +503,14 @@ fn merges_and_extended_rules_keep_their_format() {
     });
     let stored = rows(&state).into_iter().filter(|row| [36, 71, 72, 73].contains(&row.table));
     let stored = Vec::from_iter(stored.map(|row| codec::hex(&[row.key, row.row.unwrap()].concat())));
-    assert_eq!(format!("{} {}", entries.join(" "), stored.join(" ")), "PINNED");
+    assert_eq!(
+        format!("{} {}", entries.join(" "), stored.join(" ")),
+        "04ab95291300001f0801610000000000010001017001660165017300 \
+         047b95ff4b00001f030161000001016101017607010164000000 0410526c4400001f0a01640101610000010161010176070000 \
+         0405cbb25e00001f0b0101610101610100 610ae1223bec00000000000200010001017001660165017301 \
+         61000000000000000000020a28ed064b020000000000030a76657273696f6e733d301266696c65733d39313262663664343836373007696e6865726974 \
+         0000000000000003610a8484304b00 65610a4824a33301040161"
+    );
 }
 
 #[test]

@@ -68,10 +68,11 @@ impl goldenscript::Runner for Runner {
         let mut args = line.consume_args();
         let output = match line.name.as_str() {
             "versions" | "drafts" | "reports" | "folder" => folder::read(&self.state, &line.name, &mut args)?,
-            "rule" | "drop-rule" | "erase" | "push" | "upload" | "publish" | "discard" | "report" | "keep-history"
-            | "put" | "delete" | "delete-tree" | "fenced" | "lock" | "call-off" | "let-go" | "pass" | "acquire"
-            | "release" | "session" | "destroy" | "expire" | "node" | "service" | "check" | "deregister" | "txn"
-            | "query" | "requery" | "drop-query" | "autopilot" | "place" | "upgrade" | "configure" => {
+            "rule" | "drop-rule" | "erase" | "push" | "upload" | "publish" | "merge" | "discard" | "report"
+            | "keep-history" | "put" | "delete" | "delete-tree" | "fenced" | "lock" | "call-off" | "let-go"
+            | "pass" | "acquire" | "release" | "session" | "destroy" | "expire" | "node" | "service" | "check"
+            | "deregister" | "txn" | "query" | "requery" | "drop-query" | "autopilot" | "place" | "upgrade"
+            | "configure" => {
                 let request = request(&mut args)?;
                 let command = match (folder::annotation(&mut args)?, command(&line.name, &mut args)?) {
                     (Some((stamp, expire)), command) => command.annotated(stamp, expire)?,

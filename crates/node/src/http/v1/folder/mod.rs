@@ -104,13 +104,6 @@ pub static ROUTES: &[Route] = &[
         READ,
         |call, _| boxed(read::drafts(call)),
     ),
-    Route::summary(
-        "/v1/folder/draft/{*prefix}",
-        "Shows a draft merged with its folder, or their conflicts.",
-        &[&[DRAFT]],
-        READ,
-        |call, _| boxed(draft::preview(call)),
-    ),
     change(
         Method::PUT,
         ("/v1/folder/amend/{*prefix}", WRITE),
@@ -123,6 +116,13 @@ pub static ROUTES: &[Route] = &[
             Content::Json("The change."),
         ),
         |call, body| boxed(draft::amend(call, body)),
+    ),
+    Route::summary(
+        "/v1/folder/draft/{*prefix}",
+        "Shows a draft merged with its folder, or their conflicts.",
+        &[&[DRAFT]],
+        READ,
+        |call, _| boxed(draft::preview(call)),
     ),
     change(
         Method::PUT,
