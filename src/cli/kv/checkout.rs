@@ -8,7 +8,7 @@ use tokio::io::AsyncReadExt;
 
 use super::printable;
 use crate::limits;
-use crate::world::{Given, World};
+use crate::world::{FileType, Given, World};
 
 /// The paths that git does not ignore, with their directories. So a file that git has not seen counts as ignored.
 pub struct Checkout(BTreeSet<PathBuf>);
@@ -49,8 +49,12 @@ impl Checkout {
     }
 }
 
+/// In a submodule and in a further work tree, `.git` is a file.
 async fn is_repository(world: &World, dir: &Path) -> bool {
-    world.disk.file_type(&dir.join(".git")).await.is_ok()
+    match world.disk.file_type(&dir.join(".git")).await {
+        Ok(FileType::Dir) => world.disk.file_type(&dir.join(".git/objects")).await.is_ok(),
+        found => found.is_ok(),
+    }
 }
 
 async fn list(world: &World, dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
