@@ -575,5 +575,12 @@ fn rollouts_keep_their_bytes() {
     let retire = Command::from(FolderChange::RetireHost { prefix: "a".into(), host: "h".into() });
     assert_eq!(retire.first_version(), 10);
     found.push(codec::hex(&codec::seal(&entry(retire)).unwrap()));
-    assert_eq!(found, ["PIN"]);
+    assert_eq!(
+        found,
+        [
+            "0ae4021d8d01680101016401650000fce093040003",
+            "0aa1d4712b01680001016401650000fce093040002",
+            "042ebb0ba100001f090161016800"
+        ]
+    );
 }
