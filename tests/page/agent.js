@@ -11,7 +11,7 @@ import { until } from './browser.js';
 /** Below Linux's range for outgoing connections. */
 let port = Number(process.env.PAGE_PORTS ?? 18_700);
 
-async function freePort() {
+export async function freePort() {
   for (;;) {
     port += 1;
     const free = await new Promise((resolve) => {
