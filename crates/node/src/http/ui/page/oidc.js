@@ -72,7 +72,11 @@ export function Providers() {
 
 /** Deletes the token, if a login of this tab has created it. A token that the user has typed in may be in use elsewhere. */
 export async function logout() {
-  // If this fails, the token lasts until it expires.
-  if (issued.value && issued.value === token.value) await act('POST', '/v1/acl/logout').catch(() => {});
+  if (!issued.value || issued.value !== token.value) return;
+  const deletion = act('POST', '/v1/acl/logout');
+  // The servers would report a later request with the deleted token as a problem.
+  token.value = '';
   issued.value = '';
+  // If this fails, the token lasts until it expires.
+  await deletion.catch(() => {});
 }
