@@ -162,7 +162,7 @@ for (const [quick, language] of [['quick: ', 'en'], ['', 'zh']]) {
       await page.click(w('Choose canaries', '选择灰度主机'));
       await enter(page, '[name=canary]', 'Host == "web-1"');
       await page.press('Enter');
-      await page.sees(w('No host has reported this draft yet.', '还没有主机报告此草稿。'));
+      await page.sees(w(/web-1 .* · behind/, /web-1 .* · 落后/));
     };
     await at(operator, `keys/${folder}?show=drafts`, choose, language);
     assert.deepEqual(await values(folder), first);
