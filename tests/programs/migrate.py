@@ -219,6 +219,13 @@ def main():
     assert vault.secrets() == secrets
     after = indexes(first)
     assert all(after[path] > before[path] for path in WATCHED), f"indexes in Consul: {before}, in quorate: {after}"
+    wait_until("the agent's first sync", lambda: "synced a service: service=web" in Path(client.log("quorate")).read_text())
+    first.ask("/v1/kv/motd", "moved")
+    for template in templates:
+        template.expect("hello", "moved")
+        stop(template.process)
+    print("consul-template has never rendered an empty list", flush=True)
+    # This makes `web` unhealthy for a moment.
     check_services(first, client)
     assert {node["Node"]: node["ID"] for node in first.ask("/v1/catalog/nodes")} == nodes
     try:
@@ -230,11 +237,6 @@ def main():
     secrets["newer"] = {"password": "written on quorate"}
     vault.ask("secret/newer", secrets["newer"])
     print("Vault runs on quorate", flush=True)
-    first.ask("/v1/kv/motd", "moved")
-    for template in templates:
-        template.expect("hello", "moved")
-        stop(template.process)
-    print("consul-template has never rendered an empty list", flush=True)
     first.run("quorate kv delete obsolete")
 
     stop(vault.process)
