@@ -156,6 +156,7 @@ pub async fn init_replaces_no_cluster(t: &Testbed) -> Checked {
     t.at("s1").refuses("PUT /v1/operator/join-token", json!({}), "created with quorate agent -init").await?;
     let refused = t.start("s1", &["init = true\nbootstrap_expect = 0"]).await;
     ensure!(refused.as_ref().is_err_and(|why| why.contains("never replace")), "{refused:?}")?;
+    t.kill("s1").await;
     t.start_without("s1", INIT).await?;
     t.at("s1").soon(20.0, "GET /v1/kv/k", status(200)).await?;
 
