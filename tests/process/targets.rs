@@ -62,8 +62,8 @@ fn every_route_refuses_a_target_that_it_cannot_honour() {
         }
         if matches!(route.body, Content::Json(_)) {
             // A push is too large to be searched for a target, and has no such field.
-            let why =
-                if route.path.starts_with("/v1/folder/content/") { "unknown field" } else { "No path to datacenter" };
+            let is_push = ["/v1/folder/content/", "/v1/folder/amend/"].iter().any(|path| route.path.starts_with(path));
+            let why = if is_push { "unknown field" } else { "No path to datacenter" };
             assert_refused("dc=dc1", r#"{"datacenter": "dc2"}"#, why);
         }
     }
