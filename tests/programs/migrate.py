@@ -223,7 +223,7 @@ def main():
     first.ask("/v1/kv/motd", "moved")
     for template in templates:
         template.expect("hello", "moved")
-        stop(template.process)
+        template.process.kill()
     print("consul-template has never rendered an empty list", flush=True)
     # This makes `web` unhealthy for a moment.
     check_services(first, client)
