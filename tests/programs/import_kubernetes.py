@@ -42,7 +42,7 @@ def write(host: Host) -> None:
 @contextlib.contextmanager
 def api_server(name: str, servers: list[Host]) -> Iterator[dict[str, tuple[str, int]]]:
     """Runs one under load. Gives the objects that it has found at its start."""
-    host = start_api_server(servers, name)
+    host = start_api_server(servers, name, compaction="5m")
     items = [item["metadata"] for item in Api(host, "configmaps").ask("GET", "")["items"]]
     found = {item["name"]: (item["uid"], int(item["resourceVersion"])) for item in items}
     assert all(found[name][0] == uid for name, (uid, _) in acknowledged.items())

@@ -132,14 +132,14 @@ class Watcher:
         return None
 
 
-def start_api_server(servers, name="kubernetes"):
+def start_api_server(servers, name="kubernetes", compaction="20s"):
     host = Host(name)
     authority, own, own_key = certificate("server")
     _, client, client_key = certificate("kube-apiserver")
     host.write("tokens", f"{TOKEN},test,test,system:masters\n")
     process = host.api_server = host.start(
         f"kube-apiserver --etcd-servers={endpoints(servers, 'https')} --etcd-cafile={authority} --etcd-certfile={client} "
-        f"--etcd-keyfile={client_key} --etcd-compaction-interval=20s --watch-cache-sizes=secrets#0 "
+        f"--etcd-keyfile={client_key} --etcd-compaction-interval={compaction} --watch-cache-sizes=secrets#0 "
         f"--bind-address={host.address} --advertise-address={host.address} --endpoint-reconciler-type=none "
         f"--service-cluster-ip-range=10.96.0.0/24 --tls-cert-file={own} --tls-private-key-file={own_key} "
         f"--token-auth-file=tokens --service-account-issuer=test --service-account-key-file={own} "
