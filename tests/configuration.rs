@@ -1,4 +1,4 @@
-//! Builds the tables of docs/configuration.md from the table of configuration keys, and compares the page with them.
+//! Builds the tables of docs/reference/configuration.md from the table of configuration keys, and compares the page with them.
 //!
 //! The default and the meaning of a key are written in the page, and are kept. All else comes from the code.
 //! `UPDATE_GOLDENFILES=1` writes the page again, with an empty row for each new key.
@@ -13,7 +13,7 @@ use quorate::config::Config;
 use quorate::config::keys::{self, Fate, Key, Kind};
 
 /// cargo runs tests in the directory of the package.
-const PAGE: &str = "docs/configuration.md";
+const PAGE: &str = "docs/reference/configuration.md";
 /// The tables follow this line.
 const MARKER: &str =
     "<!-- tests/configuration.rs writes the rest, apart from the columns of default and meaning. -->\n";

@@ -1,4 +1,4 @@
-# Three servers. docs/deploy.md has the steps.
+# Three servers. docs/operate/deploy.md has the steps.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -14,7 +14,7 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "No server of {{ $labels.job }} answers. See docs/recovery.md."
+          summary: "No server of {{ $labels.job }} answers. See docs/operate/recovery.md."
 
       - alert: QuorateNoLeader
         expr: max by (job) (quorate_raft_knows_leader) == 0

@@ -1,4 +1,4 @@
-//! The steps of docs/recovery.md for a lost primary datacenter, with three servers in each datacenter. The commands and
+//! The steps of docs/operate/recovery.md for a lost primary datacenter, with three servers in each datacenter. The commands and
 //! the settings come from the page. Only its example address and its word TOKEN are replaced.
 
 use std::collections::VecDeque;
@@ -8,7 +8,7 @@ use std::process::Command;
 use crate::support::datacenter::{Client, Datacenter, ROOT, Token, retry, root_as, wait_for};
 use crate::support::{program, stderr};
 
-const PAGE: &str = include_str!("../../docs/recovery.md");
+const PAGE: &str = include_str!("../../docs/operate/recovery.md");
 
 /// The numbered steps of a section. A test must take each of them, in their order.
 struct Steps<'a> {

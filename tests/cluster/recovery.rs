@@ -1,4 +1,4 @@
-//! A cluster that has lost its majority is recovered with the commands of docs/recovery.md.
+//! A cluster that has lost its majority is recovered with the commands of docs/operate/recovery.md.
 
 use std::fs;
 use std::process::Output;

@@ -32,9 +32,9 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: { severity: critical, job: quorate }
-            exp_annotations: { summary: "No server of quorate answers. See docs/recovery.md." }
+            exp_annotations: { summary: "No server of quorate answers. See docs/operate/recovery.md." }
           - exp_labels: { severity: critical, job: quorate-b }
-            exp_annotations: { summary: "No server of quorate-b answers. See docs/recovery.md." }
+            exp_annotations: { summary: "No server of quorate-b answers. See docs/operate/recovery.md." }
 
   - name: one of two clusters has no leader
     interval: 1m

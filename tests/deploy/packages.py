@@ -98,7 +98,7 @@ def check_archive():
     licences = Path("/usr/local/share/doc/quorate/THIRD-PARTY-LICENSES.txt").read_text()
     assert all(f"\n{name} " in licences for name in ("openraft", "ring", "mimalloc", "preact"))
     assert "\nproptest " not in licences
-    assert Path("/usr/local/share/doc/quorate/docs/architecture/storage.md").is_file()
+    assert Path("/usr/local/share/doc/quorate/docs/internals/storage.md").is_file()
     assert "--append-filename" in run("man", "quorate-snapshot-save", env={**os.environ, "MANWIDTH": "200"})
     verify("/usr/local/lib/systemd/system/quorate.service")
     tour_with_new_server("/usr/local/bin/quorate")

@@ -1,4 +1,4 @@
-//! Runs the recipes of docs/locks.md against a real agent, word for word. `client.rs` tests the election.
+//! Runs the recipes of docs/guides/locks.md against a real agent, word for word. `client.rs` tests the election.
 
 use std::thread;
 

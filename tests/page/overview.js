@@ -1,6 +1,6 @@
 // Takes the README's picture of the overview. It needs a Chinese font, and 15 minutes to fill the plots of traffic.
 //
-//   QUORATE=target/release/quorate node tests/page/overview.js docs/page-overview.png
+//   QUORATE=target/release/quorate node tests/page/overview.js docs/images/page-overview.png
 
 import { Agent, fill, session } from './agent.js';
 import { Browser, sleep } from './browser.js';

@@ -1,4 +1,4 @@
-"""Moves a cluster from Consul to quorate and back, with the commands of `docs/migrating.md`.
+"""Moves a cluster from Consul to quorate and back, with the commands of `docs/guides/migrating.md`.
 
 Consul has three servers and a client agent, access control and a gossip key. Vault keeps its data there. A service is
 registered at the client agent by the API. The page's commands run unchanged, except that its two directories are those
@@ -19,7 +19,7 @@ from urllib.error import HTTPError
 from harness import QUICK, wait_until
 from loopback import Host, prepare
 
-PAGE = Path("../../docs/migrating.md").read_text()
+PAGE = Path("../../docs/guides/migrating.md").read_text()
 SERVERS = 1 if QUICK else 3
 VAULT_RULES = """
 key_prefix "vault/" { policy = "write" }

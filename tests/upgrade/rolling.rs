@@ -1,4 +1,4 @@
-//! Three servers and two client agents go from the last release to this version under load, as docs/upgrading.md says.
+//! Three servers and two client agents go from the last release to this version under load, as docs/operate/upgrading.md says.
 
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests drive real processes from outside")]
 

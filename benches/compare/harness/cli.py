@@ -64,7 +64,7 @@ def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespac
     )
     add = parser.add_argument
     add("scenarios", nargs="*", metavar="SCENARIO", help="see below, or `all` (stores)")
-    add("--publish", action="store_true", help="rewrite the figures of docs/performance.md; without a scenario, all")
+    add("--publish", action="store_true", help="rewrite the figures of docs/reference/performance.md; without a scenario, all")
     add("--quorate", metavar="PATH", default=str(TARGET / "dist/quorate"), help="the build (target/dist/quorate)")
     add("--baseline", metavar="PATH", help="an older quorate, to compare with")
     add("--consul", metavar="PATH", default="consul", help="Consul (from the PATH)")

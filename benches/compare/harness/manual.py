@@ -1,4 +1,4 @@
-"""The figures of docs/performance.md. Each scenario there has a section between two comments, which its report replaces."""
+"""The figures of docs/reference/performance.md. Each scenario there has a section between two comments, which its report replaces."""
 
 import re
 import shutil
@@ -6,7 +6,7 @@ from pathlib import Path
 
 from harness.report import Report
 
-PAGE = Path(__file__).resolve().parents[3] / "docs/performance.md"
+PAGE = Path(__file__).resolve().parents[3] / "docs/reference/performance.md"
 SECTION = re.compile(r"(<!-- scenario (\w+) -->\n).*?(<!-- end -->\n)", re.DOTALL)
 
 

@@ -1,4 +1,4 @@
-# Encryption, TLS and access control with default deny are always on. docs/helm.md has the steps.
+# Encryption, TLS and access control with default deny are always on. docs/operate/helm.md has the steps.
 
 image:
   # Where you have pushed the image of deploy/Dockerfile.
@@ -26,7 +26,7 @@ server:
     backups: 10Gi
   nodeSelector: {}
   tolerations: []
-  # More keys of docs/configuration.md. They go into a ConfigMap.
+  # More keys of docs/reference/configuration.md. They go into a ConfigMap.
   config: {}
   # The name of a Secret whose entries are more configuration files, such as users.hcl.
   configSecret: ""

@@ -13,7 +13,7 @@ const MAX_DETAIL: usize = 2_000;
 #[derive(Debug, Clone)]
 pub struct Violation {
     pub at: Duration,
-    /// Its name in docs/guarantees.md.
+    /// Its name in docs/reference/guarantees.md.
     pub guarantee: &'static str,
     /// A sentence, and then a line for each detail.
     pub text: String,

@@ -1,6 +1,6 @@
 //! Quotes the guarantee that a violation names. The words come from the manual, so the two cannot differ.
 
-const GUARANTEES: &str = include_str!("../../../docs/guarantees.md");
+const GUARANTEES: &str = include_str!("../../../docs/reference/guarantees.md");
 const REFERENCE: &str = include_str!("../../reference.md");
 
 /// The first guarantee that the first line of a violation names, as in `G6: …`, with its page.
@@ -16,7 +16,7 @@ fn quote(name: &str) -> Option<String> {
         .or_else(|| between(GUARANTEES, &format!("\n- **{name}: "), "**"))
         .or_else(|| between(GUARANTEES, &format!("\n**{name}.** "), "\n\n"));
     let (words, page) = match guarantee {
-        Some(words) => (words, "docs/guarantees.md"),
+        Some(words) => (words, "docs/reference/guarantees.md"),
         None => (between(REFERENCE.split_once("\n| rule |")?.1, &format!("\n| {name} | "), " |")?, "sim/reference.md"),
     };
     Some(format!("{name}: {} ({page})", words.trim_end_matches(['.', ',']).replace('\n', " ")))
@@ -32,8 +32,11 @@ mod tests {
 
     #[test]
     fn a_violation_gets_the_words_of_its_guarantee() {
-        assert_eq!(named_in("G6: overtaken").unwrap(), "G6: First come, first served (docs/guarantees.md)");
-        assert_eq!(named_in("after 30s N5: failed").unwrap(), "N5: Hearsay fails nobody (docs/guarantees.md)");
+        assert_eq!(named_in("G6: overtaken").unwrap(), "G6: First come, first served (docs/reference/guarantees.md)");
+        assert_eq!(
+            named_in("after 30s N5: failed").unwrap(),
+            "N5: Hearsay fails nobody (docs/reference/guarantees.md)"
+        );
         assert_eq!(named_in("L15: x").unwrap(), "L15: A jump of a wall clock changes nothing (sim/reference.md)");
         assert_eq!(named_in("G1.8: x"), named_in("G1: x"));
         assert_eq!(named_in("panic at n1: oops\nR1: in a later line"), None);

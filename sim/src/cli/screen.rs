@@ -167,7 +167,7 @@ mod tests {
         let expected = "
 VIOLATION  G2: a fence fell
              request:  PUT /v1/lock/a
-Guarantee  G2: Fences rise (docs/guarantees.md)
+Guarantee  G2: Fences rise (docs/reference/guarantees.md)
 Checker    model at 2.000 s
 
 Replay     cargo sim --seed 7

@@ -76,7 +76,8 @@ pub const NEAR: Parameter = text(
     "Sorts by the distance from this node. `_agent` stands for the node of the agent, and `_ip` for that of the client.",
 );
 /// Selects elements.
-pub const FILTER: Parameter = text("filter", "Only elements for which this expression is true: docs/filters.md.");
+pub const FILTER: Parameter =
+    text("filter", "Only elements for which this expression is true: docs/reference/filters.md.");
 /// Makes a write fenced.
 pub const UNDER: &[Parameter] =
     &[text("lock", "Writes only while this lock is held with `fence`."), number("fence", "The fence of `lock`.")];

@@ -25,5 +25,5 @@ pub fn refusal(path: &str) -> Option<String> {
     let is_below =
         |prefix: &&str| rest.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
     let (feature, _) = FEATURES.iter().find(|(_, paths)| paths.iter().any(is_below))?;
-    Some(format!("Not implemented: quorate lacks {feature}. docs/compatibility.md lists all differences"))
+    Some(format!("Not implemented: quorate lacks {feature}. docs/reference/compatibility.md lists all differences"))
 }

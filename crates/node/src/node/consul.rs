@@ -42,7 +42,7 @@ const OUTDATED: [&str; 11] = [
     TOKENS,
     IMPORTED,
 ];
-const GUIDE: &str = "docs/migrating.md has the steps";
+const GUIDE: &str = "docs/guides/migrating.md has the steps";
 
 /// Whether the directory is Consul's, and has not been imported yet.
 ///

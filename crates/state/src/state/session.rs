@@ -1,4 +1,4 @@
-//! Sessions, and the locks that end with them (docs/guarantees.md, G1).
+//! Sessions, and the locks that end with them (docs/reference/guarantees.md, G1).
 //!
 //! A session is a row. Its leader watches whether it is renewed (`leader::leases`), and proposes an entry to end it.
 //! The same entry frees its locks (L9).

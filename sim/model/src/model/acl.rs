@@ -1,4 +1,4 @@
-//! `/v1/acl`: tokens, policies, roles, auth methods, binding rules and logins (docs/access.md).
+//! `/v1/acl`: tokens, policies, roles, auth methods, binding rules and logins (docs/operate/access.md).
 //!
 //! Tokens and roles have their links in the field `Links`, which the API does not show.
 

@@ -1,4 +1,4 @@
-//! `/v1/config` and `/v1/connect/intentions` (docs/mesh.md).
+//! `/v1/config` and `/v1/connect/intentions` (docs/guides/mesh.md).
 
 use serde_json::{Value, json};
 

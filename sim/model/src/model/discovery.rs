@@ -1,4 +1,4 @@
-//! Reads of `/v1/catalog` and `/v1/health` (docs/services.md, docs/filters.md).
+//! Reads of `/v1/catalog` and `/v1/health` (docs/guides/services.md, docs/reference/filters.md).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! etcd's keys and leases, through its JSON gateway (docs/etcd.md).
+//! etcd's keys and leases, through its JSON gateway (docs/guides/etcd.md).
 
 use std::cmp::Ordering;
 

@@ -1,4 +1,4 @@
-//! `/v1/kv` (docs/keys.md).
+//! `/v1/kv` (docs/guides/keys.md).
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};

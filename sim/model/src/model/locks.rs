@@ -1,4 +1,4 @@
-//! `/v1/session` and `/v1/lock`: sessions, locks, their queues and their delays (docs/locks.md).
+//! `/v1/session` and `/v1/lock`: sessions, locks, their queues and their delays (docs/guides/locks.md).
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,4 @@
-//! `/v1/query`: prepared queries (docs/services.md).
+//! `/v1/query`: prepared queries (docs/guides/services.md).
 
 use serde_json::{Value, json};
 

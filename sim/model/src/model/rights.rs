@@ -1,4 +1,4 @@
-//! What a token allows (docs/access.md). The default policy is `deny`.
+//! What a token allows (docs/operate/access.md). The default policy is `deny`.
 
 use std::cell::Cell;
 

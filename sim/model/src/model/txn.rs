@@ -1,4 +1,4 @@
-//! `/v1/txn` (docs/keys.md). Each operation sees those before it, and the answer names every one that has failed.
+//! `/v1/txn` (docs/guides/keys.md). Each operation sees those before it, and the answer names every one that has failed.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()>
     if ["key", "node", "service", "session"].into_iter().any(could_use) || request.body.to_string().len() <= 16 << 10 {
         return verdict;
     }
-    // A large body is not decoded for a token without any right (docs/access.md), unless the server knows an older one.
+    // A large body is not decoded for a token without any right (docs/operate/access.md), unless the server knows an older one.
     Err(verdict.err().map_or(status(403), |refusal| status(403).or(refusal)))
 }
 

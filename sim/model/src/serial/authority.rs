@@ -1,4 +1,4 @@
-//! The roots and the configuration of the certificate authority (M3, docs/mesh.md).
+//! The roots and the configuration of the certificate authority (M3, docs/guides/mesh.md).
 
 use serde_json::{Value, json};
 

@@ -120,7 +120,7 @@ const CASES: &[(&str, &str, &str)] = &[
     ("POST /v1/connect/ca/rotate", "", REFUSED),
 ];
 
-/// Texts of policies, and whether they are valid (docs/policies.md).
+/// Texts of policies, and whether they are valid (docs/reference/policies.md).
 const POLICIES: &[(&str, bool)] = &[
     (r#"KEY_PREFIX "a" { Policy = "List" }"#, false),
     (r#"key_prefix "a" { policy = "list" }"#, true),

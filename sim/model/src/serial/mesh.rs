@@ -1,4 +1,4 @@
-//! Config entries that need each other, intentions with and without ids, and the rights for both (docs/mesh.md).
+//! Config entries that need each other, intentions with and without ids, and the rights for both (docs/guides/mesh.md).
 
 use std::collections::BTreeMap;
 

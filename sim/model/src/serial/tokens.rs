@@ -1,4 +1,4 @@
-//! What identities and templated policies grant, and the fields of a token that never change (docs/access.md).
+//! What identities and templated policies grant, and the fields of a token that never change (docs/operate/access.md).
 
 use std::time::Duration;
 

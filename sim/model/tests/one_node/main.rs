@@ -182,11 +182,12 @@ fn missing(Outcome { requests, situations, .. }: &Outcome) -> Vec<String> {
 
 /// The verbs of transactions, from the manual.
 fn verbs() -> Vec<String> {
-    let table = include_str!("../../../../docs/keys.md").lines().skip_while(|line| !line.starts_with("| verb |"));
+    let table =
+        include_str!("../../../../docs/guides/keys.md").lines().skip_while(|line| !line.starts_with("| verb |"));
     let cells = table.take_while(|line| line.starts_with('|')).filter_map(|line| line.split('|').nth(1));
     let mut verbs =
         Vec::from_iter(cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).map(|verb| format!("KV {verb}")));
-    assert!(verbs.len() > 10, "docs/keys.md has no table of verbs");
+    assert!(verbs.len() > 10, "docs/guides/keys.md has no table of verbs");
     for kind in ["Node", "Service", "Check"] {
         verbs.extend(["set", "cas", "get", "delete", "delete-cas"].map(|verb| format!("{kind} {verb}")));
     }

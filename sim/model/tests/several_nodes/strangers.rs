@@ -157,7 +157,7 @@ async fn send_routes(audit: &mut Audit<'_>, names: &[&str]) -> Checked {
 async fn send_verbs(audit: &mut Audit<'_>, names: &[&str]) -> Checked {
     let stranger = audit.testbed.at("s1").with("");
     let manual =
-        include_str!("../../../../docs/keys.md").split_once("| verb |").unwrap().1.split_once("\n\n").unwrap().0;
+        include_str!("../../../../docs/guides/keys.md").split_once("| verb |").unwrap().1.split_once("\n\n").unwrap().0;
     let cells = manual.lines().skip(2).filter_map(|line| line.split('|').nth(1));
     for verb in cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)) {
         let mut is_understood = true;

@@ -1,4 +1,4 @@
-//! The majority of the servers or all of them are lost, and the operator does what `docs/recovery.md` says.
+//! The majority of the servers or all of them are lost, and the operator does what `docs/operate/recovery.md` says.
 //!
 //! It happens in calm, when the survivors have every write. So nothing may be lost, and the checkers need no exception.
 

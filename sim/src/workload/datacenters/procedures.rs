@@ -1,5 +1,5 @@
-//! In calm, the operator promotes a secondary datacenter or rebuilds a lost one, as `docs/datacenters.md` and
-//! `docs/recovery.md` say. No last copy is erased on the way, and afterwards all copies follow their sources (D3, D4).
+//! In calm, the operator promotes a secondary datacenter or rebuilds a lost one, as `docs/operate/datacenters.md` and
+//! `docs/operate/recovery.md` say. No last copy is erased on the way, and afterwards all copies follow their sources (D3, D4).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

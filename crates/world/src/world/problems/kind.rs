@@ -1,4 +1,4 @@
-//! The kinds of problems. Each has a section in `docs/troubleshooting.md`, under its summary.
+//! The kinds of problems. Each has a section in `docs/operate/troubleshooting.md`, under its summary.
 
 use std::time::Duration;
 

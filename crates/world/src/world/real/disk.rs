@@ -1,7 +1,7 @@
 //! Files. Most calls run on tokio's threads for blocking work. Synced writes of the log have their own thread.
 //!
 //! With one client, a write consists mostly of the sync, so each change between threads counts. A thread for synced
-//! writes alone needs half as many wake-ups as the shared pool (docs/performance.md).
+//! writes alone needs half as many wake-ups as the shared pool (docs/reference/performance.md).
 
 use std::fs;
 use std::io::{self, Read as _};

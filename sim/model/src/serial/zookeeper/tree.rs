@@ -1,4 +1,4 @@
-//! A tree of znodes, with ZooKeeper's errors in the order of its checks (docs/zookeeper.md).
+//! A tree of znodes, with ZooKeeper's errors in the order of its checks (docs/guides/zookeeper.md).
 
 use std::collections::BTreeMap;
 
