@@ -16,11 +16,7 @@ pub struct Checkout(BTreeSet<PathBuf>);
 impl Checkout {
     /// `None` outside a checkout. `root` has no links.
     pub async fn read(world: &World, root: &Path) -> anyhow::Result<Option<Checkout>> {
-        let mut is_inside = false;
-        for dir in root.ancestors() {
-            is_inside |= is_repository(world, dir).await;
-        }
-        if !is_inside {
+        if work_tree(world, root).await.is_none() {
             return Ok(None);
         }
         let mut paths = BTreeSet::new();
@@ -49,6 +45,16 @@ impl Checkout {
     }
 }
 
+/// The top of the innermost checkout that contains a directory.
+async fn work_tree<'a>(world: &World, dir: &'a Path) -> Option<&'a Path> {
+    for top in dir.ancestors() {
+        if is_repository(world, top).await {
+            return Some(top);
+        }
+    }
+    None
+}
+
 /// In a submodule and in a further work tree, `.git` is a file.
 async fn is_repository(world: &World, dir: &Path) -> bool {
     match world.disk.file_type(&dir.join(".git")).await {
@@ -58,8 +64,10 @@ async fn is_repository(world: &World, dir: &Path) -> bool {
 }
 
 async fn list(world: &World, dir: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    // A hook can inherit GIT_DIR. Then git would take `dir` for the top, and read no `.gitignore` above it.
+    let top = format!("--work-tree={}", work_tree(world, dir).await.unwrap_or(dir).display());
     // A monitor would be a program that the checkout names.
-    let words = ["git", "-C", &dir.to_string_lossy(), "-c", "core.fsmonitor=false", "ls-files"].map(String::from);
+    let words = ["git", "-C", &dir.to_string_lossy(), &top, "-c", "core.fsmonitor=false", "ls-files"].map(String::from);
     let flags = ["-z", "-t", "--cached", "--others", "--exclude-standard"].map(String::from);
     let words = Vec::from_iter(words.into_iter().chain(flags));
     let mut git = world.spawn.program(&words, &Given::default()).await.context("cannot run git")?;

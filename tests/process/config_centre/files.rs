@@ -132,3 +132,14 @@ fn a_push_prints_no_ignored_or_private_file() {
     has(&desk.exits(1, "push -gitignore repo/in app"), "cannot tell which files git ignores");
     has(&kv("push repo/in app"), "so none is printed");
 }
+
+#[test]
+fn a_push_from_a_hook_of_git_leaves_out_the_same_files() {
+    let desk = Desk::new();
+    desk.write("repo/.gitignore", ".env");
+    desk.write("repo/in/.env", "hunter2");
+    desk.write("repo/in/a", "public");
+    desk.shell("git init -q repo");
+    let push = desk.command("push -gitignore repo/in app").env("GIT_DIR", desk.path("repo/.git")).output().unwrap();
+    assert_eq!(desk.kv("get -recurse app/"), "app/a:public\n", "{}", both(&push));
+}
