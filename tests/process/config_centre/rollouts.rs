@@ -133,3 +133,21 @@ fn an_import_under_a_rule_is_one_revision_or_nothing() {
     assert_eq!(desk.kv("import @good"), "Imported: free\nImported: app/a\nImported: app/b\n");
     assert_eq!(desk.agent.get("/v1/kv/free").json()[0]["ModifyIndex"], desk.revision());
 }
+
+#[test]
+fn a_report_counts_only_for_its_own_draft_among_those_of_one_name() {
+    let desk = Desk::new();
+    desk.write("in/a", "1");
+    desk.kv("push -draft=release -canary=Host_==_h in app/broken");
+    desk.exits(1, "sync -once -host=h app out false");
+    desk.kv("push -draft=release -canary=Host_==_h in app/untested");
+    desk.kv("push -draft=release -canary=Host_==_h in app/good");
+    desk.exits(1, "sync -once -host=h app out false");
+    desk.kv("sync -once -host=h app out");
+    has(&desk.exits(1, "draft publish app/broken release"), "has failed on \"h\"");
+    has(&desk.exits(1, "status -wait -timeout=1ms -draft=release app/untested"), "0 of 1 canaries");
+    has(&desk.kv("status -wait -draft=release app/good"), "1 of 1 canaries");
+    desk.kv("push -draft=release -canary=Host_==_other in app/elsewhere");
+    desk.kv("sync -once -host=other app other");
+    has(&desk.kv("status -draft=release app/elsewhere"), "1 of 1 canaries");
+}

@@ -1,6 +1,6 @@
 //! What a rollout must remember after a report is replaced or has ended: who has failed, and who has dropped out.
 //!
-//! A host has at most one dropout, one failure with the published keys, and one failure for each name of a draft.
+//! A host has at most one dropout, one failure with the published keys, and one failure for each draft.
 
 use serde::{Deserialize, Serialize};
 
@@ -45,7 +45,9 @@ fn dropout_key(prefix: &Key, host: &str) -> Key {
     row_key(prefix.as_bytes(), format!("{host}\0").as_bytes())
 }
 
-fn failure_key(prefix: &Key, host: &str, draft: &str) -> Key {
+/// Only its revision identifies a draft, because a host can follow several folders at once.
+fn failure_key(prefix: &Key, host: &str, report: &Report) -> Key {
+    let draft = if report.draft.is_empty() { String::new() } else { format!("{} {}", report.revision, report.draft) };
     row_key(prefix.as_bytes(), format!("{host}\0\0{draft}").as_bytes())
 }
 
@@ -83,17 +85,29 @@ impl State {
     /// Follows a report that differs from the host's last one.
     pub(super) fn track_report(&mut self, prefix: &Key, host: &str, row: &ReportRow, step: &mut Step<'_>) {
         let Report { revision, draft, error } = &row.report;
+        if !draft.is_empty() && !error.is_empty() {
+            for key in self.failures_of_former_drafts(prefix, host) {
+                self.folders_mut().incidents.remove(&key, step);
+            }
+        }
         let incidents = &mut self.folders_mut().incidents;
         incidents.remove(&dropout_key(prefix, host), step);
         if !error.is_empty() {
             return self.record_incident(prefix, host, false, row, step);
         }
         // A successful retry ends a failure. A later published revision does not: the failure is part of its past.
-        let key = failure_key(prefix, host, draft);
+        let key = failure_key(prefix, host, &row.report);
         let failed = incidents.rows.get(key.as_bytes()).map(|failure| failure.last.report.revision);
-        if failed.is_some_and(|failed| failed == *revision || (failed < *revision && !draft.is_empty())) {
+        if failed == Some(*revision) {
             incidents.remove(&key, step);
         }
+    }
+
+    fn failures_of_former_drafts(&self, prefix: &Key, host: &str) -> Vec<Key> {
+        let runs_draft = self.runs_draft(prefix);
+        let is_former = |report: &Report| !report.draft.is_empty() && !runs_draft(report);
+        let failures = self.folders.incidents.rows.under(dropout_key(prefix, host)).filter(|(_, row)| !row.is_dropout);
+        failures.filter(|(_, row)| is_former(&row.last.report)).map(|(key, _)| key.clone()).collect()
     }
 
     /// Follows the end of a report. A host that leaves with nothing to apply leaves no trace.
@@ -110,7 +124,7 @@ impl State {
         if self.cluster_version() < ISOLATION_VERSION || !fits {
             return;
         }
-        let key = if is_dropout { dropout_key(prefix, host) } else { failure_key(prefix, host, &last.report.draft) };
+        let key = if is_dropout { dropout_key(prefix, host) } else { failure_key(prefix, host, &last.report) };
         let mut last = last.clone();
         last.report = last.report.shortened();
         let incident = Incident { host: host.into(), is_dropout, last, revision: step.revision };

@@ -76,14 +76,14 @@ impl State {
 
     /// The canaries of a draft: those that have reported on it, and those that its filter `selects` by their names.
     pub fn draft_rollout(&self, draft: &Draft, selects: &dyn Fn(&str) -> bool) -> Vec<ExpectedHost<'_>> {
-        let has_draft = |report: &Report| report.draft == draft.name && report.revision >= draft.revision;
+        let has_draft = |report: &Report| report.draft == draft.name && report.revision == draft.revision;
         let hosts = |folder: Key| {
-            // A host takes the newest draft that selects it.
-            let newer = self.draft_names(&folder, draft.revision);
+            let runs_draft = self.runs_draft(&folder);
             let state = |host: &str, report: &Report| match &*report.draft {
                 _ if has_draft(report) => Some(result(report)),
-                name if name != draft.name && !selects(host) => None,
-                name if newer.contains(name) => Some(HostState::Canary),
+                name if (name != draft.name || runs_draft(report)) && !selects(host) => None,
+                // A host takes the newest draft that selects it.
+                _ if runs_draft(report) && report.revision > draft.revision => Some(HostState::Canary),
                 _ => Some(HostState::Behind),
             };
             self.expected_hosts(&folder, draft.revision, &state, &has_draft)
@@ -108,9 +108,11 @@ impl State {
         reported.chain(folders_around(&self.folders.incidents.rows, prefix.as_bytes())).collect()
     }
 
-    fn draft_names(&self, folder: &Key, after: u64) -> BTreeSet<&str> {
-        let newer = self.drafts_around(folder.as_bytes()).filter(|draft| draft.revision > after);
-        newer.filter(|draft| self.draft_affects(draft, folder)).map(|draft| &*draft.name).collect()
+    /// Whether a report on a folder is about a stored draft. Drafts of overlapping folders can have the same name.
+    pub(super) fn runs_draft<'a>(&'a self, folder: &Key) -> impl Fn(&Report) -> bool + use<'a> {
+        let drafts = self.drafts_around(folder.as_bytes()).filter(|draft| self.draft_affects(draft, folder));
+        let names = BTreeMap::from_iter(drafts.map(|draft| (draft.revision, &draft.name)));
+        move |report| names.get(&report.revision).is_some_and(|name| **name == report.draft)
     }
 
     fn incidents_since<'a>(&'a self, folder: &Key, revision: u64) -> impl Iterator<Item = &'a Incident> + use<'a> {
@@ -128,10 +130,10 @@ impl State {
         older.dedup();
         let sufficient = older.get(older.partition_point(|own| !self.is_unchanged(shared, *own))).unwrap_or(&revision);
 
-        let drafts = self.draft_names(folder, 0);
+        let runs_draft = self.runs_draft(folder);
         let state = |_: &str, report: &Report| match &*report.draft {
             "" if report.revision >= *sufficient => Some(result(report)),
-            draft if drafts.contains(draft) => Some(HostState::Canary),
+            _ if runs_draft(report) => Some(HostState::Canary),
             _ => Some(HostState::Behind),
         };
         // While the revision is the newest one, the last report of a host is the whole truth.

@@ -31,6 +31,10 @@ fn result(report: &Value) -> &'static str {
     if report["Error"] == "" { "applied" } else { "failed" }
 }
 
+fn is_about(report: &Value, draft: &Value) -> bool {
+    report["Draft"] == draft["Draft"] && report["Revision"] == draft["Revision"]
+}
+
 fn affects(draft: &Value, folder: &str) -> bool {
     draft["Prefix"] == folder || edits(draft).any(|(key, _)| key.starts_with(folder))
 }
@@ -59,11 +63,11 @@ impl Model {
             return;
         }
         folders.dropouts.remove(key);
-        let failure = format!("{key}\0{}", text(&row["Draft"]));
+        let failure = format!("{key}\0{}\0{}", text(&row["Draft"]), if row["Draft"] == "" { 0 } else { revision });
         let failed = folders.failures.get(&failure).map(|failure| number(&failure["Revision"]));
         if row["Error"] != "" {
             folders.failures.insert(failure, row.into());
-        } else if failed == Some(revision) || (row["Draft"] != "" && failed < Some(revision)) {
+        } else if failed == Some(revision) {
             folders.failures.remove(&failure);
         }
     }
@@ -97,7 +101,7 @@ impl Model {
 
     /// The state of a host without the revision. Only drafts after `since` excuse it.
     fn lag(&self, folder: &str, report: &Value, since: u64) -> &'static str {
-        let runs = |draft: &Value| draft["Draft"] == report["Draft"] && number(&draft["Revision"]) > since;
+        let runs = |draft: &Value| is_about(report, draft) && number(&draft["Revision"]) > since;
         if rows(&self.tables.folders.drafts).any(|draft| runs(draft) && affects(draft, folder)) {
             "canary"
         } else {
@@ -114,13 +118,14 @@ impl Model {
 
     fn canaries(&self, draft: &Value) -> Hosts<'_> {
         let revision = number(&draft["Revision"]);
-        let has_draft = |report: &Value| report["Draft"] == draft["Draft"] && number(&report["Revision"]) >= revision;
+        let has_draft = |report: &Value| is_about(report, draft);
         let mut hosts = Hosts::new();
         for ((folder, host), report) in self.followers(revision) {
+            let has_other = report["Draft"] != draft["Draft"] || self.lag(folder, report, 0) == "canary";
             let state = match (has_draft(report), report["At"].is_null()) {
                 (true, false) if report["Error"] == "" => continue,
                 (true, _) => result(report),
-                _ if report["Draft"] != draft["Draft"] && !names(draft, host) => continue,
+                _ if has_other && !names(draft, host) => continue,
                 (_, true) => self.lag(folder, report, revision),
                 (_, false) => "lost",
             };
