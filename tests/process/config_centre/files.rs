@@ -143,3 +143,18 @@ fn a_push_from_a_hook_of_git_leaves_out_the_same_files() {
     let push = desk.command("push -gitignore repo/in app").env("GIT_DIR", desk.path("repo/.git")).output().unwrap();
     assert_eq!(desk.kv("get -recurse app/"), "app/a:public\n", "{}", both(&push));
 }
+
+#[test]
+fn the_files_that_a_check_creates_reach_no_generation() {
+    let desk = Desk::new();
+    desk.write("check", "cd $QUORATE_SYNC_DIR; mkdir cache; cp sub/a cache/a; cp sub/a sub/own; grep good sub/a");
+    desk.kv("put app/sub/a first");
+    desk.kv("sync -once app out");
+    desk.write("out/sub/own", ",mine");
+    for (value, code) in [("good", 0), ("bad", 1), ("bad", 1)] {
+        desk.kv(&format!("put app/sub/a {value}"));
+        desk.exits(code, "sync -once -check=sh_check app out");
+        assert_eq!(desk.shell("ls out; cat out/sub/*"), "sub\ngood,mine");
+        assert_eq!(desk.shell("ls out/..gen-*.manifest").lines().count(), 2);
+    }
+}

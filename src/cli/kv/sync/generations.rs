@@ -8,7 +8,8 @@
 //! ```
 //!
 //! One rename of `..data` switches all files. Everything before it is invisible, and [`Directory::tidy`] repeats
-//! everything after it. So the process can die at any point. Only files that a manifest names are ever deleted.
+//! everything after it. So the process can die at any point. A generation that was shown loses only the files that its
+//! manifest names.
 //!
 //! With `-only-current`, every generation but the current one is in the *annex*, a directory beside this one.
 
@@ -162,6 +163,19 @@ impl Directory {
             }
             _ => self.write_generation(current.as_ref(), revision, files, &unchanged).await,
         }
+    }
+
+    /// Removes what a check has added to a new generation. It would count as foreign, and so move to the current one.
+    pub async fn clean(&self, staged: &Staged, files: &Files<'_>) -> anyhow::Result<()> {
+        let (entries, dirs) = self.walk(&staged.path).await?;
+        for name in entries.iter().filter(|name| !files.contains_key(*name)) {
+            self.remove(&staged.path.join(name)).await?;
+        }
+        for dir in dirs.iter().skip(1).rev() {
+            // Fails if it has the file of a key.
+            let _ = self.world.disk.remove_dir(&staged.path.join(dir)).await;
+        }
+        Ok(())
     }
 
     /// Makes the directory show a generation, and returns its path. After an error it shows either these files or the

@@ -42,8 +42,8 @@ use generations::{Directory, File, Files};
 /// QUORATE_SYNC_DIR with the files of exactly this revision.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
-    quorate kv sync -only-current -revert app/ /etc/app systemctl reload app\n  \
-    quorate kv sync -check='nginx -t -c $QUORATE_SYNC_DIR/nginx.conf' -revert nginx/ /etc/nginx nginx -s reload\n  \
+    quorate kv sync -only-current -revert app/ /etc/app systemctl reload-or-restart app\n  \
+    quorate kv sync -check='nginx -t -c $QUORATE_SYNC_DIR/nginx.conf' nginx/ /etc/nginx nginx -s reload\n  \
     quorate kv sync -once app/ ./config\n\n\
     With -once, it exits with 2 if the cluster does not answer but DIR has the files of an earlier run.")]
 pub struct Sync {
@@ -247,7 +247,8 @@ impl Host {
     async fn switch(&self, cx: &mut Context, files: &Files<'_>, report: &Report) -> anyhow::Result<PathBuf> {
         let staged = self.directory.stage(self.follower.revision(), files).await?;
         if staged.is_new && self.sync.check.is_some() {
-            self.execute(cx, ("check", self.sync.check.as_slice()), &staged.path, report).await?;
+            let checked = self.execute(cx, ("check", self.sync.check.as_slice()), &staged.path, report).await;
+            checked.and(self.directory.clean(&staged, files).await)?;
         }
         self.directory.show(&staged, self.sync.revert).await
     }
