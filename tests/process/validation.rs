@@ -133,6 +133,8 @@ fn patterns_choose_format_encoding_and_schema_also_below_an_inner_rule() {
     assert!(diff.contains("-长剑,100\n  +长剑,120") && diff.contains("-長劍,100\n  +長劍,120"), "{diff}");
 
     for (file, cause) in [
+        (json!({"Pattern": "*.{yml,yaml}", "Format": "yaml"}), "are supported"),
+        (json!({"Pattern": "./a", "Format": "yaml"}), "are supported"),
         (json!({"Pattern": "*", "Format": "ini"}), "there is no format"),
         (json!({"Pattern": "*", "Encoding": "ebcdic"}), "there is no encoding"),
         (json!({"Pattern": "*", "Schema": "{"}), "Invalid schema"),
@@ -141,4 +143,16 @@ fn patterns_choose_format_encoding_and_schema_also_below_an_inner_rule() {
         let response = agent.put("/v1/folder/rule/app/", json!({"Files": [file]}).to_string());
         assert!(response.status == 400 && response.text().contains(cause), "{}", response.text());
     }
+}
+
+#[test]
+fn the_schema_of_a_pattern_checks_a_file_without_a_known_ending() {
+    let files = json!([{"Pattern": "limits*", "Schema": r#"{"type": "object"}"#}]);
+    let cases = [
+        ("limits", "1", "want object"),
+        ("limits", "{}", VALID),
+        ("limits.yaml", "a: 1", VALID),
+        ("other", "{", VALID),
+    ];
+    expect(&ruled(json!({"Format": "auto", "Files": files})), &cases);
 }

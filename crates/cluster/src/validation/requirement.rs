@@ -106,7 +106,10 @@ impl<'a> Requirement<'a> {
         let filled = |text: &'a String| Some(text.as_str()).filter(|text| !text.is_empty());
         let schema = file.and_then(|file| filled(&file.schema)).or(filled(&applied.rule.schema));
         let by_name = || Syntax::by_file_name(key, applied);
-        let syntax = match file.and_then(|file| filled(&file.format)).or(applied.rule.format.map(Format::name)) {
+        // Under `auto`, the schema of a pattern would not check the files without a known ending.
+        let has_own_schema = file.is_some_and(|file| !file.schema.is_empty());
+        let default = applied.rule.format.filter(|format| *format != Format::Auto || !has_own_schema);
+        let syntax = match file.and_then(|file| filled(&file.format)).or(default.map(Format::name)) {
             // Without a format, the schema holds for every key.
             None => schema.map(|_| by_name().filter(|syntax| *syntax != Syntax::Xml).unwrap_or(Syntax::Json)),
             Some(AUTO) => by_name(),
@@ -135,7 +138,10 @@ impl std::fmt::Display for Requirement<'_> {
 pub fn check_file_rule(FileRule { pattern, format, encoding, schema }: &FileRule) -> Result<()> {
     let formats = [&[AUTO, NONE][..], &Syntax::ALL.map(Syntax::name)].concat();
     let is_xml = format == Syntax::Xml.name() || (["", AUTO].contains(&format.as_str()) && pattern.ends_with(".xml"));
-    let cause = if !format.is_empty() && !formats.contains(&format.as_str()) {
+    let cause = if pattern.contains(['?', '[', '{', '\\']) || pattern.starts_with('!') || pattern.starts_with("./") {
+        "only *, ** and / are supported: write a name below the folder, with * in place of other special characters"
+            .into()
+    } else if !format.is_empty() && !formats.contains(&format.as_str()) {
         format!("there is no format {format:?}: use one of {}", formats.join(", "))
     } else if !encoding.is_empty() && encoding::named(encoding).is_none() {
         format!("there is no encoding {encoding:?}: use a name such as utf-8, gbk, big5, shift_jis or windows-1252")
