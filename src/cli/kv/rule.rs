@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 
 use super::printable;
 use crate::api::folder::{ExtendedRule, FORMATS, FileRule, Rule, applying};
+use crate::api::glob;
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::table;
@@ -195,14 +196,29 @@ fn protections(rule: &ExtendedRule) -> impl Iterator<Item = &'static str> {
     flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag))
 }
 
+/// Names the patterns whose files all match an earlier pattern.
+fn shadowed(files: &[FileRule]) -> impl Iterator<Item = String> {
+    files.iter().enumerate().filter_map(|(position, FileRule { pattern, .. })| {
+        // The most general path that the pattern matches. Only a wildcard matches its zero bytes.
+        let above = if pattern.trim_end_matches('/').contains('/') { "" } else { "**/" };
+        let below = if pattern.ends_with('/') { "**" } else { "" };
+        let path = format!("{above}{}{below}", pattern.trim_start_matches('/')).replace("**", "*/*").replace('*', "\0");
+        let earlier = &files[..position].iter().find(|file| glob::matches(&file.pattern, path.as_bytes()))?.pattern;
+        Some(format!("{earlier:?} hides the pattern {pattern:?}, because only the first match applies: swap them"))
+    })
+}
+
 /// What the keys of a new rule lose of the rule that they had `before`, and which inner rules escape it.
 fn warnings(old_rules: &[ExtendedRule], before: Option<&ExtendedRule>, rule: &ExtendedRule) -> Vec<String> {
     let rules = Vec::from_iter(old_rules.iter().filter(|old| old.prefix != rule.prefix).chain([rule]).cloned());
     let missing = |outer: &ExtendedRule, prefix: &str| {
         let held = Vec::from_iter(applying(&rules, prefix).into_iter().flat_map(protections));
-        Vec::from_iter(protections(outer).filter(|flag| !held.contains(flag)))
+        // An inner rule with another role lets that one publish alone.
+        let has_role =
+            outer.prefix == prefix || applying(&rules, prefix).iter().any(|inner| inner.publisher == outer.publisher);
+        Vec::from_iter(protections(outer).filter(|flag| !held.contains(flag) || (*flag == "-publisher" && !has_role)))
     };
-    let mut warnings = Vec::new();
+    let mut warnings = Vec::from_iter(shadowed(&rule.files));
     if let Some(old) = before {
         let inherit = (old.prefix == rule.prefix && old.inherit && !rule.inherit).then_some("-inherit");
         for flag in missing(old, &rule.prefix).into_iter().chain(inherit) {

@@ -98,7 +98,10 @@ fn a_colleague_replaces_a_draft_only_on_purpose_and_only_the_role_publishes() {
     };
     has(&desk.exits(1, "rule set -review -publisher=release app/"), "there is no role");
     create("role", json!({"Name": "release"}));
-    desk.kv("rule set -review -publisher=release -inherit app/");
+    create("role", json!({"Name": "team"}));
+    desk.kv("rule set -review -publisher=team app/db/");
+    has(&desk.kv("rule set -review -publisher=release app/"), "escapes -publisher");
+    assert!(!desk.kv("rule set -review -publisher=release -inherit app/").contains("Warning"));
     desk.kv("rule set app/db/");
     let [first, second] = ["first", "second"].map(|name| create("token", json!({"Description": name})));
     desk.write("in/db/pool", "5");
@@ -135,4 +138,15 @@ fn a_promotion_is_a_draft_without_what_belongs_to_one_environment() {
     desk.kv("draft publish app d");
     assert_eq!(desk.kv("get -recurse app/"), "app/b.pem:y\napp/db.yaml:live\napp/routes:new\n");
     has(&desk.kv(promote), "No differences");
+}
+
+#[test]
+fn a_pattern_behind_a_wider_one_gets_a_warning() {
+    let desk = Desk::new();
+    for (wide, narrow) in [("*.csv", "prices/*.csv"), ("a", "/a"), ("db/", "db/*.yml")] {
+        let set =
+            |first, second| desk.kv(&format!("rule set -file={first},format=none -file={second},format=csv app/"));
+        has(&set(wide, narrow), "hides the pattern");
+        assert!(!set(narrow, wide).contains("Warning"), "{wide}");
+    }
 }

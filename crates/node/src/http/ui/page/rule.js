@@ -55,7 +55,8 @@ function Escapes({ rule }) {
   const has = (/** @type {Rule} */ one, /** @type {string} */ setting) => one[setting] === true || one[setting]?.length > 0;
   return [...applying(others, rule.Prefix).map((outer) => [rule, outer]), ...pairs].map(([inner, outer]) => {
     const held = applying([...others, rule], inner.Prefix);
-    const lost = PROTECTIONS.filter((setting) => has(outer, setting) && !held.some((one) => has(one, setting)));
+    const keeps = (/** @type {Rule} */ one, /** @type {string} */ setting) => (setting === 'Publisher' ? one.Publisher === outer.Publisher : has(one, setting));
+    const lost = PROTECTIONS.filter((setting) => has(outer, setting) && !held.some((one) => keeps(one, setting)));
     const settings = lost.map((setting) => t(`setting.${setting.toLowerCase()}`)).join(', ');
     return settings && html`<p class="notice"><${RuleLink} of=${inner} /> ${t('rule.escapes', { outer: outer.Prefix || t('keys.all'), settings })}</p>`;
   });
