@@ -1,12 +1,13 @@
 //! A draft as its reviewer sees it: merged with the later changes of its folder, or in conflict with them.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 
 use anyhow::{bail, ensure};
 
 use super::changes::{Changes, Detail, Secrets, Values, values};
 use super::printable;
-use crate::api::folder::{Content, Entry, Preview, PreviewKey};
+use crate::api::folder::{Content, Entry, Preview, PreviewKey, Push};
 use crate::cli::context::Context;
 use crate::client::folder::Selection;
 use crate::client::http::Http;
@@ -73,7 +74,14 @@ fn with_markers(key: &PreviewKey) -> Option<Entry> {
 }
 
 /// The revision of the draft that a push may replace without being told to: the client's own one, or 0 for none.
-pub async fn replaceable(cx: &mut Context, client: &Http, prefix: &str, name: &str) -> anyhow::Result<Option<u64>> {
+pub async fn replaceable(
+    cx: &mut Context,
+    client: &Http,
+    prefix: &str,
+    now: &Content,
+    change: &Push,
+) -> anyhow::Result<Option<u64>> {
+    let name = &change.draft;
     let preview = match client.folder_preview(prefix, name).await {
         Ok(preview) => preview,
         Err(error) if error.http_status() == Some(NOT_FOUND) => return Ok(Some(0)),
@@ -85,7 +93,11 @@ pub async fn replaceable(cx: &mut Context, client: &Http, prefix: &str, name: &s
         "somebody else has stored a draft {name:?} (author: {:?}). Nothing was written: choose another name, or use -replace",
         preview.author
     );
-    for PreviewKey { key, .. } in preview.keys.iter().filter(|key| key.merged || !key.conflict.is_empty()) {
+    let diverged = preview.keys.iter().filter(|key| key.merged || !key.conflict.is_empty()).map(|key| &key.key);
+    // A stale checkout also undoes the changes of files that were not in the draft.
+    let written = BTreeSet::from_iter(change.set.iter().map(|set| &set.key).chain(&change.delete));
+    let newer = now.keys.iter().filter(|entry| entry.modify_index > preview.draft_revision).map(|entry| &entry.key);
+    for key in BTreeSet::from_iter(diverged.chain(newer.filter(|key| written.contains(key)))) {
         writeln!(cx.err, "Warning: {key:?} has changed since your last draft: check that the diff does not undo that")?;
     }
     Ok(Some(preview.draft_revision))

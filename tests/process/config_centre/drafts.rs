@@ -150,3 +150,16 @@ fn a_pattern_behind_a_wider_one_gets_a_warning() {
         assert!(!set(narrow, wide).contains("Warning"), "{wide}");
     }
 }
+
+#[test]
+fn a_second_push_of_a_draft_names_each_later_change_that_it_overwrites() {
+    let desk = Desk::new();
+    desk.write("in/theirs", "old");
+    desk.kv("push in app");
+    desk.write("in/mine", "1");
+    desk.kv("push -draft=d in app");
+    desk.kv("put app/theirs hotfix");
+    has(&desk.kv("push -draft=d in app"), "\"app/theirs\" has changed since your last draft");
+    desk.kv("put app/theirs old");
+    assert!(!desk.kv("push -draft=d in app").contains("Warning"));
+}
