@@ -30,7 +30,9 @@ fn code(request: &Parameters, changes: Value) -> String {
 fn redeem(issuer: &str, head: &str, form: &Parameters) -> Option<Value> {
     let code = URL_SAFE_NO_PAD.decode(&form["code"]).ok()?;
     let (request, changes): (Parameters, Value) = serde_json::from_slice(&code).ok()?;
-    let is_client = head.contains(&STANDARD.encode("store:s%3Acret")) || form.get("client_id")? == "public";
+    let is_client = head.contains(&STANDARD.encode("store:s%3Acret"))
+        || form.get("client_id")? == "public"
+        || form.get("client_secret")? == "only in the form";
     let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(&form["code_verifier"]));
     let mut claims = json!({"iss": issuer, "aud": request["client_id"], "sub": "user-1", "nonce": request["nonce"]});
     claims.as_object_mut()?.extend(changes.as_object()?.clone());
@@ -172,4 +174,28 @@ fn the_command_takes_only_the_redirect_of_its_own_login() {
     assert!(child.wait().unwrap().success());
     let secret = std::fs::read_to_string(directory.path().join("token")).unwrap();
     assert_eq!(agent.get(&format!("/v1/acl/token/self?subject&token={secret}")).json()["Subject"], "user-1");
+}
+
+#[test]
+fn a_provider_can_demand_the_secret_in_the_form() {
+    let agent = agent_with(&provider("store", "only in the form"));
+    let request = begin(&agent);
+    assert_eq!(callback(&agent, &request["state"], &code(&request, json!({})), NONCE).status, 200);
+}
+
+#[test]
+fn the_go_client_can_send_the_empty_settings_of_the_other_type() {
+    let own = provider("store", "s:cret");
+    let mut config = json!({
+        "OIDCDiscoveryURL": own["OIDCDiscoveryURL"], "ClaimMappings": null, "BoundAudiences": null, "ClockSkewLeeway": 0,
+        "OIDCClientID": "", "OIDCClientSecret": "", "OIDCScopes": null, "OIDCACRValues": [], "AllowedRedirectURIs": null,
+        "VerboseOIDCLogging": false, "JWKSURL": "", "JWKSCACert": "", "JWTValidationPubKeys": null, "BoundIssuer": "",
+        "ExpirationLeeway": 0, "NotBeforeLeeway": 0,
+    });
+    let jwt_method = json!({"Name": "ci", "Type": "jwt", "Config": config});
+    config.as_object_mut().unwrap().extend(own.as_object().unwrap().clone());
+    config["OIDCClientUsePKCE"] = false.into();
+    let agent = agent_with(&config);
+    assert!(!begin(&agent).contains_key("code_challenge"));
+    assert_eq!(agent.put("/v1/acl/auth-method?token=root", jwt_method.to_string()).status, 200);
 }

@@ -51,7 +51,9 @@ impl Verifier {
             decode::read(text.as_bytes(), unknown).map_err(|error| format!("Config: {error}"))
         }
         match &*method.kind {
-            "jwt" => Ok(Verifier::Jwt(jwt::Verifier::new(config(&method.config, unknown)?)?.into())),
+            "jwt" => {
+                Ok(Verifier::Jwt(jwt::Verifier::new(config(&oidc::without_unset(&method.config), unknown)?)?.into()))
+            }
             "kubernetes" => Ok(Verifier::Kubernetes(kubernetes::Verifier::new(config(&method.config, unknown)?)?)),
             "oidc" => Ok(Verifier::Oidc(oidc::Verifier::new(method, unknown)?.into())),
             other => Err(format!("there is no type {other:?}: use jwt, kubernetes or oidc")),

@@ -17,6 +17,38 @@ const SHARED: [&str; 7] = [
     "ClockSkewLeeway",
 ];
 
+/// The settings of only one of the two types. Consul's Go client has one struct for both, and sends all its fields.
+const SPECIFIC: [&str; 14] = [
+    "OIDCClientID",
+    "OIDCClientSecret",
+    "OIDCClientAssertion",
+    USE_PKCE,
+    "OIDCScopes",
+    "OIDCACRValues",
+    "AllowedRedirectURIs",
+    "VerboseOIDCLogging",
+    "JWKSURL",
+    "JWKSCACert",
+    "JWTValidationPubKeys",
+    "BoundIssuer",
+    "ExpirationLeeway",
+    "NotBeforeLeeway",
+];
+/// The only setting whose default is `true`.
+const USE_PKCE: &str = "OIDCClientUsePKCE";
+
+/// The configuration of either type without the specific settings that have Go's zero value.
+pub fn without_unset(text: &str) -> String {
+    let Ok(mut fields) = serde_json::from_str::<Map<String, Value>>(text) else { return text.into() };
+    let is_unset = |name: &str, value: &Value| match value {
+        Value::Bool(is_on) => !is_on && !same_name(name, USE_PKCE),
+        Value::Array(items) => items.is_empty(),
+        other => other.is_null() || other.as_str() == Some("") || other.as_u64() == Some(0),
+    };
+    fields.retain(|name, value| !(SPECIFIC.iter().any(|known| same_name(name, known)) && is_unset(name, value)));
+    Value::from(fields).to_string()
+}
+
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct Config {
@@ -39,7 +71,7 @@ pub struct Config {
 
 impl Config {
     pub fn parse(text: &str, unknown: Unknown) -> Result<(Config, jwt::Config), String> {
-        let fields: Map<String, Value> = serde_json::from_str(text).unwrap_or_default();
+        let fields: Map<String, Value> = serde_json::from_str(&without_unset(text)).unwrap_or_default();
         let (shared, own): (Map<_, _>, Map<_, _>) =
             fields.into_iter().partition(|(name, _)| SHARED.iter().any(|shared| same_name(name, shared)));
         let invalid = |error| format!("Config: {error}");

@@ -21,6 +21,7 @@ use crate::limits;
 use crate::state::acl::AuthMethod;
 use crate::world::World;
 use config::Config;
+pub use config::without_unset;
 use flow::{Flow, FlowKey};
 
 pub struct Verifier {
@@ -121,19 +122,27 @@ impl Verifier {
         ];
         parameters.extend(self.config.uses_pkce().then(|| ("code_verifier", key.code_verifier(flow))));
         let methods = provider.metadata["token_endpoint_auth_methods_supported"].as_array();
-        let has_basic = methods.is_none_or(|all| all.iter().any(|method| method == "client_secret_basic"));
-        let authorization = if has_basic && !client_secret.is_empty() {
-            Some(format!("Basic {}", STANDARD.encode(format!("{}:{}", escaped(client_id), escaped(client_secret)))))
-        } else {
+        let offers = |name: &str| methods.is_none_or(|all| all.iter().any(|method| method == name));
+        // A provider can offer both ways to send the secret, and accept only one of them from each client.
+        let mut attempts = Vec::new();
+        if offers("client_secret_basic") && !client_secret.is_empty() {
+            let credentials = STANDARD.encode(format!("{}:{}", escaped(client_id), escaped(client_secret)));
+            attempts.push((Some(format!("Basic {credentials}")), form(&parameters)));
+        }
+        if offers("client_secret_post") || attempts.is_empty() {
             parameters.extend([("client_id", client_id.clone()), ("client_secret", client_secret.clone())]);
-            None
-        };
-        provider.request(world, "token_endpoint", authorization, Some(form(&parameters))).await.map_err(|error| {
-            tracing::warn!(method = self.method, %error, "cannot redeem the code of a login");
-            "the provider has not accepted the Code: log in again. If that fails too, check OIDCClientSecret and the \
-             server's log"
-                .into()
-        })
+            attempts.push((None, form(&parameters)));
+        }
+        let mut errors = Vec::new();
+        for (authorization, body) in attempts {
+            match provider.request(world, "token_endpoint", authorization, Some(body)).await {
+                Ok(tokens) => return Ok(tokens),
+                Err(error) => errors.push(error),
+            }
+        }
+        tracing::warn!(method = self.method, ?errors, "cannot redeem the code of a login");
+        let cure = "log in again. If that fails too, check OIDCClientSecret and the server's log";
+        Err(format!("the provider has not accepted the Code: {cure}"))
     }
 
     /// What OpenID Connect Core, 3.1.3.7, demands beyond a valid JWT of the issuer.
