@@ -128,7 +128,9 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     if let Some(host) = &mut host {
         Box::pin(host.finish_init(config, http.addrs("http"), http.addrs("https"))).await?;
     }
-    let renewal = host.zip(gossip.clone()).map(|(host, it)| spawn(host.renew(it, protection.keyring.clone()).boxed()));
+    let renewal = host
+        .zip(gossip.clone())
+        .map(|(host, it)| spawn(host.renew(it, protection.keyring.clone(), context.tokens.clone()).boxed()));
     let (inside, own) = http.in_process(world);
     protocols.push(Box::new(http));
     let watches = Watches::through(world, Some((inside.clone(), own.clone())));

@@ -224,12 +224,19 @@ impl State {
         Ok(true)
     }
 
-    /// A restore locks out neither a running host nor `admin.env`, so their ACL tokens are carried over. The hosts of the
-    /// backup are added, unless they belong to another CA or their names have new owners.
+    /// A restore locks out neither a running host nor `admin.env`, so their ACL tokens are carried over. Only a rebuilt
+    /// cluster, which has the backup's CA with another admin, adds the backup's hosts. For any other cluster, a host that
+    /// only the backup has is revoked or foreign.
     fn merge_hosts(&mut self, at: &Restoring<'_>) {
         let own_ca = at.own.cluster_ca();
-        if own_ca.zip(at.backup.cluster_ca()).is_none_or(|(own, saved)| own.certificate == saved.certificate) {
+        let is_rebuilt =
+            |(own, saved): (&CaRow, &CaRow)| own.certificate == saved.certificate && own.admin != saved.admin;
+        if own_ca.zip(at.backup.cluster_ca()).is_none_or(is_rebuilt) {
             tables(self).hosts = at.backup.enrollment.hosts.clone();
+        } else {
+            for host in at.backup.enrolled_hosts() {
+                self.acl.drop_token(host.accessor);
+            }
         }
         for host in at.own.enrolled_hosts() {
             if let Some(replaced) = tables(self).hosts.insert(node_key(&host.name), host.clone()) {

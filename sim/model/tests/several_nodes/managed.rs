@@ -295,3 +295,24 @@ pub async fn hosts_after_a_restore_and_a_rebuild(t: &Testbed) -> Checked {
     t.sleep(20.0).await;
     ensure!(t.read_file("a1", "tls/node.pem").await == certificate, "a revoked host has renewed its certificate")
 }
+
+pub async fn revoked_credentials_never_return(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, INIT).await?;
+    let server = cluster.at("s1");
+    cluster.add("a1").await?;
+    let revoked = server.with(&cluster.agent_token("a1").await?);
+    let backup = server.backup().await?;
+    server.delete("/v1/operator/host/a1").await?;
+    server.restore(&backup).await?;
+    revoked.expect(READ, Value::Null, status(403)).await?;
+
+    cluster.add("a1").await?;
+    cluster.works("a1").await?;
+    revoked.expect(READ, Value::Null, status(403)).await?;
+    t.start_without("a1", "join_token").await?;
+    cluster.works("a1").await?;
+
+    t.destroy("s1").await;
+    Cluster::init(t, INIT).await?.at("s1").restore(&backup).await?;
+    revoked.expect(READ, Value::Null, status(403)).await.map(drop)
+}

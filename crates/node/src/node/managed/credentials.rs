@@ -19,6 +19,8 @@ pub(super) struct Credentials {
     pub identity: HostIdentity,
     /// Authenticates this host. It never expires, and the servers store only its hash.
     pub secret: Secret,
+    /// Replaces `secret` when a revoked host has joined again. Until then, a restore can make `secret` valid.
+    pub next_secret: Option<Secret>,
     /// The CA's certificate. `None` until the host has joined.
     pub ca: Option<String>,
     /// Only servers have it. They sign their own certificates, so they need no quorum to form one.
@@ -34,7 +36,16 @@ pub(super) struct Credentials {
 impl Credentials {
     pub fn new(world: &World, identity: HostIdentity) -> Credentials {
         let secret = Secret(world.entropy.uuid().to_string());
-        Credentials { identity, secret, ca: None, ca_key: None, admin: None, servers: Vec::new(), address: None }
+        Credentials {
+            identity,
+            secret,
+            next_secret: None,
+            ca: None,
+            ca_key: None,
+            admin: None,
+            servers: Vec::new(),
+            address: None,
+        }
     }
 
     pub async fn load(world: &World, dir: &Path) -> Result<Option<Credentials>> {

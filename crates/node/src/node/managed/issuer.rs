@@ -84,9 +84,7 @@ impl Issuer {
             if state.is_enrolled(&host.row) {
                 return Ok(None);
             }
-            let unknown =
-                || EnrollError::Rejected("this host is not enrolled: restart it with a new join token".into());
-            let token = SecretHash::of(request.join_secret.as_ref().ok_or_else(unknown)?);
+            let token = SecretHash::of(request.join_secret.as_ref().ok_or(EnrollError::NotEnrolled)?);
             state.authorize_join(&token, &host.row)?;
             if self.is_name_in_use(state, &host.row, source) {
                 return Err(Refusal::HostNameTaken { name: host.row.name.clone() }.into());
@@ -97,7 +95,7 @@ impl Issuer {
         let decision = self.store.glance(&ReadOptions::default(), decide).await?.value;
         if let Some(join) = decision.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))?? {
             self.store.write_typed(None, Command::Enrollment(join.into())).await?.reply?;
-            tracing::info!(node = ?host.row.name, server = host.row.server, %source, "enrolled a host");
+            tracing::info!(node = %host.row.name, server = host.row.server, %source, "enrolled a host");
         }
         Ok(())
     }

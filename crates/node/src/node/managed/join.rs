@@ -10,6 +10,7 @@ use crate::config::Join;
 use crate::error::{Error, Result};
 use crate::gossip::{Encrypt, Keyring};
 use crate::node::protection::KEYRING;
+use crate::secret::Secret;
 use crate::tls::issue::KeyPair;
 use crate::{limits, rpc};
 
@@ -41,7 +42,7 @@ impl Host {
     /// Tries each server once, and stores the first response. The credentials come last, and complete a join.
     pub(super) async fn enroll(&mut self, keyring: &Keyring) -> Result<(), EnrollError> {
         let KeyPair { public, private } = KeyPair::new(&self.world)?;
-        let response = Box::pin(self.request(public)).await?;
+        let (secret, response) = Box::pin(self.authenticate(&public)).await?;
         keyring.merge(&response.keyring).await?;
         if let Grant::Client { certificate } = &response.grant
             && self.is_certificate_due().await
@@ -50,6 +51,8 @@ impl Host {
         }
         let address = self.advertise;
         let stored = self.update(|credentials| {
+            credentials.secret = secret;
+            credentials.next_secret = None;
             credentials.ca = Some(response.ca);
             // A server that has reached itself may know no other yet.
             if !response.servers.is_empty() {
@@ -63,15 +66,38 @@ impl Host {
         Ok(stored.await?)
     }
 
-    async fn request(&self, public_key: Vec<u8>) -> Result<EnrollResponse, EnrollError> {
+    /// Returns the response with the secret that the servers have accepted. A revoked host joins with a new secret,
+    /// because the old one would make its revoked ACL token valid again, and every copy of its disk.
+    async fn authenticate(&mut self, public_key: &[u8]) -> Result<(Secret, EnrollResponse), EnrollError> {
+        let join_secret = self.settings.join_token.as_ref().map(|token| token.secret.clone());
+        let mut secret = self.credentials.secret.clone();
+        if self.credentials.ca.is_some() {
+            let pending = self.credentials.next_secret.clone();
+            match self.request(&secret, None, public_key).await {
+                Err(EnrollError::NotEnrolled) if join_secret.is_some() || pending.is_some() => {}
+                outcome => return Ok((secret, outcome?)),
+            }
+            secret = pending.unwrap_or_else(|| Secret(self.world.entropy.uuid().to_string()));
+            self.update(|credentials| credentials.next_secret = Some(secret.clone())).await?;
+        }
+        let response = self.request(&secret, join_secret, public_key).await?;
+        Ok((secret, response))
+    }
+
+    async fn request(
+        &self,
+        host_secret: &Secret,
+        join_secret: Option<Secret>,
+        public_key: &[u8],
+    ) -> Result<EnrollResponse, EnrollError> {
         let identity = &self.credentials.identity;
         let request = EnrollRequest {
             identity: identity.clone(),
             id: self.id,
             advertise: self.advertise,
-            host_secret: self.credentials.secret.clone(),
-            join_secret: self.settings.join_token.as_ref().map(|token| token.secret.clone()),
-            public_key,
+            host_secret: host_secret.clone(),
+            join_secret,
+            public_key: public_key.into(),
         };
         let request = serde_json::to_vec(&request).map_err(|error| Error::Bug(error.to_string()))?;
         let name = server_name(&identity.datacenter);

@@ -43,6 +43,9 @@ pub(super) enum EnrollError {
     /// Every server would say the same.
     #[error("{0}")]
     Rejected(String),
+    /// The host's secret is unknown, and the request has no join token.
+    #[error("this host is not enrolled: restart it with a new join token")]
+    NotEnrolled,
     #[error("{0}")]
     Unavailable(String),
 }

@@ -1,6 +1,7 @@
 //! Keeps a running host's certificate, gossip keys and list of servers current.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use uuid::Uuid;
 
@@ -8,6 +9,7 @@ use super::Host;
 use super::messages::EnrollError;
 use crate::gossip::{Gossip, Keyring, Life, Member};
 use crate::limits;
+use crate::tokens::Tokens;
 use crate::world::ProblemKind;
 
 /// The servers other than this node. Failed ones count, because this node may be the one that is cut off.
@@ -24,12 +26,16 @@ pub(super) fn other_servers(members: &[Member], own: Uuid) -> Vec<SocketAddr> {
 
 impl Host {
     /// Runs until it is dropped.
-    pub async fn renew(mut self: Box<Self>, gossip: Gossip, keyring: Keyring) {
+    pub async fn renew(mut self: Box<Self>, gossip: Gossip, keyring: Keyring, tokens: Arc<Tokens>) {
         let world = self.world.clone();
         // Whether the servers have recognized this host since its start.
         let mut is_confirmed = false;
         loop {
+            let secret = self.credentials.secret.clone();
             let outcome = self.renew_once(&gossip, &keyring, &mut is_confirmed).await;
+            if self.credentials.secret != secret {
+                tokens.set_issued(&self.agent_token());
+            }
             world.problems().observe(ProblemKind::RenewalFailed, "the credentials of this host", &outcome);
             let jitter = limits::RENEWAL_POLL / 100 * world.entropy.below(50) as u32;
             world.sleep(limits::RENEWAL_POLL - jitter).await;
