@@ -316,3 +316,17 @@ pub async fn revoked_credentials_never_return(t: &Testbed) -> Checked {
     Cluster::init(t, INIT).await?.at("s1").restore(&backup).await?;
     revoked.expect(READ, Value::Null, status(403)).await.map(drop)
 }
+
+pub async fn init_beside_signs_of_a_cluster(t: &Testbed) -> Checked {
+    const BACKUPS: &str = "backup { dir = \"/backups\" }";
+    // The testbed gives every later server a `retry_join`.
+    fails(t, "s2", &[INIT], "would create a separate cluster").await?;
+    let disk = t.mount_disks(&["s1"]).remove("s1").unwrap();
+    disk.prepare("/data".as_ref());
+    disk.prepare("/backups".as_ref());
+    t.write_bytes("s1", "/backups/dc1-s1-c1000000-20200101T000000Z-1.snap", vec![0]).await;
+    let refused = t.start("s1", &[INIT, BACKUPS]).await;
+    ensure!(refused.as_ref().is_err_and(|why| why.contains("the backups of an earlier one")), "{refused:?}")?;
+    t.start("s1", &["await_restore = true"]).await?;
+    t.start_without("s1", "await_restore").await
+}

@@ -25,6 +25,33 @@ use crate::{acl, limits};
 
 pub(in crate::node) const ADMIN_ENV: &str = "admin.env";
 
+/// `init` stays in a configuration, which is copied to other servers and outlives a disk. So an empty directory does not
+/// prove that the operator wants an empty cluster. A cluster that waits for a restore misleads no client.
+pub(super) async fn check_no_cluster(world: &World, config: &Config) -> Result<()> {
+    const CURE: &str = "To add this server to a running cluster, replace init with a join token for servers";
+    if config.await_restore {
+        return Ok(());
+    }
+    if !config.join.retry_join.is_empty() || !config.join.start_join.is_empty() {
+        return Err(Error::Operator(format!(
+            "init would create a separate cluster, which cannot join other nodes. {CURE}. On the first server, remove \
+             retry_join and start_join"
+        )));
+    }
+    let Some(backup) = &config.backup else { return Ok(()) };
+    // The scheduled backups report a directory that cannot be read.
+    let names = world.disk.list(&backup.dir).await.unwrap_or_default();
+    let prefix = format!("{}-", config.datacenter);
+    if names.iter().any(|name| name.strip_suffix(".snap").is_some_and(|stem| stem.starts_with(&prefix))) {
+        return Err(Error::Operator(format!(
+            "init would create an empty cluster, but {} has the backups of an earlier one. {CURE}. To restore a backup, \
+             set init_from, or await_restore for a new CA. To begin empty, move the backups away",
+            backup.dir.display()
+        )));
+    }
+    Ok(())
+}
+
 pub(super) async fn create_credentials(
     world: &World,
     settings: &Managed,

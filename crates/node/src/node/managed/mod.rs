@@ -136,7 +136,10 @@ async fn open_credentials(world: &World, config: &Config, settings: &Managed) ->
     }
     let credentials = match joining {
         Some(identity) => Credentials::new(world, identity),
-        None if settings.init && !config.read_replica => init::create_credentials(world, settings, identity).await?,
+        None if settings.init && !config.read_replica => {
+            init::check_no_cluster(world, config).await?;
+            init::create_credentials(world, settings, identity).await?
+        }
         None => return Err(Error::Operator("this host has not joined a cluster yet: give it -join-token".into())),
     };
     credentials.save(world, dir).await?;
