@@ -46,6 +46,7 @@ fn a_conflict_names_its_key_and_no_secret() {
         ("init = true\njoin_token = \"SECRET\"", "cannot be set together with init"),
         ("join_token = \"SECRET\"", "is not a join token"),
         ("join_token = \"quorate-join-SECRET\"", "incomplete or damaged"),
+        ("absent_host_ttl = \"1h\"", "needs init or a join token"),
         ("join_token_file = \"/missing\"", "cannot read /missing"),
     ] {
         let message = load(settings).unwrap_err();

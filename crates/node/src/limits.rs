@@ -226,6 +226,8 @@ pub(crate) const HOST_RENEWAL: Duration = Duration::from_secs(60 * 24 * 60 * 60)
 pub(crate) const RENEWAL_POLL: Duration = Duration::from_secs(5);
 /// The local addresses in the certificate of a server, besides the advertised one.
 pub(crate) const CERTIFIED_INTERFACES: usize = 32;
+/// The time between two searches for the hosts that `absent_host_ttl` revokes.
+pub(crate) const HOST_EXPIRY_POLL: Duration = Duration::from_secs(30);
 /// How long a host that has just joined keeps its name without appearing in gossip.
 pub(crate) const NAME_RESERVATION: Duration = Duration::from_secs(60);
 /// How long `-init` tries one of its writes.

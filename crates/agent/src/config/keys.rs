@@ -143,6 +143,7 @@ const NO_CACHE: &str = "the agent keeps at most 64 MiB of answers, and follows t
 /// All keys, in alphabetical order within their sections.
 #[rustfmt::skip]
 static TABLE: &[Key] = &[
+    key("absent_host_ttl", Duration, Used),
     key("acl", Section, Used),
     key("acl.default_policy", Text, Used),
     key("acl.disabled_ttl", Duration, Moot),

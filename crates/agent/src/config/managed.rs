@@ -4,6 +4,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -31,6 +32,8 @@ pub struct Managed {
     pub join_token: Option<JoinToken>,
     /// Further names in the certificate of a server.
     pub extra_names: AutoEncrypt,
+    /// How long a client agent stays enrolled while the catalog lacks it. `None` is forever.
+    pub absent_host_ttl: Option<Duration>,
 }
 
 impl Managed {
@@ -73,16 +76,22 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
         [key] if dev => return Err(read.wrong(key, "-dev stores nothing: use -data-dir DIR instead")),
         _ => {}
     }
-    let Some(dir) = path("data_dir").filter(|_| !dev) else { return Ok(None) };
+    let absent_host_ttl = read.optional_duration("absent_host_ttl")?;
+    let unmanaged = match absent_host_ttl {
+        Some(_) => Err(read.wrong("absent_host_ttl", "needs init or a join token, and data_dir")),
+        None => Ok(()),
+    };
+    let Some(dir) = path("data_dir").filter(|_| !dev) else { return unmanaged.map(|()| None) };
     // `validate` may lack the permission to read the file. The start of the node reports every error.
     let stored = small::read(world, &dir.join(Managed::CREDENTIALS)).await.ok().flatten();
     if modes.is_empty() && stored.is_none() {
-        return Ok(None);
+        return unmanaged.map(|()| None);
     }
     let stored = stored.and_then(|bytes| serde_json::from_slice::<Stored>(&bytes).ok());
     let joined = stored.and_then(|stored| stored.ca.and(Some(stored.identity)));
     let join_token = join_token(world, &read, joined.is_some()).await?;
-    let managed = Managed { dir, init, init_from, join_token, extra_names: certificates::extra_names(&read)? };
+    let managed =
+        Managed { dir, init, init_from, join_token, extra_names: certificates::extra_names(&read)?, absent_host_ttl };
 
     let identity = identity(&read, &managed, joined)?;
     let required = required(&managed.dir, &identity);

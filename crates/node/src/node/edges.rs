@@ -130,7 +130,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     }
     let renewal = host
         .zip(gossip.clone())
-        .map(|(host, it)| spawn(host.renew(it, protection.keyring.clone(), context.tokens.clone()).boxed()));
+        .map(|(host, it)| spawn(host.run(it, protection.keyring.clone(), context.clone()).boxed()));
     let (inside, own) = http.in_process(world);
     protocols.push(Box::new(http));
     let watches = Watches::through(world, Some((inside.clone(), own.clone())));

@@ -99,6 +99,8 @@ pub enum Change {
         /// The accessor of the host with this name that the proposer has found to be dead.
         replaces: Option<Uuid>,
     },
+    /// Revokes a host, unless it has returned to the catalog or its name has a new owner.
+    ExpireHost { name: String, accessor: Uuid },
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -161,6 +163,10 @@ impl State {
             Change::CreateToken { token, now } => self.create_join_token(token, *now)?,
             Change::RevokeToken(id) => tables(self).tokens.remove(id.as_bytes()).is_some(),
             Change::RevokeHost(name) => self.remove_host(name, step)?,
+            Change::ExpireHost { name, accessor } => {
+                let is_due = self.enrolled_host(name).is_some_and(|host| host.accessor == *accessor);
+                is_due && self.catalog().node(name).is_none() && self.remove_host(name, step)?
+            }
             Change::Join { host, .. } if self.is_enrolled(&host.row) => false,
             Change::Join { token, host, replaces } => {
                 self.use_join_token(token, &host.row)?;

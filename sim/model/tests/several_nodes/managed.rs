@@ -330,3 +330,22 @@ pub async fn init_beside_signs_of_a_cluster(t: &Testbed) -> Checked {
     t.start("s1", &["await_restore = true"]).await?;
     t.start_without("s1", "await_restore").await
 }
+
+pub async fn absent_hosts_expire(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, "init = true\nabsent_host_ttl = \"2m\"").await?;
+    for host in ["a1", "a2", "a3"] {
+        cluster.add(host).await?;
+    }
+    let gone = cluster.at("s1").with(&cluster.agent_token("a1").await?);
+    t.leave("a1").await?;
+    t.leave("a2").await?;
+    t.kill("a3").await;
+    t.sleep(100.0).await;
+    gone.expect(READ, Value::Null, status(200)).await?;
+    t.start("a2", &[]).await?;
+    t.sleep(100.0).await;
+    gone.expect(READ, Value::Null, status(403)).await?;
+    t.start("a3", &[]).await?;
+    cluster.works("a2").await?;
+    cluster.works("a3").await
+}

@@ -8,6 +8,7 @@
 
 mod certificate;
 mod credentials;
+mod expiry;
 mod init;
 mod issuer;
 mod join;
@@ -16,8 +17,9 @@ mod renewal;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use uuid::Uuid;
 
 pub(super) use self::certificate::server_name;
@@ -26,7 +28,9 @@ pub(super) use self::init::ADMIN_ENV;
 pub(super) use self::issuer::Issuer;
 use super::data;
 use crate::config::{Config, HostIdentity, Managed};
+use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::gossip::{Gossip, Keyring};
 use crate::secret::Secret;
 use crate::storage::small;
 use crate::world::World;
@@ -84,6 +88,13 @@ impl Host {
             config.join.retry_join.extend(host.credentials.servers.iter().map(ToString::to_string));
             Ok(Some(host))
         })
+    }
+
+    /// The background work of a running host. Runs until it is dropped.
+    pub async fn run(self: Box<Self>, gossip: Gossip, keyring: Keyring, context: Arc<Context>) {
+        let expiry = context.backend.store().zip(self.settings.absent_host_ttl);
+        let expiry = OptionFuture::from(expiry.map(|(store, ttl)| Box::pin(expiry::run(store.clone(), ttl))));
+        tokio::join!(Box::pin(self.renew(gossip, keyring, context.tokens.clone())), expiry);
     }
 
     pub fn agent_token(&self) -> Secret {

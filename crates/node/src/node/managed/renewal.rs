@@ -26,7 +26,7 @@ pub(super) fn other_servers(members: &[Member], own: Uuid) -> Vec<SocketAddr> {
 
 impl Host {
     /// Runs until it is dropped.
-    pub async fn renew(mut self: Box<Self>, gossip: Gossip, keyring: Keyring, tokens: Arc<Tokens>) {
+    pub(super) async fn renew(mut self: Box<Self>, gossip: Gossip, keyring: Keyring, tokens: Arc<Tokens>) {
         let world = self.world.clone();
         // Whether the servers have recognized this host since its start.
         let mut is_confirmed = false;
