@@ -53,12 +53,18 @@ enum Format {
 pub async fn run(cx: &mut Context, doctor: Doctor) -> anyhow::Result<ExitCode> {
     let mut diagnosis = fetch(&doctor.http.agent_client(cx).await?, doctor.local).await?;
     diagnosis.problems.retain(|problem| !doctor.ignore.contains(&problem.kind));
-    diagnosis.problems.sort_by_cached_key(|problem| (problem.severity != Severity::Error.name(), problem.kind.clone()));
+    diagnosis.problems.sort_by_cached_key(|problem| {
+        (problem.transient, problem.severity != Severity::Error.name(), problem.kind.clone())
+    });
     match doctor.format {
         Format::Pretty => print(&mut cx.out, &diagnosis)?,
         Format::Json => writeln!(cx.out, "{}", serde_json::to_string_pretty(&diagnosis)?)?,
     }
-    Ok(if diagnosis.problems.is_empty() && diagnosis.omitted == 0 { ExitCode::SUCCESS } else { UNHEALTHY.into() })
+    Ok(if count_lasting(&diagnosis) == 0 { ExitCode::SUCCESS } else { UNHEALTHY.into() })
+}
+
+fn count_lasting(diagnosis: &Diagnosis) -> usize {
+    diagnosis.problems.iter().filter(|problem| !problem.transient).count() + diagnosis.omitted
 }
 
 async fn fetch(http: &Http, local: bool) -> anyhow::Result<Diagnosis> {
@@ -78,9 +84,10 @@ async fn fetch(http: &Http, local: bool) -> anyhow::Result<Diagnosis> {
 fn print(out: &mut dyn Write, diagnosis: &Diagnosis) -> io::Result<()> {
     // Other hosts have written these texts, and must not control the terminal.
     let mut line = |text: String| writeln!(out, "{}", text.replace(char::is_control, " "));
-    for group in diagnosis.problems.chunk_by(|a, b| a.kind == b.kind) {
-        let Problem { severity, summary, kind, cure, .. } = &group[0];
-        line(format!("{}: {summary} [{kind}]", severity.to_uppercase()))?;
+    for group in diagnosis.problems.chunk_by(|a, b| a.kind == b.kind && a.transient == b.transient) {
+        let Problem { severity, summary, kind, cure, transient, .. } = &group[0];
+        let label = if *transient { "NOTE".into() } else { severity.to_uppercase() };
+        line(format!("{label}: {summary} [{kind}]"))?;
         for Problem { node, subject, cause, age_seconds, .. } in group.iter().take(limits::DOCTOR_LINES) {
             let age = age_seconds.map(|age| format!(", for {}", GoDuration::from(Duration::from_secs(age))));
             line(format!("  on {node}{}: {subject}: {cause}", age.unwrap_or_default()))?;
@@ -91,7 +98,7 @@ fn print(out: &mut dyn Write, diagnosis: &Diagnosis) -> io::Result<()> {
         line(format!("  Cure: {cure}."))?;
         line(String::new())?;
     }
-    let found = match diagnosis.problems.len() + diagnosis.omitted {
+    let found = match count_lasting(diagnosis) {
         0 => "no problems".into(),
         1 => "1 problem".into(),
         count => format!("{count} problems"),

@@ -17,9 +17,14 @@ fn one_problem_reaches_the_log_the_metric_and_doctor() {
     let agent = with_default_deny();
     let doctor = |flags: &[&str]| agent.run(&[&["doctor", "-token=root"], flags].concat());
     wait_until("a healthy agent", || stdout(&doctor(&[])) == "Examined 1 node, and found no problems.\n");
-    for _ in 0..3 {
-        assert_eq!(agent.get("/v1/kv/a?token=mistyped").status, 403);
-    }
+    let mistype = || assert_eq!(agent.get("/v1/kv/a?token=mistyped").status, 403);
+    mistype();
+    let noted = doctor(&[]);
+    assert!(noted.status.success() && stdout(&noted).starts_with("NOTE: a client sends an unknown token"));
+    wait_until("a lasting problem", || {
+        mistype();
+        agent.get("/v1/agent/problems?token=root").json()["Problems"][0]["Transient"] == false
+    });
     let found = doctor(&["-format=json"]);
     let diagnosis: Value = serde_json::from_slice(&found.stdout).unwrap();
     assert_eq!((found.status.code(), &diagnosis["Problems"][0]["Kind"]), (Some(2), &json!("unknown_token")));

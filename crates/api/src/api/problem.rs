@@ -31,4 +31,6 @@ pub struct Problem {
     pub cure: String,
     /// For how long it has lasted, if that is known. Unlike a date, this is right on a node with a wrong clock.
     pub age_seconds: Option<u64>,
+    /// Anybody could have caused it, and it has not lasted yet. The cluster still counts as healthy.
+    pub transient: bool,
 }

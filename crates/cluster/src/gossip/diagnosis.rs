@@ -21,6 +21,7 @@ pub fn local_diagnosis(world: &World, node: &str) -> Diagnosis {
     for entry in world.problems().list() {
         let mut problem = describe(node, entry.kind, entry.subject, entry.cause);
         problem.age_seconds = Some(entry.age.as_secs());
+        problem.transient = entry.is_transient;
         diagnosis.problems.push(problem);
     }
     diagnosis

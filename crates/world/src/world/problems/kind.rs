@@ -28,14 +28,18 @@ pub(super) struct Timing {
     pub delay: Duration,
     /// It ends this long after its last report, unless it is resolved earlier.
     pub ttl: Option<Duration>,
+    /// It is transient until its reports span this time.
+    pub grace: Duration,
 }
 
 /// Lasts from its first report until it is resolved.
-const CONDITION: Timing = Timing { delay: Duration::ZERO, ttl: None };
+const CONDITION: Timing = Timing { delay: Duration::ZERO, ttl: None, grace: Duration::ZERO };
 /// Lasts while it recurs.
-const EVENT: Timing = Timing { delay: Duration::ZERO, ttl: Some(PROBLEM_TTL) };
+const EVENT: Timing = Timing { ttl: Some(PROBLEM_TTL), ..CONDITION };
+/// The same for what a typo or a port scan causes too.
+const EXTERNAL: Timing = Timing { grace: PROBLEM_DELAY, ..EVENT };
 /// The same for what the node itself tries again within seconds.
-const RETRIED: Timing = Timing { delay: Duration::ZERO, ttl: Some(PROBLEM_RETRY_TTL) };
+const RETRIED: Timing = Timing { ttl: Some(PROBLEM_RETRY_TTL), ..CONDITION };
 /// The same for what a healthy cluster has briefly too, as during a restart.
 const SUSTAINED: Timing = Timing { delay: PROBLEM_DELAY, ..RETRIED };
 
@@ -88,7 +92,7 @@ kinds! {
     NoServer, "no_server", Error, SUSTAINED,
         "this agent has no server",
         "start the servers, and name them in retry_join";
-    PeerRefused, "peer_refused", Warning, EVENT,
+    PeerRefused, "peer_refused", Warning, EXTERNAL,
         "refused a connection from a node",
         "give that node the key (encrypt) and the CA of this cluster, or correct the addresses that it joins";
     IdConflict, "id_conflict", Error, EVENT,
@@ -99,7 +103,7 @@ kinds! {
         "start its agent and open its port for gossip, or remove it with quorate force-leave";
     MemberSilent, "member_silent", Warning, EVENT,
         "cannot get the problems of a member",
-        "open its port for gossip for TCP, or run quorate doctor -local on that host";
+        "open its port for gossip for TCP, or upgrade it if it is older; meanwhile, read its log";
     ClockSkew, "clock_skew", Warning, RETRIED,
         "the clock of this node differs from the cluster's",
         "synchronize the clocks of all hosts, for example with NTP";
@@ -142,19 +146,19 @@ kinds! {
     AwaitingRestore, "awaiting_restore", Error, CONDITION,
         "the cluster waits for its data",
         "run quorate snapshot restore FILE, or begin empty with quorate operator cluster set -await-restore=false";
-    UnknownToken, "unknown_token", Warning, EVENT,
+    UnknownToken, "unknown_token", Warning, EXTERNAL,
         "a client sends an unknown token",
         "give the client a token that exists and has not expired";
-    WrongPassword, "wrong_password", Warning, EVENT,
+    WrongPassword, "wrong_password", Warning, EXTERNAL,
         "a client sends a wrong user name or password",
         "correct the credentials of the client, or set the user's password again";
-    HandshakeFailed, "handshake_failed", Warning, EVENT,
+    HandshakeFailed, "handshake_failed", Warning, EXTERNAL,
         "the TLS handshake of a client has failed",
         "let the client use TLS and trust this node's CA; with verify_incoming, give it a certificate of ca_file";
     ConnectionRejected, "connection_rejected", Warning, EVENT,
         "rejected a connection",
         "have clients reuse their connections, or raise the limit";
-    ConnectionClosed, "connection_closed", Warning, EVENT,
+    ConnectionClosed, "connection_closed", Warning, EXTERNAL,
         "closed the connection of a ZooKeeper client",
         "remove the cause; the client cannot be told, and only sees a lost connection";
     DnsDenied, "dns_denied", Warning, EVENT,

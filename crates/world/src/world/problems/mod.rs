@@ -31,6 +31,8 @@ pub struct Problem {
     /// The time since the first report.
     pub age: Duration,
     pub reports: u64,
+    /// Anybody could have caused it, and it has not lasted yet.
+    pub is_transient: bool,
 }
 
 /// A handle of the register. [`World::problems`](super::World::problems) returns it.
@@ -56,6 +58,7 @@ struct Entry {
     expires: Option<Instant>,
     reports: u64,
     has_begun: bool,
+    is_transient: bool,
     logged: Option<Instant>,
 }
 
@@ -134,6 +137,7 @@ impl Problems {
                 cause: entry.cause.clone(),
                 age: now.since(entry.first),
                 reports: entry.reports,
+                is_transient: entry.is_transient,
             }));
         }
         problems
@@ -159,6 +163,7 @@ impl Section {
         entry.expires = timing.ttl.map(|ttl| now + ttl);
         entry.reports += 1;
         entry.has_begun = now.since(entry.first) >= timing.delay;
+        entry.is_transient = now.since(entry.first) < timing.grace;
         entry.log(kind, &subject, now, &mut self.log);
     }
 

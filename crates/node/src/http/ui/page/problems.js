@@ -24,7 +24,7 @@ export function useProblems() {
     if (available) poll(leave.signal, setProblems);
     return () => leave.abort();
   }, [available]);
-  const sorted = available ? [...problems].sort((a, b) => a.Severity.localeCompare(b.Severity)) : [];
+  const sorted = available ? problems.filter(({ Transient }) => !Transient).sort((a, b) => a.Severity.localeCompare(b.Severity)) : [];
   const kinds = [...new Set(sorted.map(({ Kind }) => Kind))].filter((kind) => !COVERED.includes(kind));
   return kinds.map((kind) => concern(sorted.filter(({ Kind }) => Kind === kind)));
 }
