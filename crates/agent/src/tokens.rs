@@ -110,6 +110,10 @@ impl Tokens {
         self.change(|parts| parts.issued = [Purpose::Agent, Purpose::Dns].map(|it| (it, secret.clone())).into());
     }
 
+    pub(crate) fn is_issued(&self, secret: &Secret) -> bool {
+        self.parts.locked().issued.get(&Purpose::Agent) == Some(secret)
+    }
+
     /// Sets the token for a purpose. An empty one removes it.
     ///
     /// # Errors

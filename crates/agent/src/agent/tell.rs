@@ -290,7 +290,7 @@ fn settle(agent: &Inner, batch: Batch, outcome: Result<(), SyncError>, owed: &mu
             if services.is_empty() {
                 owed.retain(|item| !items.contains(item));
                 let reason = match refusal {
-                    SyncError::Denied(why) => format!("{why}; {}", credential.cure()),
+                    SyncError::Denied(why) => format!("{why}; {}", credential.cure(&agent.tokens)),
                     other => other.to_string(),
                 };
                 agent.refused().record(&lead, reason)

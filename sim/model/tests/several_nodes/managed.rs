@@ -305,6 +305,9 @@ pub async fn revoked_credentials_never_return(t: &Testbed) -> Checked {
     server.delete("/v1/operator/host/a1").await?;
     server.restore(&backup).await?;
     revoked.expect(READ, Value::Null, status(403)).await?;
+    t.sleep(120.0).await;
+    let problems = server.get("/v1/operator/problems").await?.to_string();
+    ensure!(problems.contains("lacks this host, restart it with a new join token"), "{problems}")?;
 
     cluster.add("a1").await?;
     cluster.works("a1").await?;

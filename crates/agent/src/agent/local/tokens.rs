@@ -29,8 +29,11 @@ impl Credential {
     }
 
     /// What the operator can do if the token is denied.
-    pub fn cure(&self) -> &'static str {
+    pub fn cure(&self, tokens: &Tokens) -> &'static str {
         match self.fallback {
+            Purpose::Agent if tokens.is_issued(&self.resolve(tokens)) => {
+                "if `quorate join-token hosts` lacks this host, restart it with a new join token"
+            }
             Purpose::Agent => {
                 "give the agent a token with the identity of its node: acl.tokens.agent, or `quorate acl set-agent-token agent`"
             }
