@@ -1,7 +1,7 @@
 //! The declaration of all tables: where each one is in the state, and its [`Lifecycle`].
 //!
 //! Digests, checkpoints, backups, restores, imports, replication and the quota all go through this list.
-//! `tests/lifecycle.rs` compares each table with its declaration, and with the table in docs/operate/operations.md.
+//! `tests/lifecycle.rs` compares each table with its declaration, and with the table in docs/reference/data-lifecycle.md.
 
 use super::acl::{Indexed, PolicyRow, RoleRow, TokenRow};
 use super::catalog::{CheckRow, NodeRow, ServiceRow};

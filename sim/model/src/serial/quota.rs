@@ -1,4 +1,4 @@
-//! What is refused at the storage quota, and what goes on (docs/operate/operations.md).
+//! What is refused at the storage quota, and what goes on (docs/reference/servers.md).
 
 use serde_json::{Value, json};
 

@@ -468,6 +468,9 @@ fn the_manual_shows_the_declarations() {
             .replace("  ", " ")
     };
     let table: String = tables().map(|(_, decisions)| line(decisions)).collect();
-    let manual = include_str!("../../../../../docs/operate/operations.md");
-    assert!(manual.contains(&format!("---|\n{table}\n")), "docs/operate/operations.md must have this table:\n{table}");
+    let manual = include_str!("../../../../../docs/reference/data-lifecycle.md");
+    assert!(
+        manual.contains(&format!("---|\n{table}\n")),
+        "docs/reference/data-lifecycle.md must have this table:\n{table}"
+    );
 }
