@@ -16,10 +16,11 @@ def scenarios() -> list[str]:
 
 def publish(report: Report, command: str) -> None:
     text = "\n\n".join([*report.paragraphs, f"`{command}`: {report.setting()}"])
+    for plot in re.findall(r"\]\((\w+\.svg)\)", text):
+        shutil.copy(report.directory / plot, PAGE.parent / "../images")
+        text = text.replace(f"]({plot})", f"](../images/{plot})")
 
     def replace(section: re.Match[str]) -> str:
         return f"{section[1]}\n{text}\n\n{section[3]}" if section[2] == report.name else section[0]
 
     PAGE.write_text(SECTION.sub(replace, PAGE.read_text()))
-    for plot in re.findall(r"\]\((\w+\.svg)\)", text):
-        shutil.copy(report.directory / plot, PAGE.parent)
