@@ -29,7 +29,7 @@ pub static ROUTES: &[Route] = &[
     Route {
         method: Method::PUT,
         path: "/v1/operator/join-token",
-        docs: "Creates a join token. Only this response has its text.",
+        docs: "Creates a join token, whose text only this response has.",
         parameters: &[],
         body: Content::Json("Server, TTL, Uses and Addresses, all optional."),
         needs: WRITE,
@@ -42,7 +42,7 @@ pub static ROUTES: &[Route] = &[
     Route {
         method: Method::DELETE,
         path: "/v1/operator/join-token/{*id}",
-        docs: "Revokes a join token. The hosts that it has added stay.",
+        docs: "Revokes a join token, and keeps the hosts that it has added.",
         parameters: &[],
         body: Content::Nothing,
         needs: WRITE,

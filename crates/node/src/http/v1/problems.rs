@@ -26,7 +26,7 @@ pub static ROUTES: &[Route] = &[
     Route {
         method: Method::GET,
         path: "/v1/operator/problems",
-        docs: "Collects the lasting problems and unsafe settings of all members. It needs no leader.",
+        docs: "Collects the lasting problems and unsafe settings of all members, also without a leader.",
         parameters: &[STALE, &[flag("servers", "Leaves out the other client agents.")]],
         body: Content::Nothing,
         needs: &[Right::Operator(Access::Read)],
