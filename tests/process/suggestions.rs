@@ -5,16 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::sync::LazyLock;
 
 use regex::Regex;
 
 use crate::support::datacenter::{Datacenter, ROOT, retry, wait_for};
-use crate::support::{free_port, program, quorate, stderr, stdout};
+use crate::support::{Agent, free_port, program, quorate, stderr, stdout, wait_until};
 
 /// What a message says, a line for the shell that adds real arguments, and a part of its output. They run in this order.
 const ROWS: &[(&str, &str, &str)] = &[
-    ("acl", "acl policy create -name=etcd -rules='etcd_key_prefix \"\" { policy = \"read\" }'", "etcd_key_prefix"),
     ("acl policy update", "acl policy update -name=etcd -rules='etcd_key \"k\" { policy = \"write\" }'", "write"),
+    ("acl role create", "acl role create -name=release -policy-name=etcd", "release"),
     ("acl {0} list", "acl policy list && quorate acl role list && quorate acl token list", "global-management"),
     ("acl bootstrap", "acl bootstrap 2>&1 | grep allowed", "no longer allowed"),
     ("acl auth-method list", "acl auth-method list -format=json", "[]"),
@@ -31,6 +32,8 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("keygen", "keygen", "="),
     ("kv rule set", "kv rule set app/ && mkdir app && echo 1 >app/a", "Set the rule"),
     ("kv push -draft", "kv push -draft=d app app/", "Stored"),
+    ("kv status", "kv status old/", ""),
+    ("kv rollback", "kv rollback -to=$REVISION old/ && quorate kv get old/a", "first"),
     ("lock", "lock job echo held", "held"),
     ("members", "members", "s2"),
     ("members -wan", "members -wan", "s1.dc1"),
@@ -39,7 +42,6 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("operator cluster set -lock-delay=0s", "operator cluster set -lock-delay=0s", "updated"),
     ("operator cluster set -quota-bytes", "operator cluster set -quota-bytes=4000000000", "updated"),
     ("operator cluster status", "operator cluster status", "QuotaBytes = 4000000000"),
-    ("reload", "reload", "reload"),
     ("snapshot save", "snapshot save backup.snap", "Saved"),
     ("snapshot restore", "snapshot restore backup.snap", "Restored"),
     ("tls ca create", "tls ca create", "consul-agent-ca.pem"),
@@ -48,7 +50,17 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("watch", "watch -type=key -key=probe", "probe"),
     ("operator raft list-peers", "operator raft list-peers", "s3"),
     ("operator raft remove-peer", "operator raft remove-peer -id=$(cat $S3_DATA/node-id)", "Removed peer"),
+    ("force-leave", "force-leave s3", ""),
     ("operator raft recover", "operator raft recover -data-dir=$S3_DATA", "Held locks"),
+];
+
+/// The same for a cluster of `-init`.
+const INIT_ROWS: &[(&str, &str, &str)] = &[
+    ("join-token create", "join-token create", "quorate-join-"),
+    ("join-token create -server", "join-token create -server", "quorate-join-"),
+    ("join-token hosts", "join-token hosts", "founder"),
+    // The result depends on the disk and the limits of the machine.
+    ("doctor", "doctor | grep problem", "problem"),
 ];
 
 /// Waits until the command in the background has logged a text or has ended, and then ends it.
@@ -58,8 +70,15 @@ const UNTIL_LOG: &str = r#"until_log() {
 }"#;
 
 /// Texts in which the program and a command are only a name.
-const NAMES: &[&str] =
-    &["==> quorate agent running", "==> Starting quorate agent", "quorate agent: the HTTP API", "quorate exec"];
+const NAMES: &[&str] = &[
+    "==> quorate agent running",
+    "==> Starting quorate agent",
+    "quorate agent: the HTTP API",
+    "quorate exec",
+    r"quorate agent token\0",
+    "`quorate login` waits",
+    "Only a cluster that was created with quorate agent -init",
+];
 
 /// The texts of the string literals of a Rust file.
 fn literals(source: &str) -> Vec<String> {
@@ -106,6 +125,8 @@ impl Help {
 
     /// The commands in a text: the words that name each, and its flags up to the first other argument.
     fn commands_in(&mut self, text: &str) -> Vec<(Vec<String>, Vec<String>)> {
+        static QUOTED_VALUE: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"='[^'\n]*'").unwrap());
+        let text = QUOTED_VALUE.replace_all(text, "=VALUE");
         let mut found = Vec::new();
         for (at, program) in text.match_indices("quorate ") {
             let line = text[at + program.len()..].split(['\n', '`', ',', ';', ')']).next().unwrap();
@@ -137,7 +158,7 @@ fn each_command_of_a_message_has_a_row_and_each_example_names_real_flags() {
             let words = command.iter().chain(&flags).map(|word| placeholder.replace(word, ""));
             let said = Vec::from_iter(words).join(" ");
             if !text.contains("Examples:") && !text.contains("Try it:") {
-                if !ROWS.iter().any(|row| row.0 == said) {
+                if !ROWS.iter().chain(INIT_ROWS).any(|row| row.0 == said) {
                     wrong.push(format!("{file}: `quorate {said}` has no row"));
                 }
                 suggested.insert(said);
@@ -152,7 +173,7 @@ fn each_command_of_a_message_has_a_row_and_each_example_names_real_flags() {
             }
         }
     }
-    for (said, line, _) in ROWS {
+    for (said, line, _) in ROWS.iter().chain(INIT_ROWS) {
         if !suggested.contains(*said) {
             wrong.push(format!("no message says `quorate {said}`: remove its row"));
         }
@@ -169,6 +190,10 @@ fn each_suggested_command_works() {
     let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap());
     let (gossip, data, port) = (dc.lan_address("s2"), dc.data("s3"), free_port().to_string());
     wait_for("a root", true, || client.get("/v1/connect/ca/roots")["Roots"][0].is_object());
+    client.put("/v1/acl/policy", r#"{"Name": "etcd"}"#);
+    client.must("PUT", "/v1/kv/old/a", "first");
+    let revision = client.get("/v1/kv/old/a")[0]["ModifyIndex"].to_string();
+    client.must("PUT", "/v1/kv/old/a", "second");
     for (said, line, expected) in ROWS {
         if *said == "operator raft remove-peer" {
             dc.stop("s3");
@@ -178,9 +203,25 @@ fn each_suggested_command_works() {
         let output = retry(&format!("quorate {line}"), || {
             let mut shell = Command::new("/bin/sh");
             shell.args(["-c", &format!("{UNTIL_LOG}\nquorate {line}")]).current_dir(&dir).env("PATH", &path);
+            shell.env("REVISION", &revision);
             let output = client.output_of(shell.env("S2_GOSSIP", &gossip).env("S3_DATA", &data).env("PORT", &port));
             if output.status.success() { Ok(stdout(&output)) } else { Err(stderr(&output)) }
         });
         assert!(output.contains(expected), "quorate {line}: {output}");
+    }
+}
+
+#[test]
+fn each_suggested_command_works_in_a_cluster_of_init() {
+    let dir = tempfile::tempdir().unwrap();
+    let data_dir = format!("-data-dir={}", dir.path().display());
+    let server_port = format!("-server-port={}", free_port());
+    let ports = "-hcl=ports { https = -1, etcd = -1, zookeeper = -1, serf_wan = -1 }";
+    let _agent = Agent::spawn(&["-init", "-node=founder", "-bind=127.0.0.1", &data_dir, &server_port, ports]);
+    wait_until("admin.env", || dir.path().join("admin.env").exists());
+    for (_, line, expected) in INIT_ROWS {
+        let script = format!(r#". ./admin.env && "$0" {line}"#);
+        let output = Command::new("/bin/sh").args(["-c", &script]).arg(program()).current_dir(&dir).output().unwrap();
+        assert!(output.status.success() && stdout(&output).contains(expected), "quorate {line}: {output:?}");
     }
 }

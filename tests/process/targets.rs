@@ -136,6 +136,7 @@ fn every_command_refuses_another_datacenter() {
             ["exec"] => &["true"],
             ["force-leave" | "rtt"] | ["kv", "get" | "put" | "delete"] => &["a"],
             ["join"] => &["127.0.0.1:1"],
+            ["join-token", "revoke"] => &["-host=a"],
             ["keyring"] => &["-list"],
             ["kv", "import"] => &[r#"[{"key": "a", "value": ""}]"#],
             ["kv", "diff" | "rollback"] => &["-to=1", "a/"],
