@@ -95,6 +95,29 @@ def from_etcd(target: Host) -> None:
     assert ours == theirs
 
 
+def from_restored_etcd(target: Host) -> None:
+    """The source goes back while no follower runs, and then uses the same revisions for other writes."""
+    source = start_etcd("restored")
+    importer = Importer(target, "etcd", f"-prefix=/restored/ {endpoints([source])}")
+
+    def restart_and_put(command: str, *names: bytes) -> None:
+        kill(source.etcd)
+        source.run(command)
+        restart_etcd(source)
+        for name in names:
+            assert Gateway(source).call("kv/put", {"key": b"/restored/" + name})[0] == 200
+
+    restart_and_put("cp -a data backup", b"a", b"b")
+    importer.follow()
+    kill(importer.follower)
+    restart_and_put("mv data lost && mv backup data", b"c")
+    importer.refused("-cutover", "not current")
+    restart_and_put("true", b"d", b"e")
+    importer.follow()
+    importer.cut_over()
+    assert "No difference in 3 keys" in importer.run("-verify")
+
+
 def write_nodes(host: Host) -> None:
     def request() -> tuple[object, ...]:
         path = "/apps/one" + "".join(draw.choices(["/a", "/b", "/a-b"], k=draw.randint(1, 3)))
@@ -168,6 +191,7 @@ def main() -> None:
     start_agent(target)
     wait_until("a leader", lambda: target.ask("/v1/status/leader"))
     from_etcd(target)
+    from_restored_etcd(target)
     from_zookeeper(target)
 
 

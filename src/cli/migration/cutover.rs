@@ -66,7 +66,9 @@ impl<S: Source> Job<'_, S> {
             let migration = self.migration().await?;
             let migration =
                 migration.context("no import of this prefix or path is under way: begin one with -follow")?;
-            if migration.progress.position >= Some(head) {
+            // A copy that is ahead dates from before a restore of the source.
+            let current = head..=self.source.head().await?;
+            if migration.progress.position.is_some_and(|position| current.contains(&position)) {
                 return Ok(migration);
             }
             if seen.replace(migration.batches) != Some(migration.batches) {
@@ -74,7 +76,7 @@ impl<S: Source> Job<'_, S> {
             }
             ensure!(
                 world.clock.now() < deadline,
-                "the copy is behind the source, and does not advance. Start -follow, and wait until it shows its lag"
+                "the copy is not current, and does not advance. Start -follow, and wait until it shows its lag"
             );
             self.pause().await?;
         }

@@ -88,38 +88,18 @@ impl Source for EtcdSource {
 
     async fn snapshot(&mut self, bar: &ProgressBar) -> anyhow::Result<Snapshot> {
         self.watch = None;
-        self.backlog.clear();
-        self.backlog_bytes = 0;
-        self.ttls.clear();
         let position = self.head().await?;
-        self.watch = Some(self.open_watch(position).await?);
-        let (least, most, bytes) = limits::ETCD_IMPORT_PAGE;
-        let (key, range_end) = range(&self.scope.root);
-        let mut request =
-            RangeRequest { key, range_end, limit: least, revision: position.try_into()?, ..RangeRequest::default() };
-        let mut rows = Vec::new();
-        loop {
-            let page: RangeResponse = self.client.call("KV/Range", &request).await?;
-            request.limit =
-                if page.encoded_len() < bytes { request.limit * 2 } else { request.limit / 2 }.clamp(least, most);
-            bar.set_length(bar.position() + page.count.unsigned_abs());
-            bar.inc(page.kvs.len() as u64);
-            self.fill_backlog()?;
-            let next = page.kvs.last().filter(|_| page.more).map(|last| [&last.key[..], &[0]].concat());
-            rows.extend(page.kvs.into_iter().filter(|row| self.scope.covers(&row.key)));
-            let Some(next) = next else { break };
-            request.key = next.into();
-        }
-        // The leases come last, because a compaction can take the revision away.
-        let mut records = Records::new();
-        for row in rows {
-            records.insert(Key::from(&row.key[..]), self.record(row).await?);
-        }
+        let records = self.read(position, bar).await?;
         let mut warnings = Vec::new();
         if records.is_empty() {
             warnings.push(format!("the source has no keys under {:?}", self.scope.root));
         }
         Ok(Snapshot { position, records, warnings })
+    }
+
+    async fn records_at(&mut self, position: u64, bar: &ProgressBar) -> Option<Records> {
+        // The revision is compacted or in the future. Any other error also fails the snapshot that follows.
+        self.read(position, bar).await.ok()
     }
 
     async fn poll(&mut self, after: u64) -> anyhow::Result<Option<Changes>> {
@@ -170,6 +150,37 @@ impl Source for EtcdSource {
 }
 
 impl EtcdSource {
+    /// Reads all keys at a revision, and watches from there.
+    async fn read(&mut self, position: u64, bar: &ProgressBar) -> anyhow::Result<Records> {
+        self.backlog.clear();
+        self.backlog_bytes = 0;
+        self.ttls.clear();
+        self.watch = Some(self.open_watch(position).await?);
+        let (least, most, bytes) = limits::ETCD_IMPORT_PAGE;
+        let (key, range_end) = range(&self.scope.root);
+        let mut request =
+            RangeRequest { key, range_end, limit: least, revision: position.try_into()?, ..RangeRequest::default() };
+        let mut rows = Vec::new();
+        loop {
+            let page: RangeResponse = self.client.call("KV/Range", &request).await?;
+            request.limit =
+                if page.encoded_len() < bytes { request.limit * 2 } else { request.limit / 2 }.clamp(least, most);
+            bar.set_length(bar.position() + page.count.unsigned_abs());
+            bar.inc(page.kvs.len() as u64);
+            self.fill_backlog()?;
+            let next = page.kvs.last().filter(|_| page.more).map(|last| [&last.key[..], &[0]].concat());
+            rows.extend(page.kvs.into_iter().filter(|row| self.scope.covers(&row.key)));
+            let Some(next) = next else { break };
+            request.key = next.into();
+        }
+        // The leases come last, because a compaction can take the revision away.
+        let mut records = Records::new();
+        for row in rows {
+            records.insert(Key::from(&row.key[..]), self.record(row).await?);
+        }
+        Ok(records)
+    }
+
     async fn open_watch(&mut self, after: u64) -> anyhow::Result<Watch> {
         let (key, range_end) = range(if self.has_ordered_progress { &self.scope.root } else { "" });
         // One revision early, because etcd can lose the deletions of the revision at which it has compacted.

@@ -41,10 +41,23 @@ impl<S: Source> Job<'_, S> {
 
     /// Makes the copy complete.
     pub(super) async fn complete(&mut self, migration: &mut Migration, plan: Option<Plan>) -> anyhow::Result<()> {
-        match plan {
-            Some(plan) => self.load(migration, plan).await.map(drop),
-            None => self.catch_up(migration).await.map(drop),
+        if let Some(plan) = plan {
+            return self.load(migration, plan).await.map(drop);
         }
+        if !Box::pin(self.can_resume(migration)).await? {
+            migration.progress.position = None;
+        }
+        self.catch_up(migration).await.map(drop)
+    }
+
+    /// Whether the copy is what the source had at its position. A source that was restored from a backup keeps its identity,
+    /// and uses the same positions for other writes.
+    async fn can_resume(&mut self, migration: &Migration) -> anyhow::Result<bool> {
+        let Some(position) = migration.progress.position else { return Ok(false) };
+        let bar = self.progress_bar();
+        let Some(source) = self.source.records_at(position, &bar).await else { return Ok(false) };
+        let copy = self.read_copy(&migration.scope).await?;
+        Ok(diff::compare(&migration.scope, &source, &copy).is_empty())
     }
 
     /// Copies all that the source has acknowledged before the call. Returns a name that a client has written, if any.

@@ -72,6 +72,11 @@ pub trait Source: Sized {
 
     async fn snapshot(&mut self, bar: &ProgressBar) -> anyhow::Result<Snapshot>;
 
+    /// The records as they were at a position, if the source can still tell. Polls then go on from there.
+    async fn records_at(&mut self, _position: u64, _bar: &ProgressBar) -> Option<Records> {
+        None
+    }
+
     /// The next changes after the position of the last snapshot or poll. `None` if it takes a snapshot to learn them.
     async fn poll(&mut self, after: u64) -> anyhow::Result<Option<Changes>>;
 
