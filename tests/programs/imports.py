@@ -184,6 +184,21 @@ def from_zookeeper(target: Host) -> None:
     assert ours == theirs
 
 
+def with_late_access_lists(target: Host) -> None:
+    """The cutover comes before the follower's sweep has reached the changed nodes."""
+    source = Host("late")
+    start_zookeeper(source)
+    session(source, create("/late"))
+    for first in range(0, 10_000, 500):
+        session(source, *(create(f"/late/{first + number:04}") for number in range(500)))
+    importer = Importer(target, "zookeeper", f"-quiet-period=0s {source.address}/late")
+    importer.follow()
+    acl = [(1, "world", "anyone")]
+    session(source, (jute.SET_ACL, "/late/9999", acl, -1))
+    wait_until("the cutover", lambda: importer.attempt("-cutover").returncode == 0)
+    assert session(target, (jute.GET_ACL, "/late/9999"))[0].body[0] == acl
+
+
 def main() -> None:
     prepare()
     target = Host("target")
@@ -193,6 +208,7 @@ def main() -> None:
     from_etcd(target)
     from_restored_etcd(target)
     from_zookeeper(target)
+    with_late_access_lists(target)
 
 
 main()

@@ -8,12 +8,20 @@ use quorate_state::state::migration::{Action, Migration, Protocol, Record};
 use super::Job;
 use super::source::Source;
 use crate::limits;
+use crate::world::Instant;
 
 impl<S: Source> Job<'_, S> {
-    /// `-cutover`. It reads only the position of the source. The follower's record says whether the scope has changed.
+    /// `-cutover`. The follower's record says whether the scope has changed.
     pub(super) async fn cut_over(&mut self) -> anyhow::Result<()> {
         let before = self.wait_for_follower().await?;
-        self.wait_for_quiet_period().await?;
+        let quiet_since = self.cx.world.clock.now();
+        let outdated = if S::REPORTS_ALL_CHANGES {
+            None
+        } else {
+            let copy = self.read_copy(&before.scope).await?;
+            self.source.find_outdated(&copy).await?
+        };
+        self.wait_for_quiet_period(quiet_since).await?;
         if self.flags.verify {
             // A write meanwhile refuses the cutover below, and the end of a lease does no harm.
             let lasting = self.compare(&before.scope).await?.lasting;
@@ -31,6 +39,9 @@ impl<S: Source> Job<'_, S> {
              try again",
             progress.ephemerals
         );
+        if let Some(name) = outdated {
+            bail!("no cutover: the follower has not yet found a change of {name:?}. Let it run, and try again");
+        }
         let positions = self.finish(&migration).await?;
         Ok(writeln!(self.cx.out, "The copy is writable, as of {positions}")?)
     }
@@ -40,7 +51,7 @@ impl<S: Source> Job<'_, S> {
         let current = self.migration().await?;
         let (mut migration, plan) = self.acquire(current, self.cx.world.entropy.uuid()).await?;
         self.complete(&mut migration, plan).await?;
-        self.wait_for_quiet_period().await?;
+        self.wait_for_quiet_period(self.cx.world.clock.now()).await?;
         let imported = self.summary(&migration).await?;
         if let Some(name) = self.catch_up(&mut migration).await? {
             bail!(
@@ -82,8 +93,7 @@ impl<S: Source> Job<'_, S> {
         }
     }
 
-    async fn wait_for_quiet_period(&mut self) -> anyhow::Result<()> {
-        let began = self.cx.world.clock.now();
+    async fn wait_for_quiet_period(&mut self, began: Instant) -> anyhow::Result<()> {
         while self.cx.world.clock.now().since(began) < self.flags.quiet_period {
             self.pause().await?;
         }

@@ -45,6 +45,7 @@ pub struct EtcdSource {
 impl Source for EtcdSource {
     const RECORDS: &str = "keys";
     const POSITION: &str = "revision";
+    const REPORTS_ALL_CHANGES: bool = true;
 
     fn show(position: u64) -> String {
         position.to_string()

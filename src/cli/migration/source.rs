@@ -58,6 +58,8 @@ pub trait Source: Sized {
     const RECORDS: &str;
     /// What its position is called.
     const POSITION: &str;
+    /// Whether each change has an event. Otherwise a follower can pass a position before it has all changes up to there.
+    const REPORTS_ALL_CHANGES: bool;
 
     fn show(position: u64) -> String;
 
@@ -79,6 +81,11 @@ pub trait Source: Sized {
 
     /// The next changes after the position of the last snapshot or poll. `None` if it takes a snapshot to learn them.
     async fn poll(&mut self, after: u64) -> anyhow::Result<Option<Changes>>;
+
+    /// A name that is outdated in the copy, by a change that may have had no event.
+    async fn find_outdated(&mut self, _copy: &Records) -> anyhow::Result<Option<Key>> {
+        Ok(None)
+    }
 
     /// The ephemeral nodes of the scope, as of the last snapshot or poll.
     fn ephemerals(&self) -> u64 {

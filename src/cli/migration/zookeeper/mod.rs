@@ -44,6 +44,7 @@ pub struct ZooKeeperSource {
 impl Source for ZooKeeperSource {
     const RECORDS: &str = "nodes";
     const POSITION: &str = "zxid";
+    const REPORTS_ALL_CHANGES: bool = false;
 
     fn show(position: u64) -> String {
         format!("{position:#x}")
@@ -117,6 +118,22 @@ impl Source for ZooKeeperSource {
         let written = updates.last().map(|(name, _)| name.clone());
         let transactions = Vec::from_iter(written.is_some().then_some(Transaction { revision: None, updates }));
         Ok(Some(Changes { position, transactions, written }))
+    }
+
+    async fn find_outdated(&mut self, copy: &Records) -> anyhow::Result<Option<Key>> {
+        let mut outdated = None;
+        for window in Vec::from_iter(nodes(copy)).chunks(WINDOW) {
+            window.iter().for_each(|(path, _)| self.session.queue(opcode::EXISTS, |out| out.bytes(path).flag(false)));
+            for (path, node) in window {
+                // A creation or a deletion shows in the parent.
+                let Some(reply) = self.session.receive(path).await? else { continue };
+                let stat = reply.fields().stat()?;
+                if stat.aversion != node.aversion || stat.mzxid != node.mzxid || stat.pzxid > node.pzxid {
+                    outdated = Some(path.as_str().into());
+                }
+            }
+        }
+        Ok(outdated)
     }
 
     fn ephemerals(&self) -> u64 {
@@ -252,6 +269,13 @@ impl ZooKeeperSource {
             Znode { data, acl, czxid, mzxid, pzxid, ctime, mtime, version, aversion, created, ..Znode::default() };
         Ok(Some((node, stat)))
     }
+}
+
+fn nodes(records: &Records) -> impl Iterator<Item = (String, &Znode)> {
+    records.iter().filter_map(|(name, record)| match record {
+        Record::Node(node) => Some((name.to_string(), node)),
+        Record::Key { .. } => None,
+    })
 }
 
 /// The next sequence number of a node. `cversion` counts creations and deletions, and wraps around.
