@@ -95,8 +95,8 @@ pub trait Source: Sized {
     /// Gives a name the content that it has in the copy.
     async fn write_back(&mut self, difference: &Difference<'_>) -> anyhow::Result<()>;
 
-    /// Follows the last [`Source::write_back`], for what depends on all of them.
-    async fn complete_write_back(&mut self, _differences: &[Difference<'_>]) -> anyhow::Result<()> {
+    /// Follows the last [`Source::write_back`], for what depends on all of them. It gets both sides as they were before.
+    async fn complete_write_back(&mut self, _source: &Records, _copy: &Records) -> anyhow::Result<()> {
         Ok(())
     }
 

@@ -29,3 +29,20 @@ fn an_ensemble_moves_beside_another_once_its_clients_have_left() {
     assert!(new.zxid > old.zxid);
     import.fails("-verify -exclude=/solr", "\"/kafka/n0000000002\": only in this cluster");
 }
+
+#[test]
+fn no_sequence_number_of_the_top_node_repeats_after_the_way_back() {
+    let [source, target] = [(); 2].map(|()| Server::start(&[]));
+    let [mut old, mut new] = [&source, &target].map(Server::open);
+    let open = &Acl::default();
+    let subtree = format!("-quiet-period=0s {}/queue", source.port);
+    let import = Importer { target: &target.agent, protocol: "zookeeper", source: subtree };
+    old.create("/queue", open, 0).unwrap();
+    old.create("/queue/n", open, 2).unwrap();
+    import.succeeds("");
+    new.create("/queue/n", open, 2).unwrap();
+    new.call(opcode::DELETE, |out| out.bytes("/queue/n0000000001").int(-1)).unwrap();
+    import.succeeds("-copy-back -overwrite-source");
+    old.create("/queue/n", open, 2).unwrap();
+    assert_eq!(old.set("/queue/n0000000002"), Ok(()));
+}

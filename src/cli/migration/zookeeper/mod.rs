@@ -144,9 +144,12 @@ impl Source for ZooKeeperSource {
         write_back::node(&mut self.session, difference).await
     }
 
-    async fn complete_write_back(&mut self, differences: &[Difference<'_>]) -> anyhow::Result<()> {
-        for difference in differences {
-            write_back::sequence_number(&mut self.session, difference).await?;
+    async fn complete_write_back(&mut self, source: &Records, copy: &Records) -> anyhow::Result<()> {
+        for (path, node) in nodes(copy) {
+            let before = if let Some(Record::Node(old)) = source.get(path.as_bytes()) { old.created } else { 0 };
+            if before < node.created {
+                write_back::sequence_number(&mut self.session, &path, node.created).await?;
+            }
         }
         Ok(())
     }

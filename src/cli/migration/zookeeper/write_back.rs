@@ -33,13 +33,11 @@ pub async fn node(session: &mut Session, difference: &Difference<'_>) -> anyhow:
     Ok(())
 }
 
-/// Raises the next sequence number of a node to that of the copy. Only the creation of a child can do that.
-pub async fn sequence_number(session: &mut Session, difference: &Difference<'_>) -> anyhow::Result<()> {
-    let Some(Record::Node(copy)) = difference.copy else { return Ok(()) };
-    let parent = &difference.name.to_string();
+/// Raises the next sequence number of a node. Only the creation of a child can do that.
+pub async fn sequence_number(session: &mut Session, parent: &str, next: u64) -> anyhow::Result<()> {
     let child = &path::join(parent, "quorate-copy-back");
     session.queue(opcode::EXISTS, |out| out.bytes(parent).flag(false));
-    let mut missing = copy.created.saturating_sub(created(&session.expect(parent).await?.fields().stat()?));
+    let mut missing = next.saturating_sub(created(&session.expect(parent).await?.fields().stat()?));
     while let count @ 1.. = missing.min(WINDOW as u64) {
         for _ in 0..count {
             session.queue(opcode::CREATE, |out| out.bytes(child).data(None).acl(&Acl::default()).int(EPHEMERAL));
