@@ -106,6 +106,8 @@ pub(crate) const IMPORT_CONNECT: Duration = Duration::from_secs(15);
 pub(crate) const IMPORT_FOLLOWER_TIMEOUT: Duration = Duration::from_secs(15);
 /// The problems that the check before an import names.
 pub(crate) const IMPORT_PROBLEMS: usize = 20;
+/// The names that this check tries to read without a token.
+pub(crate) const IMPORT_ACCESS_PROBES: usize = 200;
 /// The leases that fit into the request that begins an import. A conflict of a further one shows during the copy.
 pub(crate) const IMPORT_CHECKED_LEASES: usize = 400_000;
 /// The bytes of events after which an importer that is behind writes them.

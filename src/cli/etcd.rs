@@ -73,6 +73,6 @@ pub async fn run(cx: &mut Context, Etcd::Import(import): Etcd) -> anyhow::Result
         logins.push(Login::Password { user, password });
     }
     let scope = import.flags.scope(Protocol::Etcd, &import.prefix.unwrap_or_default())?;
-    let endpoint = Endpoint { addresses, is_secured: files.cert_file.is_some() || !logins.is_empty(), logins, scope };
+    let endpoint = Endpoint { addresses, has_certificate: files.cert_file.is_some(), logins, scope };
     migration::run::<EtcdSource>(cx, &import.flags, &endpoint).await
 }

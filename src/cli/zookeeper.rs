@@ -70,6 +70,6 @@ pub async fn run(cx: &mut Context, ZooKeeper::Import(import): ZooKeeper) -> anyh
         logins.push(Login::Password { user: user.into(), password: password.into() });
     }
     logins.extend((cx.var)("ZOOKEEPER_DIGEST").map(Login::Digest));
-    let endpoint = Endpoint { addresses, is_secured: files.cert_file.is_some() || !logins.is_empty(), logins, scope };
+    let endpoint = Endpoint { addresses, has_certificate: files.cert_file.is_some(), logins, scope };
     migration::run::<ZooKeeperSource>(cx, &import.flags, &endpoint).await
 }

@@ -76,9 +76,9 @@ impl<S: Source> Job<'_, S> {
         Ok(Plan { scope, snapshot, copy })
     }
 
-    /// Tries the first and the last protected name without a token.
+    /// Tries a sample of the protected names without a token.
     async fn would_be_open(&self, datacenter: String, source: &Records) -> anyhow::Result<bool> {
-        if self.flags.allow_open || !self.endpoint.is_secured {
+        if self.flags.allow_open {
             return Ok(false);
         }
         let is_protected = |record: &Record| match record {
@@ -86,15 +86,30 @@ impl<S: Source> Job<'_, S> {
             Record::Key { .. } => false,
         };
         // Behind a password alone, the other nodes are open in the source too.
-        let guards_all = self.endpoint.scope.protocol == Protocol::Etcd || self.endpoint.logins.is_empty();
-        let mut guarded = source.iter().filter(|(_, record)| guards_all || is_protected(record));
-        for (name, record) in [guarded.next(), guarded.next_back()].into_iter().flatten() {
-            if self.target.is_open(datacenter.clone(), name, is_protected(record)).await? {
+        let guards_all = self.endpoint.has_certificate
+            || (self.endpoint.scope.protocol == Protocol::Etcd && !self.endpoint.logins.is_empty());
+        // One right decides about all nodes that an access list protects.
+        let by_list = source.iter().find(|(_, record)| is_protected(record)).map(|(name, _)| (name, true));
+        let by_login = source.iter().filter(|(_, record)| guards_all && !is_protected(record)).map(|(name, _)| name);
+        for (name, has_list) in by_list.into_iter().chain(sample(by_login).into_iter().map(|name| (name, false))) {
+            if self.target.is_open(datacenter.clone(), name, has_list).await? {
                 return Ok(true);
             }
         }
         Ok(false)
     }
+}
+
+/// Of sorted names, those that share the least with their predecessors. So each short prefix, as rules have them, gets one.
+fn sample<'a>(names: impl Iterator<Item = &'a Key>) -> Vec<&'a Key> {
+    let mut previous: &[u8] = &[];
+    let mut ranked = Vec::new();
+    for name in names {
+        ranked.push((previous.iter().zip(name.as_bytes()).take_while(|(one, other)| one == other).count(), name));
+        previous = name.as_bytes();
+    }
+    ranked.sort_by_key(|(shared, _)| *shared);
+    ranked.into_iter().take(limits::IMPORT_ACCESS_PROBES).map(|(_, name)| name).collect()
 }
 
 fn footprint(records: &Records) -> u64 {

@@ -21,8 +21,7 @@ pub type Records = BTreeMap<Key, Record>;
 pub struct Endpoint {
     pub addresses: Vec<Address>,
     pub logins: Vec<Login>,
-    /// Whether the importer shows a password or a certificate.
-    pub is_secured: bool,
+    pub has_certificate: bool,
     pub scope: Scope,
 }
 

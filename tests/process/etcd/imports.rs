@@ -110,4 +110,10 @@ fn a_secured_source_is_not_followed_into_an_open_cluster() {
     let import = importer(&source, &closed, "-etcd-user=root");
     import.fails("-check", "Permission denied");
     import.succeeds("-check -token=root");
+
+    source.put("a", "v");
+    source.put("z", "v");
+    let policies = closed.token_with(r#"etcd_key_prefix "s" { policy = "read" }"#)["Policies"].take();
+    closed.manage("PUT", "/v1/acl/token/00000000-0000-0000-0000-000000000002", json!({"Policies": policies}));
+    import.fails("-check -token=root", "anybody can read");
 }

@@ -46,3 +46,15 @@ fn no_sequence_number_of_the_top_node_repeats_after_the_way_back() {
     old.create("/queue/n", open, 2).unwrap();
     assert_eq!(old.set("/queue/n0000000002"), Ok(()));
 }
+
+#[test]
+fn a_node_that_only_some_addresses_may_read_is_not_followed_into_an_open_cluster() {
+    let [source, target] = [(); 2].map(|()| Server::start(&[]));
+    let [mut old, _] = [&source, &target].map(Server::open);
+    old.create("/secret", &Acl::default(), 0).unwrap();
+    let import = Importer { target: &target.agent, protocol: "zookeeper", source: source.port.to_string() };
+    import.succeeds("-check");
+    old.call(opcode::SET_ACL, |out| out.bytes("/secret").int(1).int(31).bytes("ip").bytes("127.0.0.1").int(-1))
+        .unwrap();
+    import.fails("-check", "anybody can read");
+}
