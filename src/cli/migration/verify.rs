@@ -28,6 +28,9 @@ impl<S: Source> Job<'_, S> {
     /// Prints each difference.
     pub(super) async fn compare(&mut self, scope: &Scope) -> anyhow::Result<Comparison> {
         let snapshot = self.read_source().await?;
+        for warning in &snapshot.warnings {
+            writeln!(self.cx.err, "Warning: {warning}")?;
+        }
         if self.migration().await?.is_some()
             && let Err(error) = self.wait_for_follower().await
         {
