@@ -175,7 +175,14 @@ pub async fn leases_at_a_server_that_lags(t: &Testbed) -> Checked {
     ensure!((48..=50).contains(&left), "after 20 s, a lease of 70 s has {left} left")?;
     ahead.expect("POST /v3/kv/put", json!({"key": "YQ=="}), status(200)).await?;
     behind.expect("POST /v3/kv/range", json!({"key": "YQ==", "serializable": true}), ok(json!({"count": 0}))).await?;
-    behind.expect("POST /v3/kv/range", json!({"key": "YQ=="}), ok(json!({"count": 1}))).await.map(drop)
+    behind.expect("POST /v3/kv/range", json!({"key": "YQ=="}), ok(json!({"count": 1}))).await?;
+
+    // A key that it does not know yet protects its lease.
+    let (token, _) = ahead.create_token(r#"etcd_key "b" { policy = "write" }"#).await?;
+    let attach = json!({"key": "Yg==", "lease": 7});
+    behind.with(&token).expect("POST /v3/kv/put", attach.clone(), status(200)).await?;
+    ahead.expect("POST /v3/kv/put", json!({"key": "YQ==", "lease": 7}), status(200)).await?;
+    behind.with(&token).expect("POST /v3/kv/put", attach, status(403)).await.map(drop)
 }
 
 /// Without access control, so that only `auth enable` protects the keys.

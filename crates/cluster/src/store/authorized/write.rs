@@ -121,6 +121,7 @@ impl AuthorizedStore {
         let is_on = must_authenticate || self.0.access.is_on();
         // The log does not check again what these commands replace or delete, so this server must not be behind.
         let newest = newest || !is_on || self.0.store.here(|state| needs_newest(state, command));
+        let newest = newest || self.depends_on_leased_keys(caller, command);
         let changes_catalog = changes_catalog(command);
         let permitted = |state: &State, authorizer: &Authorizer| {
             let Permission { may_propose, restricted, .. } = Permission::of(state, authorizer.rights(), command)?;
@@ -152,6 +153,18 @@ impl AuthorizedStore {
         // The response depends on this state, or on a right that another server may have just added.
         let view = Box::pin(self.look(caller, &ReadOptions::default())).await?.view;
         permitted(&view.state, &self.authorizer(caller, &view.state)?)
+    }
+
+    /// Whether a command attaches a key to a lease whose other keys can deny this caller. No key denies a caller that may
+    /// write all of them, so this caller needs no read index.
+    fn depends_on_leased_keys(&self, caller: &Caller, command: &Command) -> bool {
+        let Command::Etcd(change) = command else { return false };
+        let etcd::Change::Txn(txn) = &**change else { return false };
+        let attaches = |operation: &etcd::Op| matches!(operation, etcd::Op::Put(put) if put.lease.unwrap_or(0) != 0);
+        let may_write_all = |state: &State| {
+            self.authorizer(caller, state).is_ok_and(|it| it.rights().allows_all(Resource::EtcdKey, "", Access::Write))
+        };
+        txn.operations().any(attaches) && !self.0.store.here(may_write_all)
     }
 
     /// The operations of a transaction that the caller may not do. If it only reads, the rights are as fresh as
