@@ -32,7 +32,7 @@ pub struct Client {
     /// A write to repeat, or a read to wait for.
     next: Option<Request>,
     drawn_at: Duration,
-    /// The last request, if it has asked a cache.
+    /// The last request, if it has asked a cache or a view.
     cached: Option<String>,
     connection: Connection,
 }
@@ -72,7 +72,8 @@ impl Client {
             _ => TIMEOUT + request.duration("wait").unwrap_or_default(),
         };
         let number = self.history.sent(request.clone());
-        self.cached = request.has("cached").then(|| request.to_string());
+        let has_view = request.is_lookup() && request.has("index");
+        self.cached = (request.has("cached") || has_view).then(|| without_wait(&request).to_string());
         let answered = self.connection.send(addresses, &request, timeout).await;
         let is_open = answered.as_ref().is_none_or(|(answer, _)| answer.is_unknown(&request));
         if request.request_id.is_some() && entropy.below(100) < if is_open { 70 } else { 4 } {
@@ -85,8 +86,7 @@ impl Client {
         };
         self.generator.learn(&request, &answer, bytes);
         if let Some(index) = answer.index.filter(|_| self.watches && request.blocks && entropy.below(4) > 0) {
-            let mut again = request.clone();
-            again.query.retain(|(name, _)| !["index", "wait"].contains(name));
+            let mut again = without_wait(&request);
             again.query.extend([("index", index.to_string()), ("wait", format!("{}s", 1 + entropy.below(4)))]);
             self.next = Some(again);
         }
@@ -123,8 +123,14 @@ impl Client {
         self.world.sleep(end.saturating_sub(self.history.now())).await;
     }
 
-    /// The last request, if a client agent keeps its answer in its cache.
+    /// The last request, if a client agent keeps its answer in its cache, or in a view.
     pub fn cached_question(&mut self) -> Option<String> {
         self.cached.take()
     }
+}
+
+fn without_wait(request: &Request) -> Request {
+    let mut request = request.clone();
+    request.query.retain(|(name, _)| !["index", "wait"].contains(name));
+    request
 }

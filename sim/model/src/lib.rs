@@ -28,7 +28,7 @@ pub use client::{Client, LONG_IDLE};
 pub use connection::Connection;
 pub use expected::{Expected, ok, status};
 pub use fields::Field;
-pub use generator::{Generator, JWT, NOT_GENERATED, PUBLIC_KEY};
+pub use generator::{Focus, Generator, JWT, NOT_GENERATED, PUBLIC_KEY};
 pub use history::History;
 pub use request::{Answer, Request, Setup, blames_revocations, list, number, text};
 pub use serial::{REAP_INTERVAL, Serial};

@@ -90,6 +90,11 @@ impl Request {
         self.route.starts_with("/v3/") || self.name.starts_with("/v3/")
     }
 
+    /// Whether it reads the catalog.
+    pub(crate) fn is_lookup(&self) -> bool {
+        self.method == "GET" && ["/v1/catalog/", "/v1/health/"].iter().any(|family| self.route.starts_with(family))
+    }
+
     /// Whether it is a stale read of etcd's keys. A transaction is one if all its operations are.
     pub(crate) fn is_serializable(&self) -> bool {
         let operations = list(&self.body["success"]).iter().chain(list(&self.body["failure"]));

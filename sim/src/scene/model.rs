@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_model::LONG_IDLE;
+use quorate_model::{Focus, LONG_IDLE};
 
 use super::features::{FEATURES, SLOW_FOLLOWER};
 use super::scenario::Scenario;
@@ -42,10 +42,14 @@ pub(super) fn admits(scenario: &str, feature: &str) -> bool {
     }
 }
 
-/// The tables of the serial models are the same in each run, so few seeds of a sweep try them.
+/// The tables of the serial models are the same in each run, so few seeds of a sweep try them. Only client agents have
+/// caches and views, so most runs with agents focus on these.
 pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
     scene.audits_isolation = false;
     scene.the::<Generated>().runs_serial_models &= rng.chance(200);
+    let focus = if scene.agents > 0 { Focus::Discovery } else { Focus::Etcd };
+    let per_mille = if scene.agents > 0 { 600 } else { 300 };
+    scene.the::<Generated>().focus = rng.chance(per_mille).then_some(focus);
 }
 
 /// Nothing can excuse a failed request. In the middle of the run the clients are idle, sometimes for a quarter of an hour.

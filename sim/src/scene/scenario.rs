@@ -511,7 +511,7 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: model::UNDER_FAULTS,
-        about: "only generated requests, from many clients in a cluster with a few kinds of faults",
+        about: "generated requests from many clients, and services at agents, in a cluster with a few kinds of faults",
         nodes: None,
         features: &["agents", "acl"],
         faults: &[
@@ -537,7 +537,7 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Restore,
             Kind::Installing,
         ],
-        only: &["generated"],
+        only: &["generated", "services"],
         shape: model::under_faults,
         aim: model::few_faults,
         weight: 0,

@@ -13,7 +13,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::{join_all, select};
 use hyper::Method;
-use quorate_model::{Generator, History, Serial};
+use quorate_model::{Focus, Generator, History, Serial};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
@@ -57,6 +57,8 @@ pub struct Generated {
     pub mode: Mode,
     /// The clients that use HTTP. Every third one only reads, and waits for changes.
     pub senders: u32,
+    /// What half of their requests are about.
+    pub focus: Option<Focus>,
     /// When they only wait.
     pub idle: Range<Duration>,
     /// Whether the run ends with all serial models.
@@ -210,7 +212,7 @@ impl Generated {
     fn start(&self, Shared { setup, hosts, .. }: &Shared) -> (quorate_model::Setup, Arc<Generator>, Arc<History>) {
         let setup = known(setup, self.mode == Mode::Alone);
         let mut rng = Rng::named(self.seed, "generated/operations");
-        let generator = Generator::new(&setup, || rng.u64());
+        let generator = Generator::new(&setup, || rng.u64()).with_focus(self.focus);
         (setup, generator.into(), hosts[0].history.clone())
     }
 
@@ -237,9 +239,18 @@ impl Generated {
                 shared.asks_cache(&client.machine.name, node, &question);
             }
             if answered.is_none() || client.rng.chance(150) {
-                client.turn();
+                self.choose_node(&mut client);
             }
             client.pause(0, self.pause).await;
+        }
+    }
+
+    /// Lookups meet in a cache or a view only if they come to the same client agent.
+    fn choose_node(&self, client: &mut Client) {
+        let agent = client.nodes.iter().copied().find(|node| client.shared.is_agent(*node));
+        match agent.filter(|_| self.focus == Some(Focus::Discovery) && client.rng.chance(600)) {
+            Some(agent) => client.http.turn_to(agent),
+            None => client.turn(),
         }
     }
 }

@@ -295,8 +295,20 @@ impl Draw<'_> {
         self.vary(&types::QUERY, query)
     }
 
+    pub fn intention(&self) -> Value {
+        let mut intention = json!({
+            "Action": self.pick(&["allow", "deny"]),
+            "SourceNS": self.pick(&["", "default"]),
+            "DestinationNS": self.pick(&["", "default"]),
+            "SourceType": self.pick(&["", "consul"]),
+        });
+        // Intentions are few, so each has other fields.
+        types::INTENTION.iter().filter(|_| self.chance(50)).for_each(|field| field.change(&mut intention));
+        intention
+    }
+
     pub fn config_entry(&self) -> Value {
-        let mut entry = json!({"Kind": self.pick(KINDS), "Name": self.pick(MESH)});
+        let mut entry = json!({"Kind": self.pick(KINDS), "Name": self.pick(MESH), "Meta": self.pairs()});
         if entry["Kind"] == "service-defaults" {
             entry["Protocol"] = self.pick(&["http", "grpc", "tcp"]).into();
         } else {
@@ -336,12 +348,11 @@ impl Draw<'_> {
         range
     }
 
-    /// Only a request with all rights uses a lease.
     pub fn etcd_put(&self, value: &str) -> Value {
         let mut put = json!({"key": base64(self.pick(KEYS)), "value": base64(value), "prev_kv": self.chance(40)});
         match self.below(10) {
             0 => put["ignore_lease"] = true.into(),
-            1 | 2 if self.request.token == self.management => put["lease"] = self.pick(LEASES).into(),
+            1..=3 => put["lease"] = self.pick(LEASES).into(),
             _ => {}
         }
         put

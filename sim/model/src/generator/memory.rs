@@ -33,6 +33,8 @@ pub struct Memory {
     pub backup: Bytes,
     /// The body of the last successful registration.
     pub registration: Option<Value>,
+    /// The lookup that clients repeat, by its route and by whether it is `cached`.
+    pub popular: BTreeMap<(&'static str, bool), Request>,
     pub races: Races,
 }
 

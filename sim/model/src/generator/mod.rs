@@ -7,6 +7,7 @@ mod bounds;
 mod draw;
 mod folders;
 mod invalid;
+mod lookups;
 mod memory;
 mod operations;
 mod races;
@@ -32,11 +33,30 @@ pub use self::operations::NOT_GENERATED;
 /// No seed leaves out an operation of this weight, because most others need what it creates.
 const ESSENTIAL: u64 = 6;
 
+/// The routes that get half of the requests of a run. Requests then meet in states that an even mix seldom builds up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Focus {
+    /// Instances change while many clients send the same few lookups.
+    Discovery,
+    /// etcd's keys and leases, often with few permissions.
+    Etcd,
+}
+
+impl Focus {
+    fn routes(self) -> &'static [&'static str] {
+        match self {
+            Focus::Discovery => &["/v1/catalog/register", "/v1/catalog/service/", "/v1/health/service/"],
+            Focus::Etcd => &["/v3/kv/put", "/v3/kv/txn", "/v3/lease/grant"],
+        }
+    }
+}
+
 /// All clients of a run share one.
 pub struct Generator {
     setup: Setup,
     /// One for each of [`OPERATIONS`].
     weights: Vec<u64>,
+    focus: Option<Focus>,
     memory: Mutex<Memory>,
 }
 
@@ -58,18 +78,23 @@ impl Generator {
                 if is_possible && (*weight >= ESSENTIAL || !random().is_multiple_of(5)) { weight * factor } else { 0 }
             }));
         }
-        Generator { setup: setup.clone(), weights, memory: Mutex::default() }
+        Generator { setup: setup.clone(), weights, focus: None, memory: Mutex::default() }
+    }
+
+    #[must_use]
+    pub fn with_focus(self, focus: Option<Focus>) -> Generator {
+        Generator { focus: focus.filter(|focus| *focus != Focus::Etcd || self.setup.etcd), ..self }
     }
 
     /// The next request. For a client that `watches`, it is a read that can block.
     pub fn draw(&self, entropy: &dyn Entropy, watches: bool) -> Request {
-        let all = OPERATIONS.iter().copied().flatten().zip(&self.weights);
+        let all = OPERATIONS.iter().copied().flatten().zip(self.weights.iter().copied());
         let possible = all.filter(|(operation, _)| !watches || operation.kind == Kind::Blocking);
-        let mut drawn = entropy.below(possible.clone().map(|(_, weight)| weight).sum());
-        let mut chosen =
-            possible.clone().skip_while(|(_, weight)| drawn.checked_sub(**weight).map(|left| drawn = left).is_some());
-        let operation = chosen.next().map_or(&OPERATIONS[0][0], |(operation, _)| operation);
-        self.draw_operation(entropy, operation)
+        let focused = self.focus.filter(|_| entropy.below(2) == 0).and_then(|focus| {
+            let unscaled = possible.clone().map(|(operation, _)| (operation, operation.weight));
+            by_weight(entropy, unscaled.filter(|(it, _)| focus.routes().iter().any(|own| it.route.starts_with(own))))
+        });
+        self.draw_operation(entropy, focused.or_else(|| by_weight(entropy, possible)).unwrap_or(&OPERATIONS[0][0]))
     }
 
     /// A request for any route with this beginning and one of these methods, whatever its weight.
@@ -93,10 +118,11 @@ impl Generator {
             blocks: operation.kind == Kind::Blocking,
             ..Request::default()
         };
+        let restricted_percent = if self.focus == Some(Focus::Etcd) && request.is_etcd() { 60 } else { 25 };
         let mut draw = Draw { request, memory, entropy, management };
         if let Some(secret) = draw.memory.races.next_racer() {
             draw.request.token = secret;
-        } else if self.setup.management.is_some() && draw.chance(25) {
+        } else if self.setup.management.is_some() && draw.chance(restricted_percent) {
             draw.use_token("token");
             if draw.chance(5) && !operation.route.starts_with("/v3/") {
                 draw.request.token = ANONYMOUS.into();
@@ -107,6 +133,9 @@ impl Generator {
         }
         if draw.request.blocks {
             draw.freshness();
+        }
+        if self.focus == Some(Focus::Discovery) && draw.request.is_lookup() {
+            draw.follow_popular_lookup();
         }
         if draw.chance(3) {
             bounds::stretch(&mut draw);
@@ -120,4 +149,10 @@ impl Generator {
     pub fn learn(&self, request: &Request, answer: &Answer, bytes: Bytes) {
         hold(&self.memory).learn(request, answer, bytes);
     }
+}
+
+fn by_weight<T>(entropy: &dyn Entropy, choices: impl Iterator<Item = (T, u64)> + Clone) -> Option<T> {
+    let mut drawn = entropy.below(choices.clone().map(|(_, weight)| weight).sum::<u64>().max(1));
+    let mut rest = choices.skip_while(|(_, weight)| drawn.checked_sub(*weight).map(|left| drawn = left).is_some());
+    rest.next().map(|(choice, _)| choice)
 }

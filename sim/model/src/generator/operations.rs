@@ -244,7 +244,7 @@ const CONFIG: &[Operation] = family! { d;
         let (kind, name) = (d.pick(KINDS), d.pick(MESH));
         if d.chance(50) { filtered(d.name(&[kind]), "Name", "gen-web") } else { d.name(&[&format!("{kind}/{name}")]) }
     }
-    PUT "/v1/connect/intentions/exact" Write 2 { of_pair(d).request.body = json!({"Action": d.pick(&["allow", "deny"])}) }
+    PUT "/v1/connect/intentions/exact" Write 2 { d.request.body = of_pair(d).intention() }
     DELETE "/v1/connect/intentions/exact" Write 1 { of_pair(d) }
     GET "/v1/connect/intentions/exact" Read 1 { of_pair(d).freshness() }
     GET "/v1/connect/intentions/check" Read 2 { d.as_manager().maybe(100, "source", MESH).maybe(100, "destination", MESH) }

@@ -5,6 +5,7 @@
 use std::sync::LazyLock;
 
 use quorate_node::api::acl::{Policy, Role, Token};
+use quorate_node::api::intention::Intention;
 use quorate_node::api::login::{AuthMethod, BindingRule};
 use quorate_node::api::query::Query;
 use quorate_node::api::register::{Deregistration, NewCheck, NewNode, NewService, Registration};
@@ -31,6 +32,7 @@ types! {
     TOKEN: Token, except AccessorID SecretID Policies Roles ServiceIdentities NodeIdentities ExpirationTime ExpirationTTL;
     AUTH_METHOD: AuthMethod, except Name Type MaxTokenTTL TokenLocality Config;
     BINDING_RULE: BindingRule, except ID AuthMethod Selector BindType BindName BindVars;
+    INTENTION: Intention, except SourceNS DestinationNS SourceType Action Permissions;
     QUERY: Query, except ID Name Session Token Template TTL Peer SamenessGroup;
 }
 

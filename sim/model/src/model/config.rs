@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::discovery::passes;
 use super::rights::Level;
 use super::{Model, Rights, array, modify_index, rows, under, upsert};
-use crate::expected::{Expected, Refusable, ok, require, status};
+use crate::expected::{Expected, Refusable, exact, ok, require, status};
 use crate::request::{Request, text};
 
 /// The key of the intention that a request names.
@@ -51,7 +51,15 @@ pub fn write(model: &mut Model, request: &Request) -> Refusable<Expected> {
     let (entries, intentions) = (&mut model.tables.entries, &mut model.tables.intentions);
     if let Some(source) = request.get("source") {
         let (key, destination) = (pair(request, Some(source)), request.get("destination"));
-        let row = json!({"SourceName": source, "DestinationName": destination, "Action": request.body["Action"]});
+        let row = json!({
+            "ID": "",
+            "SourceName": source,
+            "DestinationName": destination,
+            "Precedence": if source == "*" { 8 } else { 9 },
+            "Action": request.body["Action"],
+            "Description": request.body["Description"],
+            "Meta": exact(&request.body["Meta"]),
+        });
         if request.method == "PUT" {
             intentions.insert(key, row.into())
         } else {

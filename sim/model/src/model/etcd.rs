@@ -51,8 +51,9 @@ fn parts(operation: &Value) -> (&str, &Value) {
     (kind.trim_start_matches("request_"), fields)
 }
 
-/// A transaction needs the rights for both of its branches. Only a token with all rights is used for leases.
-fn authorize(operation: &Value, rights: &Rights) -> Refusable<()> {
+/// A transaction needs the rights for both of its branches, and a put those for all keys of its lease. Only a token with
+/// all rights uses the routes of leases.
+fn authorize(model: &Model, operation: &Value, rights: &Rights) -> Refusable<()> {
     let demand = |range: &Value, level| {
         let (from, end) = bounds(range);
         rights.demand("etcd_key", &from, level)?;
@@ -62,14 +63,19 @@ fn authorize(operation: &Value, rights: &Rights) -> Refusable<()> {
         ("range", range) => demand(range, Level::Read),
         ("txn", txn) => {
             list(&txn["compare"]).iter().try_for_each(|compare| demand(compare, Level::Read))?;
-            list(&txn["success"]).iter().chain(list(&txn["failure"])).try_for_each(|own| authorize(own, rights))
+            list(&txn["success"]).iter().chain(list(&txn["failure"])).try_for_each(|own| authorize(model, own, rights))
+        }
+        ("put", put) if number(&put["lease"]) != 0 => {
+            demand(put, Level::Write)?;
+            let attached = model.leased_keys(number(&put["lease"]));
+            attached.iter().try_for_each(|(key, _)| rights.demand("etcd_key", key, Level::Write))
         }
         (_, range) => demand(range, Level::Write),
     }
 }
 
-pub fn admit(request: &Request, rights: &Rights) -> Refusable<()> {
-    authorize(&operation(request), rights)
+pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
+    authorize(model, &operation(request), rights)
 }
 
 pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
@@ -86,7 +92,7 @@ pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -
             Ok(ok(json!({"grantedTTL": ttl, "keys": Vec::from_iter(keys)})))
         }
         _ => {
-            authorize(&operation(request), rights)?;
+            authorize(model, &operation(request), rights)?;
             match request.route {
                 "/v3/kv/range" => range_at(model, body, past).map(ok),
                 _ => transact(&mut model.clone(), request, past).map(ok),

@@ -233,7 +233,7 @@ impl Model {
             "query" => queries::admit(self, request, &rights)?,
             "config" | "connect" => config::admit(request, &rights)?,
             "folder" => folder::admit(self, request, &rights)?,
-            _ => etcd::admit(request, &rights)?,
+            _ => etcd::admit(self, request, &rights)?,
         }
         self.validate_values(request).map(|()| Value::Null)
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_model::{Field, Generator, Request, Setup};
-use quorate_node::api::{acl, folder, login, query, register, session, txn};
+use quorate_node::api::{acl, folder, intention, login, query, register, session, txn};
 use quorate_testkit::rng::{Rng, SeededEntropy};
 use serde_json::json;
 
@@ -14,14 +14,13 @@ const EXCEPTIONS: &[(&str, &str)] = &[
     (".SamenessGroup", "it must be empty"),
     ("/v1/acl/token AuthMethod", "only a login sets it"),
     ("/v1/acl/role AuthMethod", "only a token has it"),
+    ("/v1/connect/intentions/exact Permissions", "not modelled: they depend on the protocol of the destination"),
     ("/v3/kv/put ignore_value", "the value identifies a put in the log, so only transactions have it"),
 ];
 
 /// The routes whose bodies this test does not enumerate, each with the reason.
-const UNTYPED: &[(&str, &str)] = &[
-    ("/v1/config", "a config entry is a document without a type"),
-    ("/v1/connect/intentions/exact", "only `Action` is generated, and `serial/mesh.rs` has more"),
-];
+const UNTYPED: &[(&str, &str)] =
+    &[("/v1/config", "a config entry is stored as one document, and one function reads all its fields")];
 
 /// For each route. The rarest field is in about one request of a thousand.
 const MAX_DRAWS: usize = 20_000;
@@ -40,6 +39,7 @@ fn declared() -> BTreeMap<&'static str, Vec<Path>> {
         ("/v1/acl/token", extended(Field::all::<acl::Token>())),
         ("/v1/catalog/deregister", Field::all::<register::Deregistration>()),
         ("/v1/catalog/register", Field::all::<register::Registration>()),
+        ("/v1/connect/intentions/exact", Field::all::<intention::Intention>()),
         ("/v1/folder/content", Field::all::<folder::Push>()),
         ("/v1/folder/report", Field::all::<folder::Report>()),
         ("/v1/folder/rule", Field::all::<folder::Rule>()),
