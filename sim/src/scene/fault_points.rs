@@ -4,10 +4,12 @@
 use std::time::Duration;
 
 use quorate::world::FaultPoint;
+use quorate_model::Focus;
 
 use super::Scene;
 use crate::nemesis::{Fault, Planned};
 use crate::rng::Rng;
+use crate::workload::generated::Generated;
 use crate::world::entropy::Limits;
 
 /// The name of the feature.
@@ -15,13 +17,18 @@ pub const FEATURE: &str = "fault-points";
 /// By then most clusters are founded.
 const EARLIEST: Duration = Duration::from_secs(2);
 
-/// Turns on two to five of the points that the nodes of this scene can pass.
+/// Turns on two to four of the common points that this scene passes, and about half of the rare ones.
 pub(super) fn plan(scene: &mut Scene) {
+    let focus = scene.find::<Generated>().and_then(|generated| generated.focus);
+    let with_reach = |wanted: Reach| {
+        Vec::from_iter(FaultPoint::ALL.iter().copied().filter(|point| reach(scene, focus, *point) == wanted))
+    };
     // Each point draws for itself, so a new one changes few seeds.
     let stream = |point: FaultPoint| Rng::named(scene.seed, &format!("point/{point:?}"));
-    let mut points = Vec::from_iter(FaultPoint::ALL.iter().copied().filter(|point| can_pass(scene, *point)));
+    let mut points = with_reach(Reach::Common);
     points.sort_by_cached_key(|point| stream(*point).u64());
-    points.truncate(Rng::named(scene.seed, "points").between(2, 5) as usize);
+    points.truncate(Rng::named(scene.seed, "points").between(2, 4) as usize);
+    points.extend(with_reach(Reach::Rare).into_iter().filter(|point| stream(*point).chance(500)));
     for point in points {
         let mut rng = Rng::new(stream(point).u64());
         let at = EARLIEST + rng.within(scene.span / 3);
@@ -30,21 +37,37 @@ pub(super) fn plan(scene: &mut Scene) {
     }
 }
 
-fn can_pass(scene: &Scene, point: FaultPoint) -> bool {
+/// Whether the nodes and the clients of a scene pass a point.
+#[derive(PartialEq, Eq)]
+enum Reach {
+    Never,
+    /// As in many other scenes.
+    Common,
+    /// As in few other scenes.
+    Rare,
+}
+
+fn reach(scene: &Scene, focus: Option<Focus>, point: FaultPoint) -> Reach {
+    let plays = |name| scene.workloads.iter().any(|workload| workload.about().name == name);
+    let common = |is_passed| if is_passed { Reach::Common } else { Reach::Never };
+    let rare = |is_passed| if is_passed { Reach::Rare } else { Reach::Never };
+    let has_agents = scene.agents > 0;
     match point {
-        FaultPoint::ForwardedResponse
-        | FaultPoint::CacheRefresh
-        | FaultPoint::SharedQuery
-        | FaultPoint::Subscription
-        | FaultPoint::ViewPoll
-        | FaultPoint::TokenResolution
-        | FaultPoint::DnsResponse => scene.agents > 0,
-        FaultPoint::SnapshotInstall | FaultPoint::SnapshotResult => scene.servers() > 1,
-        FaultPoint::ReplicaBatch | FaultPoint::ReplicaResult => scene.setup.federated,
-        FaultPoint::EtcdLockWait => scene.setup.etcd,
-        FaultPoint::ZooKeeperWatchWait => scene.setup.zookeeper,
-        FaultPoint::PushPart | FaultPoint::HeavyEntry => scene.limits == Limits::Tiny,
-        _ => true,
+        FaultPoint::ForwardedResponse | FaultPoint::CacheRefresh | FaultPoint::SharedQuery => common(has_agents),
+        FaultPoint::TokenResolution => common(has_agents && scene.setup.access),
+        FaultPoint::DnsResponse => common(has_agents && scene.setup.names.is_some()),
+        FaultPoint::SnapshotInstall | FaultPoint::SnapshotResult => common(scene.servers() > 1),
+        FaultPoint::ZooKeeperWatchWait => common(scene.setup.zookeeper),
+        FaultPoint::Subscription | FaultPoint::ViewPoll | FaultPoint::SharedList => {
+            rare(focus == Some(Focus::Discovery))
+        }
+        FaultPoint::SyncWrite | FaultPoint::SyncResult | FaultPoint::SyncComparison => rare(plays("services")),
+        FaultPoint::ReplicaBatch | FaultPoint::ReplicaResult => rare(scene.setup.federated),
+        FaultPoint::StreamWait => rare(plays("readers")),
+        FaultPoint::EtcdLockWait => rare(plays("etcd-locks")),
+        FaultPoint::LeafCertificate => rare(plays("mesh")),
+        FaultPoint::PushPart | FaultPoint::HeavyEntry => rare(scene.limits == Limits::Tiny),
+        _ => Reach::Common,
     }
 }
 

@@ -34,7 +34,8 @@ impl FaultPoints {
         if now >= until || !rng.chance(per_mille) {
             return None;
         }
-        if point.can_fail() && rng.chance(600) {
+        // A failure can end all passes, as when a view is suspended. So every second activation only stalls.
+        if point.can_fail() && per_mille.is_multiple_of(2) && rng.chance(600) {
             return Some(InjectedFault::Failure);
         }
         // Most stalls are short, so that a point is passed often.
