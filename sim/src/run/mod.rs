@@ -14,6 +14,7 @@ pub mod probe;
 mod rest;
 pub mod stage;
 mod tamper;
+mod truncation;
 mod warnings;
 
 use std::cell::RefCell;

@@ -13,13 +13,13 @@ use hyper::Method;
 use quorate::world::{Instant, World};
 use serde::Deserialize;
 
-use super::{catch_up, isolation, rest, tamper};
+use super::{catch_up, isolation, rest, tamper, truncation};
 use crate::event;
 use crate::node::Node;
 use crate::record::views::NodeView;
 use crate::trace;
 use crate::workload::http::{Http, Reply};
-use crate::workload::{Calm, Client, Phase, Shared, Workload, datacenters, misconfigured};
+use crate::workload::{Calm, Client, Phase, Shared, Workload, datacenters, display, misconfigured};
 use crate::world::hold;
 
 /// Between two looks.
@@ -158,7 +158,11 @@ async fn audit(
     if last.isolation {
         isolation::audit(&calm).await?;
     }
-    if last.catch_up { catch_up::audit(&calm).await } else { Ok(()) }
+    if last.catch_up {
+        catch_up::audit(&calm).await?;
+        truncation::audit(&calm).await?;
+    }
+    Ok(())
 }
 
 /// Once all clients have hung up, nodes have nothing left but what they always have: no connection, no wait, no task.
@@ -175,7 +179,9 @@ async fn let_go(world: &World, nodes: &[Arc<Node>], cached: usize) -> Result<(),
             if waits.is_some_and(|waits| waits <= AGENT_WAITS + others as u64) {
                 break;
             }
-            held(world, began, || format!("{} still holds {waits:?} blocking queries", node.machine.name))?;
+            held(world, began, || {
+                format!("{} still holds {} blocking queries", node.machine.name, display::listed(waits))
+            })?;
             world.sleep(INTERVAL).await;
         }
         let most = idle_tasks(node, nodes.len() - agents, agents) + TASKS_FOR_CACHED * cached;

@@ -2,6 +2,7 @@
 //!
 //! - The voters of raft and the catalog have the servers that really run, and the catalog's nodes are the members (N1).
 //! - Each server's own state has these servers, also one that has caught up by a snapshot (R6).
+//! - Every node answers a linearizable read, whatever its role.
 //! - The catalog has the services and checks of each agent, and no others (S4).
 //! - The caches of the client agents and the name servers answer as the servers do (R7).
 //!
@@ -20,7 +21,7 @@ use serde_json::{Value, json};
 
 use crate::node::Node;
 use crate::workload::rows::{self, INDEXES};
-use crate::workload::{Calm, Client, dns};
+use crate::workload::{Calm, Client, display, dns};
 
 /// How soon in calm all copies must be right.
 const SOON: Duration = Duration::from_secs(30);
@@ -71,6 +72,7 @@ pub async fn audit_within(calm: &Calm, services: &BTreeSet<String>, time: Durati
     let copies = nodes.iter().map(|node| async {
         let (mut own, mut server) = (calm.client_of(node.http_addr()), calm.client_of(calm.nodes[0]));
         let retry = calm.retry(time);
+        while retry.again(rows::read(&mut own, &format!("{SERVICES}?consistent")).await).await? {}
         while retry.again(registrations(&mut own, &mut server, &node.machine.name).await).await? {}
         while retry.again(answers(&mut own, &mut server, services).await).await? {}
         Ok(())
@@ -183,7 +185,8 @@ async fn answers(own: &mut Client, server: &mut Client, asked: &BTreeSet<String>
             let ports: BTreeSet<u16> = ports.map(|port| port.unwrap_or(0) as u16).collect();
             let found = dns::ports(&own.world, node, service, &mut own.rng).await;
             if found.as_ref() != Some(&ports) {
-                return Err(format!("S2: {service} has the ports {found:?} by DNS at {node}, and not {ports:?}"));
+                let [found, ports] = [found, Some(ports)].map(display::ports);
+                return Err(format!("S2: DNS at {node} gives {found} for {service}, and not {ports}"));
             }
         }
     }

@@ -14,7 +14,7 @@ use crate::workload::registers::Registers;
 use crate::workload::{misconfigured, quota};
 use crate::world::entropy::Limits;
 
-/// The feature whose runs end with `run/catch_up.rs`.
+/// The feature whose runs end with `run/catch_up.rs` and `run/truncation.rs`.
 pub const SLOW_FOLLOWER: &str = "slow-follower";
 
 /// Something that a cluster has or has not.
@@ -49,7 +49,7 @@ pub const FEATURES: &[Feature] = &[
         scene.setup.max_stale = Some(time(rng, 0, 2))
     }),
     row("session-limit", 20, "a client has at most 40 sessions", |scene, _| scene.setup.sessions_per_client = Some(40)),
-    row("read-replica", 20, "a server that joins later gets no vote", |scene, _| scene.setup.read_replica = true),
+    row("read-replica", 30, "a server joins later, and gets no vote", read_replica),
     row("datacenters", 25, "one or two other datacenters, whose links fail; promotions and rebuilds", datacenters),
     row(quota::NAME, 20, "the storage quota is full for a while", |scene, _| scene.setup.fills_quota = true),
     row(misconfigured::NAME, 25, "with acl, a server joins or restarts without it in its file", misconfigure),
@@ -103,6 +103,16 @@ fn slow_follower(scene: &mut Scene, _: &mut Rng) {
         scene.limits = Limits::Scaled;
         // More entries would spare the follower its snapshot.
         scene.setup.trailing = scene.setup.trailing.min(5);
+    }
+}
+
+/// A scenario with a pattern of faults decides itself whether a server joins.
+fn read_replica(scene: &mut Scene, rng: &mut Rng) {
+    scene.setup.read_replica = true;
+    if scene.scenario.is_none_or(|scenario| scenario.name == model::UNDER_FAULTS) {
+        scene.spare = 1;
+        let at = time(rng, 4, 12);
+        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, scene.founders) });
     }
 }
 

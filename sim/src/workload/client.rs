@@ -175,7 +175,7 @@ impl Calm {
     }
 
     /// Switches a node off and on, and waits until its old process can answer no request.
-    pub(super) async fn power_cycle(&self, node: &Node) {
+    pub(crate) async fn power_cycle(&self, node: &Node) {
         let boots = node.machine.boots();
         [Switch::Off, Switch::On].into_iter().for_each(|switch| self.shared.machines.switch(node.ip, switch));
         while node.machine.boots() == boots {

@@ -25,7 +25,7 @@ use self::procedures::Operator;
 pub use self::procedures::Procedures;
 use self::visitor::Visits;
 use super::http::Reply;
-use super::{About, Calm, Client, Workload, dns};
+use super::{About, Calm, Client, Workload, display, dns};
 use crate::node::Setup;
 use crate::rng::Rng;
 use crate::trace;
@@ -203,6 +203,6 @@ impl Datacenters {
 async fn resolves(client: &mut Client, name: &str, port: u16) -> Result<(), String> {
     match dns::ports_of(&client.world, client.http.server(), name, &mut client.rng).await {
         Some(ports) if ports.iter().eq([&port]) => Ok(()),
-        other => Err(format!("D1: {name} has the ports {other:?}, and not {port}")),
+        other => Err(format!("D1: DNS gives {} for {name}, and not {port}", display::ports(other))),
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-use super::{About, Calm, Client, Workload};
+use super::{About, Calm, Client, Workload, display};
 use crate::node::Setup;
 use crate::rng::Rng;
 
@@ -77,7 +77,10 @@ async fn list(client: &mut Client) -> Result<BTreeSet<String>, String> {
     let events: Vec<Value> = client.get("/v1/event/list").await?;
     let ids: BTreeSet<String> = events.iter().map(|event| event["ID"].to_string()).collect();
     if ids.len() < events.len() {
-        client.shared.contradict("events", format!("{} lists an event twice: {events:?}", client.http.server()));
+        client.shared.contradict(
+            "events",
+            format!("{} lists an event twice: {}", client.http.server(), display::listed(&events)),
+        );
     }
     Ok(ids)
 }

@@ -234,7 +234,7 @@ impl Freshness {
         let patience = blocks.map_or(PATIENCE, |(_, wait)| wait * 2 + PATIENCE);
         let reply = client.send(Method::GET, &path, "", patience).await;
         let Reply::Answer { status: 200, index, contact, age, body, .. } = reply else { return None };
-        let by = format!("{path} at {node}, with the contact {contact:?} and the age {age:?}");
+        let by = format!("{path} at {node}, with the contact {contact:?} and the age {:?}", age.unwrap_or_default());
         if age.is_some_and(|age| !age.is_zero()) {
             reached::note(Situation::OldCachedAnswer);
         }

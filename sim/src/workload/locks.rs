@@ -16,7 +16,7 @@ use quorate::world::Instant;
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Workload};
+use super::{About, Calm, Client, Workload, display};
 use crate::check::{self, Checker, Report};
 use crate::event;
 use crate::record::book::{Book, Claim, Destroyed, FencedWrite, Glimpse, Grant};
@@ -514,8 +514,9 @@ impl Locker<'_> {
         let is_right = if is_holder { shown == Some(fence) } else { self.client.shared.restored_since(session.born) };
         if matches!(status, 200 | 404) && !is_right && self.is_leased() {
             let body = String::from_utf8_lossy(&body);
+            let shown = display::listed(shown);
             let sentence =
-                format!("{} holds {lock} under {fence}, and reads {status} {shown:?} {body}", self.client.player);
+                format!("{} holds {lock} under {fence}, and reads {status} {body} (fence {shown})", self.client.player);
             self.client.shared.contradict("L19", sentence);
         }
     }

@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Switch, Workload};
+use super::{About, Calm, Client, Switch, Workload, display};
 use crate::event;
 use crate::node::Setup;
 use crate::rng::Rng;
@@ -131,7 +131,9 @@ impl Workload for Members {
                 // Without servers, this down policy hides everything.
                 let hidden = listed.is_empty() && client.shared.setup.has_down_policy("deny");
                 if !hidden && !listed.iter().any(answers) {
-                    client.shared.contradict("N1", format!("{own} does not count itself among the living: {listed:?}"));
+                    let listed =
+                        display::listed(listed.iter().map(|one| format!("{} with status {}", one.name, one.status)));
+                    client.shared.contradict("N1", format!("{own} does not count itself among the living: {listed}"));
                 }
             }
             if client.rng.chance(50) {

@@ -141,8 +141,8 @@ impl Minority {
                 calm.world.sleep(lease).await;
             }
             match calm.client_of(node).send(method.clone(), &path, "", PATIENCE).await {
-                Reply::Answer { status: ..500, body, .. } => {
-                    Err(format!("R1: without a majority, {node} answers {method} {path} with {body:?}"))
+                reply @ Reply::Answer { status: ..500, .. } => {
+                    Err(format!("R1: without a majority, {node} answers {method} {path} with {reply}"))
                 }
                 _ => Ok(self.failed.fetch_add(1, Ordering::Relaxed)),
             }

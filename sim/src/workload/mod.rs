@@ -12,6 +12,7 @@ pub mod client;
 pub mod counters;
 pub mod crowd;
 pub mod datacenters;
+pub mod display;
 pub mod dns;
 pub mod errands;
 pub mod etcd;

@@ -17,7 +17,7 @@ use quorate::client::stream::{Event, WatchOptions};
 use quorate::world::{Instant, World};
 
 use super::registers::Clerk;
-use super::{About, Calm, Client, Shared, Workload};
+use super::{About, Calm, Client, Shared, Workload, display};
 use crate::check::{self, Checker, Report};
 use crate::event;
 use crate::reached::{self, Situation};
@@ -193,7 +193,8 @@ impl Reader<'_> {
                     return follower.index();
                 }
                 Some(Err(refused)) => {
-                    let sentence = format!("{} after {:?}: {refused}", self.player, follower.index());
+                    let sentence =
+                        format!("{} after index {}: {refused}", self.player, display::listed(follower.index()));
                     self.shared.contradict("R5", sentence);
                     return None;
                 }

@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 pub use self::kind::{Ask, Put};
 use super::http::Reply;
-use super::{About, Calm, Client, Workload};
+use super::{About, Calm, Client, Workload, display};
 use crate::check::{self, Checker, Report};
 use crate::event;
 use crate::node::RESPAWN;
@@ -324,7 +324,8 @@ impl Clerk {
         if let Ok(Outcome::Read { found: now, .. }) = Kind::Key.read(&reply)
             && now != found
         {
-            let sentence = format!("{} read {found:?} of {key} at {index}, and later {now:?}", self.client.player);
+            let [found, now] = [found, now].map(display::listed);
+            let sentence = format!("{} read {found} of {key} at {index}, and later {now}", self.client.player);
             self.client.shared.contradict("R5", sentence);
         }
     }
@@ -397,7 +398,7 @@ impl Clerk {
                     self.client.turn();
                     let again = self.send_once(kind, ask, repeat.as_deref(), patience).await;
                     if matches!(again, Outcome::Written { .. }) && again != outcome {
-                        let sentence = format!("{id:?} was answered with {outcome}, then with {again}: {}", ask.path);
+                        let sentence = format!("{} was answered with {outcome}, and its retry with {again}", ask.path);
                         self.client.shared.contradict("L13", sentence);
                     }
                     return outcome;

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 use self::ledger::{Found, Glimpse, Known, Ledger, Look, Shape, Wrong};
 use super::http::{Http, Reply};
-use super::{About, Calm, Client, Shared, Workload, dns};
+use super::{About, Calm, Client, Shared, Workload, display, dns};
 use crate::event;
 use crate::node::Setup;
 use crate::rng::Rng;
@@ -261,7 +261,7 @@ impl Program<'_> {
             // The agent may say that the cluster does not take its node. It never forgets what it has acknowledged.
             let down = refused.starts_with("403") && self.client.shared.setup.has_down_policy("deny");
             if !refused.starts_with('5') && !down && before.kept.is_some() {
-                let sentence = format!("{} at {}, {change:?}: {refused}", instance.id, self.agent);
+                let sentence = format!("{} at {}, PUT {path}: {refused}", instance.id, self.agent);
                 self.client.shared.contradict("S3", sentence);
             }
             return None;
@@ -417,7 +417,9 @@ impl Services {
                 (shape.version.to_string(), word(if silent { Status::Critical } else { shape.status }))
             });
             if has != wanted.as_ref().map(|(version, status)| (&**version, *status)) {
-                return Err(format!("S3: the agent of {node} has {id} as {has:?}, and had acknowledged {wanted:?}"));
+                let has = display::listed(has.map(|(version, status)| format!("version {version}, {status}")));
+                let wanted = display::listed(wanted.map(|(version, status)| format!("version {version}, {status}")));
+                return Err(format!("S3: the agent of {node} has {id} as {has}, and had acknowledged {wanted}"));
             }
         }
         Ok(())

@@ -17,7 +17,7 @@ use quorate::state::FACTS_VERSION;
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Workload, dns};
+use super::{About, Calm, Client, Workload, display, dns};
 use crate::node::Setup;
 use crate::reached::{self, Situation};
 use crate::rng::Rng;
@@ -201,7 +201,7 @@ async fn deploy(client: &mut Client, number: u32) -> Result<(), String> {
     if cluster["EnforceAgentTokens"] == true && !found.is_empty() {
         client
             .shared
-            .contradict("A4", format!("an agent has synced a service that its token does not allow: {found:?}"));
+            .contradict("A4", format!("an agent has synced a service that its token does not allow: {}", found[0]));
     }
     Ok(())
 }
@@ -228,7 +228,7 @@ async fn all_answer(calm: &Calm, secret: &str, allowed: bool) -> Result<(), Stri
             let reply = client.send(Method::GET, "/v1/agent/self", "", SOON).await;
             let status = if let Reply::Answer { status, .. } = reply { Some(status) } else { None };
             let wanted = if allowed { 200 } else { 403 };
-            let wrong = || format!("{node} answers a request with the token with {status:?}, and not {wanted}");
+            let wrong = || format!("{node} answers a request with the token with {reply}, and not {wanted}");
             if !retry.again((status == Some(wanted)).then_some(()).ok_or_else(wrong)).await? {
                 break;
             }
@@ -249,9 +249,10 @@ async fn dns_follows_its_token(calm: &Calm, node: SocketAddr) -> Result<(), Stri
         let retry = calm.retry(time);
         loop {
             let ports = dns::ports(&calm.world, node, "consul", &mut client.rng).await;
+            let found = display::ports(ports.as_ref());
             let right = ports.as_ref().filter(|ports| ports.is_empty() != shown);
             if !retry
-                .again(right.ok_or(format!("A1: DNS at {node} finds {ports:?}, and its token exists: {shown}")))
+                .again(right.ok_or(format!("A1: DNS at {node} gives {found}, and its token exists: {shown}")))
                 .await?
             {
                 break;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use super::registers::Clerk;
-use super::{About, Calm, Client, Workload};
+use super::{About, Calm, Client, Workload, display};
 use crate::event;
 use crate::record::history::{Found, Outcome};
 use crate::record::player::Player;
@@ -106,7 +106,10 @@ impl Workload for Watchers {
             };
             calm.until(SOON, || match hold(&self.watched).seen.get(&watcher) {
                 Some((_, Some(seen))) if *seen == last => Ok(()),
-                seen => Err(format!("{watcher} watching {name} saw {seen:?}, and does not learn of {last:?}")),
+                seen => {
+                    let [seen, last] = [seen.and_then(|(_, seen)| seen.flatten()), last].map(display::listed);
+                    Err(format!("R8: {watcher} watching {name} saw {seen}, and does not learn of {last}"))
+                }
             })
             .await?;
         }

@@ -14,7 +14,7 @@ use super::{PATIENCE, restore_into};
 use crate::reached::{self, Situation};
 use crate::workload::http::Reply;
 use crate::workload::semaphores::Semaphore;
-use crate::workload::{Calm, Client, Switch};
+use crate::workload::{Calm, Client, Switch, display};
 
 /// How soon the cluster works again.
 pub const TIME: Duration = Duration::from_secs(60);
@@ -63,7 +63,7 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
     let after = lock(&mut client).await?;
     // Data that have jumped before advance only with the time, by more than a run can write.
     if after < Some(before + 100_000) {
-        return Err(format!("G2: the fence is {before} before a recovery, and {after:?} after it"));
+        return Err(format!("G2: the fence is {before} before a recovery, and {} after it", display::listed(after)));
     }
     for host in servers().filter(|host| !survives(&host.machine.name)) {
         [Switch::Wipe, Switch::On].into_iter().for_each(|switch| shared.machines.switch(host.ip, switch));
@@ -81,7 +81,10 @@ pub async fn rebuild(calm: &Calm, backup: Bytes, version: u8) -> Result<(), Stri
         let first = lock(&mut client).await?.ok_or("a free lock is not granted")?;
         let second = lock(&mut rebuild_once(calm, backup).await?).await?;
         if second <= Some(first) {
-            return Err(format!("G2: the fence is {first} after one rebuild, and {second:?} after the next"));
+            return Err(format!(
+                "G2: the fence is {first} after one rebuild, and {} after the next",
+                display::listed(second)
+            ));
         }
         reached::note(Situation::SecondRebuild);
     }

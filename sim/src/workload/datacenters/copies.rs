@@ -19,7 +19,7 @@ use super::{HOME, SOON};
 use crate::reached::{self, Situation};
 use crate::trace;
 use crate::workload::http::Reply;
-use crate::workload::{Calm, Client, rows};
+use crate::workload::{Calm, Client, display, rows};
 use crate::world::hold;
 
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -177,7 +177,7 @@ impl Copies {
             };
             if version < least && !client.shared.restore_explains(since, has_version) {
                 let why =
-                    format!("the copy of {source} has version {version}, had {seen}, and its lag promises {due:?}");
+                    format!("the copy of {source} has version {version}, had {seen}, and must have {least} by now");
                 client.shared.contradict("D3", why);
             }
             seen = version;
@@ -221,6 +221,7 @@ impl Copies {
                 && deleted.is_some_and(|deleted| Some(deleted) < known)
                 && !client.shared.restore_explains(Duration::ZERO, |backup| backup.acl().borne(secret).is_some())
             {
+                let [deleted, known] = [*deleted, known].map(Option::unwrap_or_default);
                 let why =
                     format!("a token that was deleted at {deleted:?} works, in a copy that claims to be of {known:?}");
                 client.shared.contradict("D4", why);
@@ -270,8 +271,11 @@ impl Copies {
         there.call(Method::DELETE, &format!("/v1/acl/token/{accessor}"), Value::Null).await?;
         match (when_new, works(&mut there, &secret).await, works(&mut home, &secret).await) {
             (Some(true), Some(false), Some(false)) => Ok(()),
-            outcomes => {
-                Err(format!("D4: a token works when new, after its deletion, and in the primary: {outcomes:?}"))
+            (new, deleted, primary) => {
+                let [new, deleted, primary] = [new, deleted, primary].map(display::listed);
+                Err(format!(
+                    "D4: a token works when new: {new}; after its deletion: {deleted}; in the primary: {primary}"
+                ))
             }
         }
     }

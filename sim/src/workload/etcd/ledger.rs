@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::workload::display;
+
 /// A key with its new value, or `None` for a deletion.
 pub type Event = (String, Option<String>);
 
@@ -25,7 +27,10 @@ impl Ledger {
         if *known == events {
             return Ok(());
         }
-        Err(format!("revision {revision} has the events {events:?}, and had {known:?}"))
+        let show =
+            |(key, value): &Event| value.as_ref().map_or(format!("DELETE {key}"), |value| format!("PUT {key}={value}"));
+        let [events, known] = [&events, &*known].map(|all| display::listed(all.iter().map(show)));
+        Err(format!("revision {revision} has the events [{events}], and had [{known}]"))
     }
 
     /// The first known revision in this span that has changed a key.

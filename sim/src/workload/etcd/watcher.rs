@@ -31,6 +31,10 @@ pub(super) async fn follow(workload: &Etcd, mut client: Client, key: Option<&'st
     let mut watcher = Watcher { workload, key, position: 1 };
     while client.goes_on() {
         client.turn();
+        // A watch can also begin at a revision that no server has yet.
+        if client.rng.chance(250) {
+            watcher.position = hold(&workload.ledger).newest() + client.rng.between(1, 12);
+        }
         watcher.stream(&mut client).await;
         client.pause(20, 1_500).await;
     }

@@ -140,7 +140,7 @@ impl Kind {
             (Kind::Key, 200) => Some(entry(entries(body).as_slice().first())?),
             (Kind::Pair, 200) => {
                 let entries = entries(body);
-                let [a, b] = &entries[..] else { return Err(format!("half a pair was found: {entries:?}")) };
+                let [a, b] = &entries[..] else { return Err(format!("half a pair was found: {reply}")) };
                 let (a, b) = (entry(Some(a))?, entry(Some(b))?);
                 if a != b {
                     return Err(format!("two halves of different transactions were found: {a} and {b}"));
@@ -173,7 +173,7 @@ impl Kind {
             Kind::Key => key(name).map(whole).transpose(),
             Kind::Pair => match (key(&format!("{name}/a")), key(&format!("{name}/b"))) {
                 (a, b) if a == b => a.map(whole).transpose(),
-                halves => Err(format!("two halves of different transactions are in a backup: {name} is {halves:?}")),
+                _ => Err(format!("a backup has {name}/a and {name}/b from different transactions")),
             },
             Kind::Machine => {
                 let service = state.catalog().service(name, "s");
@@ -241,7 +241,7 @@ fn entry(entry: Option<&KvEntry>) -> Result<Found, String> {
         let value = std::str::from_utf8(&entry.value).ok()?.trim_end().parse().ok()?;
         Some(Found { value, modify_index: entry.modify_index, create_index: entry.create_index })
     });
-    found.ok_or_else(|| format!("what was read is nothing that anybody wrote: {entry:?}"))
+    found.ok_or_else(|| format!("what was read is nothing that anybody wrote: {}", serde_json::json!(entry)))
 }
 
 fn machine(body: &[u8]) -> Result<Option<Found>, String> {

@@ -147,7 +147,12 @@ impl Ledger {
             let (certain, found) = (known.shape, found.get(port).copied());
             if let Some((promise, what)) = fault(certain, look, found) {
                 let (service, since, agent) = (&entry.service, known.since, entry.agent);
-                let sentence = format!("{service} at port {port}, registered at {agent}, {what} by {look:?}");
+                let lookup = match look {
+                    Look::All => "/v1/health/service",
+                    Look::Passing => "/v1/health/service?passing",
+                    Look::Names => "DNS",
+                };
+                let sentence = format!("{service} at port {port}, registered at {agent}, {what} by {lookup}");
                 wrong.push(Wrong { promise, sentence, since, agent, port: *port, certain, found });
             }
         }

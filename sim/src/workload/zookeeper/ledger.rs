@@ -5,6 +5,8 @@ use std::ops::Bound::{Excluded, Included};
 
 use quorate::state::zookeeper::EventKind;
 
+use crate::workload::display;
+
 /// The parent of the nodes that are watched.
 pub const DIRECTORY: &str = "/t";
 
@@ -36,6 +38,10 @@ pub struct Ledger {
     claims: Vec<(String, u64, u64, Claim)>,
 }
 
+fn show(events: &[Event]) -> String {
+    display::listed(events.iter().map(|(kind, path)| format!("{kind:?} {path}")))
+}
+
 impl Subject {
     pub fn is_changed_by(self, (kind, path): Event) -> bool {
         match self {
@@ -62,7 +68,7 @@ impl Ledger {
     pub fn note(&mut self, zxid: u64, event: Event) -> Result<(), String> {
         self.writes
             .insert(zxid, event)
-            .map_or(Ok(()), |other| Err(format!("{event:?} and {other:?} both have zxid {zxid}")))
+            .map_or(Ok(()), |other| Err(format!("two writes have zxid {zxid}: {}", show(&[event, other]))))
     }
 
     pub fn claim(&mut self, who: String, after: u64, until: u64, claim: Claim) {
@@ -80,14 +86,18 @@ impl Ledger {
                 Claim::Events(events) => {
                     let mut writes = writes.filter(|(_, (_, path))| path.starts_with(DIRECTORY));
                     if events.len() > writes.clone().count() + self.in_doubt {
-                        return Some(format!("{who} has more events than there were writes: {events:?}"));
+                        return Some(format!("{who} has more events than there were writes: {}", show(events)));
                     }
                     let mut events = events.iter();
                     writes.find(|(_, written)| !events.any(|event| event == *written))
                 }
             };
             wrong.map(|(zxid, event)| {
-                format!("{who} between zxids {after} and {until} misses {event:?} of zxid {zxid}: {claim:?}")
+                let seen = if let Claim::Events(events) = claim { show(events) } else { "no change".into() };
+                format!(
+                    "{who} sees {seen} between zxids {after} and {until}, and misses {} of zxid {zxid}",
+                    show(&[*event])
+                )
             })
         })
     }
