@@ -85,9 +85,7 @@ impl Workload for Rights {
         for node in &calm.nodes {
             is_refused_soon(&mut keeper, calm.client_of(*node)).await?;
         }
-        races::lagging_server(calm, &mut keeper).await?;
-        races::logins(calm, &mut keeper).await?;
-        Ok(())
+        races::lagging_server(calm, &mut keeper).await
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {

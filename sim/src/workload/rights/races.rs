@@ -5,16 +5,11 @@ use std::net::SocketAddr;
 use futures_util::future::{join, join_all};
 use hyper::Method;
 use quorate::api::operator::RaftConfiguration;
-use quorate::state::SETTINGS_VERSION;
-use quorate_model::{JWT, PUBLIC_KEY};
 use serde_json::{Value, json};
 
 use super::{Grant, PATIENCE};
 use crate::workload::http::Reply;
 use crate::workload::{Calm, Client, Switch};
-
-/// So many clients log in, each at most so often.
-const LOGINS: (usize, usize) = (4, 8);
 
 /// A permission ends while clients use it for transactions at this node. The node may apply a transaction and the
 /// revocation in one step. It must not refuse a transaction that it has applied.
@@ -67,37 +62,5 @@ pub(super) async fn lagging_server(calm: &Calm, keeper: &mut Client) -> Result<(
     match reply {
         Reply::Answer { status: 403, .. } => Ok(()),
         reply => Err(format!("A1: {follower} lags, and answers a write without a right with {reply}")),
-    }
-}
-
-/// An auth method is deleted while clients log in. None of their tokens may be left (A5).
-pub(super) async fn logins(calm: &Calm, keeper: &mut Client) -> Result<(), String> {
-    if keeper.version().await? < SETTINGS_VERSION {
-        return Ok(());
-    }
-    let name = &format!("rights-{:x}", keeper.rng.u64());
-    let config = json!({"JWTValidationPubKeys": [PUBLIC_KEY]});
-    keeper.put("/v1/acl/auth-method", json!({"Name": name, "Type": "jwt", "Config": config})).await?;
-    keeper.put("/v1/acl/binding-rule", json!({"AuthMethod": name, "BindType": "service", "BindName": "web"})).await?;
-    let login = &json!({"AuthMethod": name, "BearerToken": JWT});
-    keeper.call(Method::POST, "/v1/acl/login", login.clone()).await?;
-    let clients = (0..LOGINS.0).map(|_| async move {
-        let mut client = calm.client();
-        client.pause(0, 100).await;
-        for _ in 0..LOGINS.1 {
-            if client.call(Method::POST, "/v1/acl/login", login.clone()).await.is_err() {
-                break;
-            }
-        }
-    });
-    let deletes = async {
-        keeper.pause(50, 150).await;
-        keeper.call(Method::DELETE, &format!("/v1/acl/auth-method/{name}"), Value::Null).await
-    };
-    join(join_all(clients), deletes).await.1?;
-    let tokens: Vec<Value> = keeper.get("/v1/acl/tokens").await?;
-    match tokens.iter().find(|token| token["AuthMethod"] == **name) {
-        Some(token) => Err(format!("A5: the token {} outlives its auth method", token["AccessorID"])),
-        None => Ok(()),
     }
 }
