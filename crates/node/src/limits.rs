@@ -410,3 +410,6 @@ pub(crate) const PASSWORD_COSTS: std::ops::RangeInclusive<u32> = 4..=14;
 pub(crate) const MERGE_LINES: usize = 100_000;
 /// The steps for finding the differences in one request. A value takes about half the square of its added and removed lines.
 pub(crate) const MERGE_STEPS: usize = 50_000_000;
+
+/// How often a login verifies its credential, if the auth method changes during each verification.
+pub(crate) const LOGIN_ATTEMPTS: usize = 16;

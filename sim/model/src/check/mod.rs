@@ -24,7 +24,7 @@ use crate::expected::{Expected, status};
 use crate::history::{Exchange, Instant, Record};
 use crate::log::{Entry, Event, Write};
 use crate::model::{Model, Moment, Outcome, Past};
-use crate::request::{Answer, Request, Setup, blames_revocations, number, text};
+use crate::request::{Answer, Request, Setup, blames_revocations, number};
 use crate::violation::Violation;
 
 /// How soon a blocking query must end, and how far clocks and the engine's steps can be off.
@@ -265,16 +265,6 @@ impl<'a> Checker<'a> {
             || window.any(|(model, _)| model.permissions(&request.token) != first.model.permissions(&request.token))
     }
 
-    /// Whether a login fails because its auth method has changed since the credential was verified (R10).
-    fn is_outdated_login(&self, Exchange { request, sent, .. }: &Exchange, received: Instant, answer: &Answer) -> bool {
-        if request.route != "/v1/acl/login" || answer.status != 500 {
-            return false;
-        }
-        let name = text(&request.body["AuthMethod"]);
-        let first = self.moments[sent.entries].model.auth_method(name);
-        self.models(sent.entries..=received.entries).any(|(model, _)| model.auth_method(name) != first)
-    }
-
     /// The last moment that began before this time.
     fn position_at(&self, time: Duration) -> usize {
         self.moments.partition_point(|moment| moment.entry.at <= time).saturating_sub(1)
@@ -291,7 +281,7 @@ impl<'a> Checker<'a> {
         {
             return wrong("R10", "a write fails because the permissions of other clients change", "no failure");
         }
-        let may_fail = self.is_excused(answer) || self.is_outdated_login(exchange, received, answer);
+        let may_fail = self.is_excused(answer);
         if may_fail && answer.is_unknown(request) {
             return Ok(());
         } else if request.is_invalid {

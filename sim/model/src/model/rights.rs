@@ -73,10 +73,6 @@ impl Model {
         rows(&self.tables.tokens).find(|token| token["SecretID"] == secret)
     }
 
-    pub fn auth_method(&self, name: &str) -> Option<&Value> {
-        self.tables.methods.get(name).map(|row| &**row)
-    }
-
     /// What authorizes and validates the writes of a token. The generated folders overlap, so every rule counts.
     pub fn permissions(&self, secret: &str) -> (Vec<&Value>, u64, u64) {
         let tables = &self.tables;

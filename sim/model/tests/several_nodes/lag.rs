@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use quorate_model::{number, ok, status, text};
+use futures_util::future::join;
+use quorate_model::{JWT, PUBLIC_KEY, number, ok, status, text};
 use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
@@ -114,6 +115,30 @@ pub async fn revocations_at_a_server_that_lags(t: &Testbed) -> Checked {
         user.expect(&write, Value::Null, status(403)).await?;
     }
     Ok(())
+}
+
+/// The method changes between the two reads of a login, each of which takes 250 ms (R10).
+pub async fn login_while_its_method_changes(t: &Testbed) -> Checked {
+    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    let [leader, _, slow] = t.roles().await?;
+    t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
+    let ahead = t.at(leader);
+    let behind = t.at(slow);
+    let mut method = json!({"Name": "m", "Type": "jwt", "Config": {"JWTValidationPubKeys": [PUBLIC_KEY]}});
+    ahead.put("/v1/acl/auth-method", method.clone()).await?;
+    ahead.put("/v1/acl/binding-rule", json!({"AuthMethod": "m", "BindType": "service", "BindName": "web"})).await?;
+    let credential = json!({"AuthMethod": "m", "BearerToken": JWT});
+    behind.expect("POST /v1/acl/login", credential.clone(), ok(json!({"Local": true}))).await?;
+    t.sleep(1.0).await;
+
+    method["TokenLocality"] = "global".into();
+    let change = async {
+        t.sleep(0.15).await;
+        ahead.put("/v1/acl/auth-method/m", method).await
+    };
+    let login = behind.expect("POST /v1/acl/login", credential, ok(json!({"Local": false})));
+    let (token, changed) = join(Box::pin(login), Box::pin(change)).await;
+    changed.and(token).map(drop)
 }
 
 pub async fn server_without_a_leader(t: &Testbed) -> Checked {

@@ -18,7 +18,7 @@ use crate::api::login as api;
 use crate::convert::acl::{auth_method, binding_rule};
 use crate::http::parameters::{FRESH, WAIT, text};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
-use crate::http::server::reply::{self, Failure};
+use crate::http::server::reply::{self, Failure, Response};
 use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
@@ -96,9 +96,18 @@ pub static ROUTES: &[Route] = &[
 async fn login(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
     let api::Login { auth_method: name, bearer_token, meta } = read(&call, body).await?;
-    let row = usable_method(&call, &name).await?;
-    let verified = call.edge.verifiers.authenticate(&call.edge.world, &row, &bearer_token).await;
-    issue_token(&call, &row, verified.map_err(Failure::internal)?, &meta).await
+    for _ in 0..limits::LOGIN_ATTEMPTS {
+        let row = usable_method(&call, &name).await?;
+        let verified = call.edge.verifiers.authenticate(&call.edge.world, &row, &bearer_token).await;
+        if let Some(response) = issue_token(&call, &row, verified.map_err(Failure::internal)?, &meta).await? {
+            return Ok(response);
+        }
+    }
+    Err(method_changed())
+}
+
+pub(super) fn method_changed() -> Failure {
+    Failure::internal("The auth method has just changed: log in again")
 }
 
 /// The method of a login, if this datacenter can store its tokens.
@@ -110,13 +119,13 @@ pub(super) async fn usable_method(call: &ServerCall, name: &str) -> Result<Arc<I
     Ok(row)
 }
 
-/// Ends a login with a token that has the rights of the method's binding rules.
+/// Ends a login with a token that has the rights of the method's binding rules. `None` if the method has changed since `row`.
 pub(super) async fn issue_token(
     call: &ServerCall,
     row: &Indexed<AuthMethod>,
     Verified { claims, identity, .. }: Verified,
     meta: &BTreeMap<String, String>,
-) -> Outcome {
+) -> Result<Option<Response>, Failure> {
     let world = &call.edge.world;
     let method = &row.value;
     let datacenter = &call.edge.identity.datacenter;
@@ -125,10 +134,8 @@ pub(super) async fn issue_token(
         acl.auth_method(&method.name).is_some_and(|now| (now.create_index, &now.value) == (row.create_index, method))
     };
     let bound = stored(call, |acl| is_current(acl).then(|| binding::bind(acl, method, &claims, datacenter))).await?;
-    let changed_meanwhile = || Failure::internal("The auth method has just changed: log in again");
-    let bound = bound
-        .ok_or_else(changed_meanwhile)?
-        .map_err(|why| Failure::internal(format!("A binding rule fails: {why}")))?;
+    let Some(bound) = bound else { return Ok(None) };
+    let bound = bound.map_err(|why| Failure::internal(format!("A binding rule fails: {why}")))?;
     if bound == Bound::default() {
         return Err(Failure::new(StatusCode::FORBIDDEN, "Permission denied"));
     }
@@ -146,7 +153,7 @@ pub(super) async fn issue_token(
     let extension = Extension { auth_method: Some(method.name.clone()), templates: bound.templates };
     let change = IdentityChange::CreateToken { accessor: id, token, life, extension, identity };
     write_unchecked(call, change.for_version(call.store.unchecked().here(State::cluster_version))).await?;
-    answer(call, &made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?)
+    answer(call, &made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?).map(Some)
 }
 
 async fn logout(call: ServerCall) -> Outcome {

@@ -4,7 +4,7 @@ use axum::body::Body;
 use http::Method;
 use serde_json::json;
 
-use super::login::{issue_token, usable_method};
+use super::login::{issue_token, method_changed, usable_method};
 use super::{answer, is_on, read, read_route, stored};
 use crate::api::login::{OidcAuthUrlRequest, OidcAuthUrlResponse, OidcCallbackRequest};
 use crate::http::routes::{By, Content, Handler, Route, boxed};
@@ -56,7 +56,8 @@ async fn callback(call: ServerCall, body: Body) -> Outcome {
     let method = usable_method(&call, &request.auth_method).await?;
     let exchanged = call.edge.verifiers.oidc_callback(&call.edge.world, &method, &request).await;
     let (verified, meta) = exchanged.map_err(Failure::internal)?;
-    issue_token(&call, &method, verified, &meta).await
+    // The provider accepts a code only once, so this login cannot be verified again.
+    issue_token(&call, &method, verified, &meta).await?.ok_or_else(method_changed)
 }
 
 async fn methods(call: ServerCall) -> Outcome {
