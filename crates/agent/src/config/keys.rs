@@ -335,7 +335,7 @@ static TABLE: &[Key] = &[
     key("limits.rpc_client_timeout", Duration, Idle("the time-outs between nodes cannot be changed")),
     key("limits.rpc_handshake_timeout", Duration, Idle("the time-outs between nodes cannot be changed")),
     key("limits.rpc_max_burst", Number, Idle(NO_RATES)),
-    key("limits.rpc_max_conns_per_client", Number, Idle("two nodes share one connection in each direction")),
+    key("limits.rpc_max_conns_per_client", Number, Idle("a node opens only a few connections to a server")),
     key("limits.rpc_rate", Any, Idle(NO_RATES)),
     key("limits.sessions_per_client", Number, Used),
     key("limits.txn_max_req_len", Number, Used),

@@ -185,7 +185,7 @@ const INSTEAD: [(&str, &str); 2] =
 fn unimplemented(path: &str) -> Status {
     let lower = path.to_ascii_lowercase();
     let instead = INSTEAD.iter().find(|(part, _)| lower.contains(part));
-    let instead = instead.map_or("docs/guides/etcd.md lists its calls", |(_, instead)| instead);
+    let instead = instead.map_or("docs/reference/etcd-compatibility.md lists its calls", |(_, instead)| instead);
     Status::new(Code::Unimplemented, format!("quorate does not have {path:.100}: {instead}"))
 }
 
