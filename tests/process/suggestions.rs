@@ -32,7 +32,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("keygen", "keygen", "="),
     ("kv rule set", "kv rule set app/ && mkdir app && echo 1 >app/a", "Set the rule"),
     ("kv push -draft", "kv push -draft=d app app/", "Stored"),
-    ("kv status", "kv status old/", ""),
+    ("kv status", "kv status old/", "No host reports"),
     ("kv rollback", "kv rollback -to=$REVISION old/ && quorate kv get old/a", "first"),
     ("lock", "lock job echo held", "held"),
     ("members", "members", "s2"),

@@ -55,6 +55,7 @@ pub async fn create(t: &Testbed, zookeeper: &mut Session<'_>, name: &str) -> Che
         ("/v1/folder/content/NAME/", json!({"Set": [edit], "Draft": name, "Canary": format!("Host == {name:?}")})),
         ("/v1/folder/erase/NAME/key", "leak".into()),
         ("/v1/folder/report/NAME/", json!({"Host": name, "Revision": 1})),
+        ("/v1/folder/report/row-failed/", json!({"Host": name, "Revision": 1, "Error": "invalid"})),
         ("/v1/acl/role", json!({"Name": name, "Policies": [{"ID": policy}]})),
         ("/v1/acl/auth-method", json!({"Name": name, "Type": "jwt", "MaxTokenTTL": "1h", "Config": method})),
         ("/v1/acl/binding-rule", json!({"AuthMethod": name, "BindType": "role", "BindName": name})),
@@ -64,6 +65,9 @@ pub async fn create(t: &Testbed, zookeeper: &mut Session<'_>, name: &str) -> Che
         server.put(&target.replace("NAME", name), body).await?;
     }
     server.delete(&format!("/v1/kv/{name}/deleted")).await?;
+    // The failure and the dropout of this host stay as incidents of an earlier rollout.
+    server.delete(&format!("/v1/folder/report/row-failed/?host={name}")).await?;
+    server.put("/v1/kv/row-failed/key", json!(name)).await?;
     for (target, body) in [
         ("/v1/acl/login", json!({"AuthMethod": name, "BearerToken": JWT})),
         ("/v1/connect/intentions", json!({"SourceName": name, "DestinationName": name, "Action": "allow"})),
