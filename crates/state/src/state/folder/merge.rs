@@ -13,7 +13,7 @@ use super::{Commit, Draft, Edit, Outcome, Value};
 use crate::codec::stored;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Row, id};
-use crate::state::{Key, MERGE_VERSION, State, Step};
+use crate::state::{Key, MERGE_VERSION, State, Step, Subject};
 
 /// `None` if the key did not exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,9 +62,10 @@ impl State {
         }
     }
 
-    pub(super) fn erase_bases(&mut self, bases: &[(Key, u64)]) {
+    pub(super) fn erase_bases(&mut self, bases: &[(Key, u64)], step: &mut Step<'_>) {
         for (key, draft) in bases {
             self.folders_mut().drafts.bases.remove(edit_key(*draft, key).as_bytes());
+            step.touch(Subject::Folder, key.clone());
         }
     }
 

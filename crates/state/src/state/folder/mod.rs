@@ -245,7 +245,7 @@ impl State {
                     return state.merge(name, *revision, merged, step).map(Reply::Folder);
                 }
                 FolderChange::EraseCopies { keys, bases } => {
-                    state.erase_bases(bases);
+                    state.erase_bases(bases, step);
                     state.record_erasures(keys, step);
                 }
                 FolderChange::Stage { upload, part, edits } => state.stage(*upload, *part, edits, step)?,

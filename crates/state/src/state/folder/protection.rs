@@ -137,6 +137,7 @@ impl State {
                 let erasure = Protection::Erasure { revision: step.revision, key: key.clone() };
                 self.tracking_mut().rules.protections.load(erasure.row_key(), erasure);
             }
+            step.touch(Subject::Folder, key.clone());
         }
         let protections = &self.rules().protections;
         if protections.rows.count(&[ERASURE]) > MAX_ERASURES {
@@ -145,7 +146,6 @@ impl State {
                 self.tracking_mut().rules.protections.remove(oldest);
             }
         }
-        step.touch(Subject::Folder, Key::from(""));
     }
 
     /// The keys of a former copy stay secret, until a rule of this datacenter takes over.
