@@ -47,6 +47,7 @@ pub const MAY_GROW: &[(&str, &[&str])] = &[
     ("it counts all instances by kind, for a rare report", &["GET /v1/operator/usage"]),
     ("without a rule, the web page finds the versions of a key in the bounded history", &["GET /v1/versions/row-own"]),
     ("where versions do not reach back so far, only the bounded history has the answer", &[SINCE_THE_START]),
+    ("a leaked value can be anywhere in the bounded history", &["PUT /v1/folder/erase/row-own/key"]),
     ("a backup has all rows", &["GET /v1/snapshot", "PUT /v1/snapshot"]),
     (
         "the agent replaces the file with the status of all its checks, at most once a second",

@@ -41,6 +41,8 @@ pub(super) async fn run(t: &Testbed, size: u64) -> Checked<Vec<Sample>> {
     let names = [&[OWN.to_owned()], &unrelated[..]].concat();
     for name in &names {
         rows::create(t, &mut zookeeper, name).await?;
+        // Apart from `create`, which must not grow.
+        server.put(&format!("/v1/folder/erase/{name}/key"), "leak".into()).await?;
     }
     let mut run = Run { t, samples: Vec::new() };
     // Until the first checkpoint has these rows.
@@ -200,6 +202,7 @@ impl Run<'_> {
         services?;
         self.request(&server, "PUT /v1/catalog/deregister", json!({"Node": FULL_NODE, "ServiceID": "another"})).await?;
 
+        self.request(&server, &format!("PUT /v1/folder/erase/{OWN}/key"), "leak".into()).await?;
         let push = |folder: &str| json!({"Base": 1, "Set": [{"Key": format!("{folder}/key"), "Value": ""}]});
         let outdated = server.refuses("PUT /v1/folder/content/row-new/", push("row-new"), "has changed");
         self.measure("a push with an outdated base", outdated).await?;

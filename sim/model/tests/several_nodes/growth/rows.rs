@@ -53,7 +53,6 @@ pub async fn create(t: &Testbed, zookeeper: &mut Session<'_>, name: &str) -> Che
         ("/v1/kv/NAME/deleted", "value".into()),
         (&*format!("/v1/kv/NAME?acquire={}", sessions[0]), "value".into()),
         ("/v1/folder/content/NAME/", json!({"Set": [edit], "Draft": name, "Canary": format!("Host == {name:?}")})),
-        ("/v1/folder/erase/NAME/key", "leak".into()),
         ("/v1/folder/report/NAME/", json!({"Host": name, "Revision": 1})),
         ("/v1/folder/report/row-failed/", json!({"Host": name, "Revision": 1, "Error": "invalid"})),
         ("/v1/acl/role", json!({"Name": name, "Policies": [{"ID": policy}]})),
