@@ -33,7 +33,8 @@ def run(bench: Bench) -> None:
         many = bench.compare(clusters, "64 writers", lambda c: c.writes(KEYS, VALUE_BYTES))
     bench.report.note(
         f"Three servers have a round trip of {duration(round_trip)} between each other, and the clients are beside the "
-        "leader. Keys and reads are those of `stores`. The relays that make the delay share the cores."
+        "leader. The load is the same as in the scenario `stores`. Relay processes add the network delay, and share "
+        "the cores with the servers."
     )
     rows = [
         [name, write[name].cell("p50"), read[name].cell("p50"), f"{rounds.median('rate'):,.0f}", rounds.cell("p50")]

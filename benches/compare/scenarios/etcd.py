@@ -120,9 +120,10 @@ def pages(bench: Bench, cluster: Cluster) -> None:
 
     bench.report.note(
         f"One quorate server with {total:,} keys has {megabytes(sum(cluster.memory()))} of memory. Four clients read "
-        f"pages of {PAGE_KEYS} keys, and each answer also counts the keys after its page. The changes are spread over "
-        "all keys. The first read of an old revision builds its snapshot, which later pages use. The CPU time of this "
-        "one request is exact only to a tick of the kernel, usually 10 ms."
+        f"pages of {PAGE_KEYS} keys, and each response also has the number of remaining keys. They read either the "
+        "current revision, or an old revision from before changes all over the key space. The first read of an old "
+        "revision builds its snapshot, which later pages use. The CPU time of this one request is exact only to a "
+        "tick of the kernel, usually 10 ms."
     )
     usual = figures[now].median("cpu")
     rows = [[case, rounds.cell("cpu"), ratio(rounds.median("cpu"), usual)] for case, rounds in figures.items()]

@@ -21,9 +21,11 @@ REMOTE_KEY = "/v1/kv/key?dc=dc2"
 def run(bench: Bench) -> None:
     waiting, clients = bench.sizes["waiting"], bench.sizes["clients"]
     bench.report.note(
-        f"{clients} clients read or write in dc1: alone, while requests wait for a dc2 that is stopped with SIGSTOP, "
-        "and while clients retry after dc1 has given up on it. The CPU time is all that the server uses, divided by "
-        "the local requests. So it includes the refusals of the retries, which are listed as failed requests."
+        f"{clients} clients read or write in dc1, to show whether a dead datacenter slows down local requests. They "
+        "run three times: alone, while other requests wait for a dc2 that is frozen with SIGSTOP, and while other "
+        "clients keep retrying after dc1 has marked dc2 as unreachable. The CPU time is all that the server uses, "
+        "divided by the local requests. So it includes the refusals of the retries, which are listed as failed "
+        "requests."
     )
     program = bench.installed("quorate")["quorate"]
     dc1 = Datacenter(program, bench.data)

@@ -37,11 +37,12 @@ CASES = [
 
 def run(bench: Bench) -> None:
     bench.report.note(
-        "Three servers. The capacity is the best write rate of a closed loop. Then the leader is offered twice that in "
-        "an open loop. A write is unsent if all connections are busy and as many writes wait for one; that wait is "
-        f"part of the latency. Meanwhile {SESSIONS} sessions with a TTL of {TTL} s are renewed every {TTL / 2:g} s, "
-        "and other clients write ten small values a second, from another address. In the second case, "
-        "`limits.request_limits.write_rate` is half of the capacity of the first."
+        "The test first measures the capacity of three servers: their best write rate when each client waits for its "
+        "response. It then offers the leader twice that rate, regardless of responses. If all connections are busy, a "
+        "write queues in the load generator, which adds to its latency. If that queue already has one write per "
+        f"connection, the write is dropped as *unsent*. Meanwhile {SESSIONS} sessions with a TTL of {TTL} s are "
+        f"renewed every {TTL / 2:g} s, and other clients write ten small values a second, from another address. In the "
+        "column with `write_rate`, `limits.request_limits.write_rate` is half of the measured capacity."
     )
     columns = {}
     capacities: dict[str, float] = {}

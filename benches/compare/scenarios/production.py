@@ -39,10 +39,11 @@ READERS: dict[str, Callable[[Agents], Load]] = {
 
 def run(bench: Bench) -> None:
     bench.report.note(
-        "Three servers and a client agent, with a gossip key and default deny. The token's policy has about 100 rules. "
-        "The CPU time is that of all four processes, for each operation. There are 64 clients unless the row says "
-        f"otherwise. Keys have {VALUE_BYTES} bytes and are read without a mode. The instances are on {NODES} "
-        "nodes, and no filter repeats."
+        "The cluster has three servers and a client agent, with encryption and ACLs that deny by default. The token's "
+        "policy has about 100 rules. The CPU time is that of all four processes, for each operation. There are 64 "
+        f"clients unless the row says otherwise. Values have {VALUE_BYTES} bytes and are read in the default "
+        f"consistency mode. The service instances are spread over {NODES} nodes. Each filtered query has a different "
+        "filter, so no response can be reused."
     )
     clusters = bench.agents(["quorate", "baseline", "Consul"], 3, secure=True, client_agent=True)
     clusters.insert(1, bench.with_lease_reads(secure=True, client_agent=True))

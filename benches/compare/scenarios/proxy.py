@@ -18,8 +18,8 @@ Row = tuple[str, list[float], Callable[[float], str]]
 def run(bench: Bench) -> None:
     bench.report.note(
         "Each system has one server with default deny, and two of its own proxies between a client and a TCP server. "
-        f"8 clients open a new connection for each answer of {SMALL} bytes. 4 clients keep their connections and fetch "
-        f"{LARGE // 10**6} MB at a time. The memory is resident memory, measured once, before any other load."
+        f"8 clients open a new connection for each response of {SMALL} bytes. 4 clients keep their connections and "
+        f"fetch {LARGE // 10**6} MB at a time. The memory is resident memory, measured once, before any other load."
     )
     meshes = [Mesh(name, path, bench.data) for name, path in bench.installed("quorate", "baseline", "Consul").items()]
     with bench.running(meshes):

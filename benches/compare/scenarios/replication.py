@@ -20,7 +20,8 @@ def run(bench: Bench) -> None:
         raise Failure("the size `tokens` must be at least twice `changes`")
     bench.report.note(
         f"dc1 has {count:,} tokens when dc2 joins. A relay counts the bytes both ways, without TCP and IP headers. "
-        f"Idle traffic varies by more than the size of a token, so a change is the mean of {changes:,}."
+        "Idle traffic varies by more than the size of a token, so the bytes per changed token are averaged over a "
+        f"batch of {changes:,}."
     )
     program, secret = bench.installed("quorate")["quorate"], str(uuid.uuid4())
     dc1 = Datacenter(program, bench.data, secret=secret)

@@ -108,9 +108,10 @@ def hosts(bench: Bench, cluster: Agents) -> None:
             rounds.append({"received": received, "reported": reported, "bytes": (loopback_bytes() - before) / count})
     bench.report.figures["hosts"] = {"first_bytes": first, "rounds": rounds}
     bench.report.note(
-        f"{count:,} hosts follow a folder of {files:,} such files at the leader, and one key changes. They are tasks "
-        "of one process, with the client of `kv sync`. They write no files and run no command. The times count from "
-        "the start of the write to the last host. The bytes are all traffic, also TCP, reports and replication."
+        f"{count:,} hosts follow a folder of {files:,} small JSON files at the leader, and one file changes. The hosts "
+        "are simulated in one process: they use the client code of `kv sync`, but write no files and run no command. "
+        "Each time runs from the start of the write until the last host is done. The bytes cover all traffic, "
+        "including TCP overhead, the hosts' status reports and replication."
     )
     median = {name: statistics.median(one[name] for one in rounds) for name in rounds[0]}
     head = ["all have it", "the slowest", "all have reported", "bytes for a host", "bytes at a host's start"]
@@ -119,7 +120,10 @@ def hosts(bench: Bench, cluster: Agents) -> None:
 
 
 def writes(bench: Bench) -> None:
-    bench.report.note("Writes of keys without a rule, as in the scenario `builds`. In quorate, another folder has one.")
+    bench.report.note(
+        "The next table shows whether a folder rule slows down writes to keys outside that folder. The load is that "
+        "of the scenario `builds`. In the column *quorate*, an unrelated folder has a rule."
+    )
     if "baseline" not in bench.programs:
         bench.report.note("Without `--baseline`, the baseline is the same build without any rule.")
         bench.programs["baseline"] = bench.programs["quorate"]

@@ -16,8 +16,8 @@ MEMORY_SAMPLES = 2
 def run(bench: Bench) -> None:
     bench.report.note(
         f"Three servers have {SERVICES:,} services of 10 instances on {NODES:,} nodes. Each service has a watcher of "
-        "`health/service`, and the watchers are spread over the servers. The leader gets "
-        f"{RATE} check changes a second. A delay lasts from sending a change until its watcher has the answer."
+        f"`health/service`, and the watchers are spread over the servers. The leader gets {RATE} check changes a "
+        "second. The delay is the time from sending a change until the service's watcher has received it."
     )
     with bench.running(bench.agents(["quorate"], 3)) as (cluster,):
         instances = catalog.small_services(SERVICES, NODES)

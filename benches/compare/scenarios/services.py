@@ -21,9 +21,10 @@ Figures = defaultdict[str, defaultdict[str, Rounds]]
 
 def run(bench: Bench) -> None:
     bench.report.note(
-        "The systems run one after the other, each as one server with the same data. The cost is the server's CPU time "
-        f"for each operation, or its memory. HTTP reads have 64 clients, and DNS has {DNS_CLIENTS}. One client changes "
-        "a check, and does not wait for its watcher. So one wake can bring several changes."
+        "The systems run one after the other, each as one server with the same data. The cost is the server's CPU "
+        f"time for each operation, or its memory. HTTP reads have 64 clients, and DNS has {DNS_CLIENTS}. To measure "
+        "watches, one client keeps changing a health check without waiting for the watcher, so one response to the "
+        "watcher can cover several changes."
     )
     costs: Figures = defaultdict(lambda: defaultdict(lambda: Rounds([])))
     watchers: Figures = defaultdict(lambda: defaultdict(lambda: Rounds([])))

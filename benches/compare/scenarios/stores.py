@@ -20,11 +20,11 @@ Figures = dict[tuple[int, str], dict[str, Rounds]]
 
 def run(bench: Bench) -> None:
     bench.report.note(
-        f"64 clients ask the leader for {len(KEYS):,} keys with values of {VALUE_BYTES} bytes. The CPU time is that of "
-        "all servers. quorate and Consul get `?consistent` reads, over one HTTP/1.1 connection for each client. etcd "
-        "gets linearizable reads, over one gRPC connection for all. ZooKeeper has a session for each client, and its "
-        "read is `sync` and `getData`, sent together. That is its strongest read, but it asks no majority, so it is "
-        "not linearizable. A read without `sync` can be stale."
+        f"64 clients, all connected to the leader, read or write {len(KEYS):,} keys with values of {VALUE_BYTES} "
+        "bytes. The CPU time is that of all servers. quorate and Consul get `?consistent` reads, over one HTTP/1.1 "
+        "connection for each client. etcd gets linearizable reads, over one gRPC connection for all. ZooKeeper has a "
+        "session for each client, and its read is `sync` and `getData`, sent together. That is ZooKeeper's strongest "
+        "read, but it contacts no quorum, so it is not linearizable. A read without `sync` can be stale."
     )
     figures: Figures = {}
     for size in SIZES:

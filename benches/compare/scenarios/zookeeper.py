@@ -27,10 +27,10 @@ def reads(cluster: Cluster) -> Load:
 def run(bench: Bench) -> None:
     count, size = bench.sizes["nodes"], bench.sizes["bytes"]
     bench.report.note(
-        f"Three servers. 64 sessions ask the leader for {len(KEYS):,} nodes with {VALUE_BYTES} bytes, one request at a "
-        "time. quorate's read is `getData`, which is linearizable. ZooKeeper's is `sync` and `getData`, sent together, "
-        f"which is not. The CPU time is that of all servers. Then the sessions create {count:,} nodes with {size} "
-        "bytes. The memory is the resident memory of the median server, with the JVM's default settings."
+        f"At the leader of three servers, 64 sessions read or write {len(KEYS):,} nodes with {VALUE_BYTES} bytes, one "
+        "request at a time. quorate's read is `getData`, which is linearizable. ZooKeeper's is `sync` and `getData`, "
+        f"sent together, which is not. The CPU time is that of all servers. Then the sessions create {count:,} nodes "
+        f"with {size} bytes. The memory is the resident memory of the median server, with the JVM's default settings."
     )
     ours = bench.agents(["quorate"], 3, settings={"ports": {"zookeeper": PORT}})
     others = [ZooKeeper(name, path, 3, bench.data) for name, path in bench.installed("ZooKeeper").items()]

@@ -56,12 +56,12 @@ class Roblox(Trial):
     fixed = {"agents": 4, "large_changes": 1}
     description = (
         "{hosts:,} nodes without agents have {instances:,} instances, each with a check. One service has "
-        "{large_instances:,} instances and {watchers:,} watchers, which have their own tokens and send `?stale` queries "
-        "to {agents} agents. Each second, {check_rate} checks of other services change, and {token_rate} tokens are "
-        "created and deleted. Changes of the large service in the run: {large_changes}. That rate is lowered for both "
-        "systems, because each change sends the whole list to every watcher, which two cores cannot do often. The bytes "
-        "of a change are all that the servers' RPC port sends to an agent, without TCP and IP headers, until a second "
-        "after the last watcher has the list."
+        "{large_instances:,} instances and {watchers:,} watchers, which have their own tokens and send `?stale` "
+        "queries to {agents} agents. Each second, {check_rate} checks of other services change, and {token_rate} "
+        "tokens are created and deleted. Number of changes to the large service: {large_changes}. That number is kept "
+        "low for both systems, because each change sends the whole list to every watcher, which two cores cannot do "
+        "often. The row *bytes for each change and agent* is the traffic from the servers' RPC port to one agent, "
+        "without TCP and IP headers, until a second after the last watcher has the list."
     )
 
     def prepare(self) -> None:
@@ -131,10 +131,11 @@ class Vault(Trial):
     scaled = {"keys": 4_700_000}
     fixed = {"value_bytes": 100}
     description = (
-        "{keys:,} keys of 52 bytes under one prefix have values of {value_bytes} random bytes. The keys are listed and "
-        "backed up. When the new follower has caught up, one request deletes them, the backup is restored, and they are "
-        "listed again. Snapshots count until the restore, which Consul sends to its followers as a snapshot. In quorate "
-        "a restore ends all sessions by design, so these have their own line."
+        "{keys:,} keys of 52 bytes under one prefix have values of {value_bytes} random bytes. The keys are listed "
+        "and backed up. After a follower has been replaced, one request deletes all keys, the backup is restored, and "
+        "the keys are listed again. The table counts the Raft snapshots that the new follower needed before the "
+        "restore, because Consul sends the restore itself as another snapshot. A restore in quorate ends all sessions "
+        "by design, so the table lists those sessions separately from lost sessions."
     )
     prefix = "/v1/kv/vault/sys/expire/id/"
 

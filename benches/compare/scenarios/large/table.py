@@ -8,12 +8,13 @@ from scenarios.large.outcome import Outcome
 from scenarios.large.rows import ROWS
 
 METHOD = (
-    "Each system runs alone, on three servers, and is offered the same load. Halfway through, a follower is killed and "
-    "an empty server joins. A run lasts longer if its work is not done. At the other follower, a bystander sends 5 writes "
-    "and 5 linearizable reads a second, and renews 10 sessions with a TTL of 15 s. Its timeout is 15 s. Memory is the "
-    "resident memory of the largest server. After loading and after the run, Consul and etcd collect their garbage, and "
-    "each system rests for a tenth of the run's time. All systems have their default timers. quorate and etcd have a "
-    "quota of 8 GiB, and etcd has kubeadm's `--snapshot-count=10000`."
+    "Each system runs alone, on three servers, and is offered the same load. Halfway through, a follower is killed "
+    "and an empty server joins. A run lasts longer if its work is not done. At the other follower, a light client, "
+    "the *bystander*, shows how the load affects other users: it sends 5 writes and 5 linearizable reads a second, "
+    "and renews 10 sessions with a TTL of 15 s. Its timeout is 15 s. Memory is the resident memory of the largest "
+    "server. After loading and after the run, Consul and etcd collect their garbage, and each system idles for a "
+    "tenth of the run's time before its memory is measured. All systems have their default timers. quorate and etcd "
+    "have a quota of 8 GiB, and etcd has kubeadm's `--snapshot-count=10000`."
 )
 
 count = "{:,.0f}".format
