@@ -128,4 +128,4 @@ def pages(bench: Bench, cluster: Cluster) -> None:
     usual = figures[now].median("cpu")
     rows = [[case, rounds.cell("cpu"), ratio(rounds.median("cpu"), usual)] for case, rounds in figures.items()]
     rows.append(["the first page of that revision", duration(first.cpu), ratio(first.cpu, usual)])
-    bench.report.table(["", "CPU time", "in current pages"], rows)
+    bench.report.table(["", "CPU time", "relative to a current page"], rows)

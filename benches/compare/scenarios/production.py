@@ -33,7 +33,7 @@ CASES: list[tuple[str, str, Callable[[Agents], Load]]] = [
 # What runs at the leader while one client writes.
 READERS: dict[str, Callable[[Agents], Load]] = {
     "16 such filters": lambda c: catalog.filters(c, INSTANCES, 16),
-    "16 DNS questions for that service": lambda c: c.dns("A", [f"{catalog.LARGE}.service.consul"], 16),
+    "16 DNS queries for that service": lambda c: c.dns("A", [f"{catalog.LARGE}.service.consul"], 16),
 }
 
 

@@ -45,7 +45,7 @@ def run(bench: Bench) -> None:
         ["changes that failed; that found no free connection", f"{writes.failed:,}; {writes.unsent:,}"],
         ["time of a change: p50, p99", f"{duration(writes.p50)}, {duration(writes.p99)}"],
         ["changes that reached their watcher", f"{answers.served:,}"],
-        ["answers to watchers; errors", f"{answers.wakes:,}; {answers.failed:,}"],
+        ["responses to watchers; errors", f"{answers.wakes:,}; {answers.failed:,}"],
         ["delay: p50, p99, longest", ", ".join(map(duration, (answers.p50, answers.p99, answers.longest)))],
         ["CPU of all servers", f"{writes.server_cpu / writes.seconds:.2f} cores"],
     ]
