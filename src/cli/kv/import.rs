@@ -17,18 +17,22 @@ use crate::limits;
 
 /// Writes keys from the output of `export` or of the HTTP API
 ///
-/// If a key has a rule, all keys are written as one revision, or none. Otherwise they are written one after the other:
-/// if the command fails, the printed keys have been written. A slash at the beginning of a key is left out.
+/// With -atomic, all keys are written as one revision, or none. That also holds if a key has a rule, unless the import is
+/// too large or under a lock. Otherwise they are written one after the other: if the command fails, the printed keys have
+/// been written. A slash at the beginning of a key is left out.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv import @all.json\n  \
-    quorate kv import -prefix=copy/ @web.json\n  \
+    quorate kv import -atomic -prefix=copy/ @web.json\n  \
     quorate kv export web/ | quorate kv import -http-addr=10.0.0.2:8500 -\n  \
     curl 'http://10.0.0.1:8500/v1/kv/web/?recurse' | quorate kv import -")]
 pub struct Import {
     /// A prefix for all keys
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: String,
+    /// Write all keys as one revision, or else write nothing
+    #[arg(long)]
+    atomic: bool,
     /// JSON, @FILE, or - for standard input
     data: String,
     #[command(flatten)]
@@ -61,10 +65,14 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
         rows.push(Set { key, value, flags: entry.flags });
     }
     let (client, under) = (import.http.client(cx).await?, import.under.named(cx)?);
-    if has_rule(&client, &rows, &import.http.read_options()).await? {
+    if import.atomic || has_rule(&client, &rows, &import.http.read_options()).await? {
         let parts = parts(&rows);
         // A push has no fence.
-        let is_atomic = parts.len() == 1 && under.is_none();
+        let is_atomic = parts.len() <= 1 && under.is_none();
+        let cause = if under.is_some() { "is under a lock" } else { "is too large for one revision" };
+        if import.atomic && !is_atomic {
+            bail!("the import {cause}, so nothing was written: leave out -atomic to write the keys one by one");
+        }
         for set in parts {
             let push = Push { set, dry_run: !is_atomic, ..Push::default() };
             super::busy(cx, "importing", client.folder_push("", &push)).await.context("Failed writing data")?;
@@ -73,7 +81,6 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
             rows.iter().try_for_each(|row| writeln!(cx.out, "Imported: {}", row.key))?;
             return Ok(ExitCode::SUCCESS);
         }
-        let cause = if under.is_some() { "is under a lock" } else { "is too large for one revision" };
         writeln!(cx.err, "Warning: all keys are valid, but are written one by one, because the import {cause}")?;
     }
     let bar = match cx.watched && rows.len() >= WORTH_A_BAR {

@@ -151,3 +151,17 @@ fn a_report_counts_only_for_its_own_draft_among_those_of_one_name() {
     desk.kv("sync -once -host=other app other");
     has(&desk.kv("status -draft=release app/elsewhere"), "1 of 1 canaries");
 }
+
+#[test]
+fn an_atomic_import_never_writes_its_keys_one_by_one() {
+    let desk = Desk::new();
+    for count in [2, 10_001] {
+        let rows = Vec::from_iter((0..count).map(|number| json!({"key": format!("app/{number}"), "value": "MQ=="})));
+        desk.write(&count.to_string(), &json!(rows).to_string());
+    }
+    has(&desk.exits(1, "import -atomic @10001"), "too large for one revision, so nothing");
+    has(&desk.exits(1, "import -atomic -lock=l -fence=1 @2"), "under a lock, so nothing");
+    desk.exits(1, "get app/0");
+    desk.kv("import -atomic @2");
+    assert_eq!(desk.agent.get("/v1/kv/app/0").json()[0]["ModifyIndex"], desk.revision());
+}
