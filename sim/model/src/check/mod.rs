@@ -182,6 +182,10 @@ impl<'a> Checker<'a> {
                 model = Arc::new(next);
             }
         }
+        // An upgrade changes no table, but decides which requests a server admits.
+        if model.cluster_version != entry.cluster_version {
+            Arc::make_mut(&mut model).cluster_version = entry.cluster_version;
+        }
         self.moments.push(Moment { model, entry: entry.clone() });
     }
 

@@ -83,7 +83,7 @@ pub struct Model {
     stamp: Value,
     /// The oldest of etcd's revisions that could be read before the current entry.
     compacted: u64,
-    cluster_version: u8,
+    pub(crate) cluster_version: u8,
     /// The locks that this entry has granted, and those that it has freed and not handed over yet.
     granted: BTreeSet<String>,
     freed: BTreeSet<String>,
