@@ -1,0 +1,53 @@
+"""The page of commands, from `-help`."""
+
+import re
+import subprocess
+from collections import Counter
+from collections.abc import Iterator
+from pathlib import Path
+
+from .markdown import link, prose, table
+
+INTRODUCTION = """# Commands
+
+This page has the text of `quorate COMMAND -help` for every command. Flags have one dash or two, and come before arguments:
+
+```sh
+quorate kv get -recurse web/
+```"""
+
+
+def section(title: str, text: str) -> str:
+    found = re.search(rf"^{title}:\n(?: .*\n)+", text, flags=re.M)
+    return found[0] if found else ""
+
+
+def helps(program: Path, words: list[str]) -> Iterator[tuple[str, str]]:
+    # Neither the caller's variables nor the width of a terminal may reach the text.
+    text = subprocess.check_output(
+        [program, *words, "-help"], env={"COLUMNS": "120"}, stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT, encoding="utf-8"
+    )
+    if words:
+        yield " ".join(words), re.sub(r" +$", "", text, flags=re.M)
+    for word in re.findall(r"^  (\S+)", section("Commands", text), flags=re.M):
+        if word != "help":
+            yield from helps(program, [*words, word])
+
+
+def page(program: Path) -> Iterator[str]:
+    texts = dict(helps(program, []))
+    summaries = {name: " ".join(text.partition("\n\n")[0].split()) for name, text in texts.items()}
+    [(shared, _)] = Counter(filter(None, (section("HTTP options", text) for text in texts.values()))).most_common(1)
+    yield INTRODUCTION
+    yield table(["command", "description"], ([link(f"`{name}`"), text] for name, text in summaries.items() if " " not in name))
+    yield f"## HTTP options\n\nThe commands that connect to an agent share these flags.\n\n```text\n{shared}```"
+    for name, text in texts.items():
+        yield f"{'###' if ' ' in name else '##'} `{name}`"
+        usage = text.partition("\n\n")[2]
+        summary = prose(summaries[name]).rstrip(".") + "."
+        if section("HTTP options", usage) == shared:
+            usage = usage.replace("\n" + shared, "")
+            summary += f" Accepts the {link('HTTP options')}."
+        usage = re.sub(r"^  (-h, --help\s+Print help|help +Print this message).*\n", "", usage, flags=re.M)
+        usage = re.sub(r"\nOptions:\n(?! )", "", usage)
+        yield f"{summary}\n\n```text\n{usage.strip()}\n```"
