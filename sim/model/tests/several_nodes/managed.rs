@@ -330,6 +330,8 @@ pub async fn init_beside_signs_of_a_cluster(t: &Testbed) -> Checked {
     t.write_bytes("s1", "/backups/dc1-s1-c1000000-20200101T000000Z-1.snap", vec![0]).await;
     let refused = t.start("s1", &[INIT, BACKUPS]).await;
     ensure!(refused.as_ref().is_err_and(|why| why.contains("the backups of an earlier one")), "{refused:?}")?;
+    // No process exits here, so the log of the refused start still prepares its next segment.
+    t.sleep(5.0).await;
     t.start("s1", &["await_restore = true"]).await?;
     t.start_without("s1", "await_restore").await
 }
@@ -348,7 +350,7 @@ pub async fn absent_hosts_expire(t: &Testbed) -> Checked {
     t.start("a2", &[]).await?;
     t.sleep(100.0).await;
     gone.expect(READ, Value::Null, status(403)).await?;
-    t.start("a3", &[]).await?;
-    cluster.works("a2").await?;
-    cluster.works("a3").await
+    let hosts = cluster.at("s1").get("/v1/operator/hosts").await?;
+    let names = Vec::from_iter(hosts.as_array().unwrap().iter().map(|host| text(&host["Node"])));
+    ensure!(names == ["a2", "a3", "s1"], "{hosts}")
 }
