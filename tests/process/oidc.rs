@@ -140,8 +140,7 @@ fn a_wrong_login_gets_its_cause_and_no_token() {
         (with_claims(json!({"iat": 1, "exp": 2})), "expired"),
         (with_claims(json!({"sub": null})), "(sub)"),
         (with_claims(json!({"groups": ["guests"]})), "Permission denied"),
-        // The user info has the groups of another subject.
-        (with_claims(json!({"sub": "user-2"})), "Permission denied"),
+        (with_claims(json!({"sub": "user-2"})), "another subject"),
         (agent.request("POST", "/v1/acl/login", br#"{"AuthMethod": "staff"}"#), "no bearer token"),
         (set_method(&agent, &json!({"OIDCClientID": "a"})), "set OIDCDiscoveryURL"),
         (set_method(&agent, &json!({"JWKSURL": "a"})), "JWKSURL"),

@@ -88,9 +88,9 @@ impl Verifier {
         if let Some(access_token) = tokens["access_token"].as_str()
             && self.id_tokens.lacks_mapped(&claims)
             && !provider.metadata["userinfo_endpoint"].is_null()
-            && let Err(error) = add_user_info(world, &provider, access_token, &mut claims).await
         {
-            tracing::warn!(method = self.method, %error, "a login has only the claims of its ID token");
+            // Without the groups, a selector with `not in` would admit everybody.
+            add_user_info(world, &provider, access_token, &mut claims).await?;
         }
         if self.config.logs_claims {
             tracing::debug!(method = self.method, %claims, "claims of a login");
