@@ -30,7 +30,7 @@ pub struct Context {
     /// Waits until this process has to end.
     pub ended: Ended,
     /// Shared with all clients of the command. `None` once the user has been warned.
-    pub hidden: Option<Arc<HiddenResults>>,
+    pub(super) hidden: Option<Arc<HiddenResults>>,
 }
 
 type Ended = Box<dyn Fn() -> BoxFuture<'static, ()> + Send>;
@@ -61,7 +61,7 @@ impl Context {
 
     /// Warns once if permissions have hidden results so far. Every command ends with this, so only one that runs for
     /// long needs to call it.
-    pub fn warn_of_hidden_results(&mut self) {
+    pub(super) fn warn_of_hidden_results(&mut self) {
         let Some(hidden) = self.hidden.take_if(|hidden| hidden.are_certain() || hidden.are_possible()) else { return };
         let warning = match hidden.are_certain() {
             true => "some results are hidden, because the token lacks the permission to read them",
