@@ -422,9 +422,13 @@ mod tests {
 
     #[test]
     fn a_feature_that_is_turned_off_leaves_the_others_as_they_were_drawn() {
-        let off = Options { features: [("acl", false)].into(), ..Options::of_everything() };
+        // A scene draws only the fault points that its features can reach.
+        let no_points = (fault_points::FEATURE, false);
+        let on = Options { features: [no_points].into(), ..Options::of_everything() };
+        let off = Options { features: [no_points, ("acl", false)].into(), ..Options::of_everything() };
         for seed in 1..=50 {
-            let (mut drawn, scene) = (Scene::draw(seed, &Options::of_everything()), Scene::draw(seed, &off));
+            let mut drawn = Scene::draw(seed, &on);
+            let scene = Scene::draw(seed, &off);
             drawn.features.retain(|name| *name != "acl");
             assert_eq!((drawn.features, drawn.draw.plan, false), (scene.features, scene.draw.plan, scene.setup.access));
         }
