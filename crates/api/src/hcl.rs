@@ -217,7 +217,7 @@ impl<'a> Reader<'a> {
             "false" => Ok(false.into()),
             word => match number(word) {
                 Some(Value::Null) if !self.lenient => Err(format!("{word} is too large for a number")),
-                number => number.ok_or_else(|| format!("{word:?} is not a value: write texts in quotes")),
+                number => number.ok_or_else(|| format!("{word:?} is not a value: write strings in quotes")),
             },
         }
     }
@@ -257,7 +257,7 @@ impl<'a> Reader<'a> {
             }
             text.push(c);
         }
-        Err("the end of a text, \", is missing".into())
+        Err("the end of a string, \", is missing".into())
     }
 
     /// Lines between `<<WORD` and `WORD`. With `<<-WORD` the blanks that all of them begin with do not count.
@@ -297,7 +297,7 @@ fn escaped(chars: &mut CharIndices<'_>) -> Result<char> {
             let code = u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32);
             code.ok_or_else(|| format!("\\u{digits} is not a character"))
         }
-        other => Err(format!("\\{} has no meaning in a text", other.map_or(' ', |(_, c)| c))),
+        other => Err(format!("\\{} has no meaning in a string", other.map_or(' ', |(_, c)| c))),
     }
 }
 
@@ -346,19 +346,19 @@ mod tests {
     #[test]
     fn what_is_wrong_is_told_with_its_line() {
         for (text, why) in [
-            ("a = 1\nb = c", "line 2: \"c\" is not a value: write texts in quotes"),
-            ("a = ", "line 1: \"\" is not a value: write texts in quotes"),
+            ("a = 1\nb = c", "line 2: \"c\" is not a value: write strings in quotes"),
+            ("a = ", "line 1: \"\" is not a value: write strings in quotes"),
             ("a", "line 1: a key, = or { is missing before '\\n'"),
             ("a = 1\n\n}", "line 3: a key, = or { is missing before '}'"),
             ("a {\n b = 1\n", "line 3: the end of a block, }, is missing"),
-            ("a = \"b\nc\"", "line 1: the end of a text, \", is missing"),
-            ("a = \"\\q\"", "line 1: \\q has no meaning in a text"),
+            ("a = \"b\nc\"", "line 1: the end of a string, \", is missing"),
+            ("a = \"\\q\"", "line 1: \\q has no meaning in a string"),
             ("a = [1 2]", "line 1: a comma or ] is missing in a list"),
             ("a = <<EOF\nx\n", "line 1: the end of the lines behind \"<<EOF\" is missing"),
             ("a = 1\n/* b\nc = 2", "line 2: the end of a comment, */, is missing"),
             ("# a\rb = 1", "line 1: a carriage return does not end a comment: end lines with LF or CRLF"),
             ("a = 1e999", "line 1: 1e999 is too large for a number"),
-            ("a = inf", "line 1: \"inf\" is not a value: write texts in quotes"),
+            ("a = inf", "line 1: \"inf\" is not a value: write strings in quotes"),
         ] {
             assert_eq!(parse(text), Err(why.into()), "{text}");
         }

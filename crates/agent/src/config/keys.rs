@@ -82,10 +82,10 @@ impl Kind {
         match self {
             Kind::Bool => "true or false",
             Kind::Number => "a whole number",
-            Kind::Text => "a text",
+            Kind::Text => "a string",
             Kind::Duration => "a duration such as \"10s\"",
-            Kind::Texts => "a list of texts",
-            Kind::Labels => "a map from names to texts",
+            Kind::Texts => "a list of strings",
+            Kind::Labels => "a map from names to strings",
             Kind::Durations => "a map from names to durations such as \"10s\"",
             Kind::Section => "an object",
             Kind::Services => "a service, or a list of services",

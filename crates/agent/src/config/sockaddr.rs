@@ -94,7 +94,8 @@ fn argument(rest: &mut &str, links: &[Link], depth: usize) -> Result<Option<Valu
     }
     if rest.starts_with('"') {
         let mut texts = serde_json::Deserializer::from_str(rest).into_iter::<String>();
-        let text = texts.next().and_then(Result::ok).ok_or("a template has a text that does not end, or a wrong \\")?;
+        let text =
+            texts.next().and_then(Result::ok).ok_or("a template has a string that does not end, or a wrong \\")?;
         *rest = &rest[texts.byte_offset()..];
         return Ok(Some(Text(text)));
     }

@@ -481,8 +481,8 @@ fn each_bad_input_is_told_with_its_source_key_and_cure() {
             r#"{"ports": {"http": 99999}}"#,
             "/a.json: ports.http: 99999 is not a port: use 1 to 65535, or -1 to turn it off",
         ),
-        (r#"{"retry_join": [1]}"#, "/a.json: retry_join: must be a list of texts, not [1]"),
-        (r#"{"node_meta": {"a": 1}}"#, "/a.json: node_meta: must be a map from names to texts, not {\"a\":1}"),
+        (r#"{"retry_join": [1]}"#, "/a.json: retry_join: must be a list of strings, not [1]"),
+        (r#"{"node_meta": {"a": 1}}"#, "/a.json: node_meta: must be a map from names to strings, not {\"a\":1}"),
         (r#"{"max_query_time": 10}"#, "/a.json: max_query_time: must be a duration such as \"10s\", not 10"),
         (
             r#"{"max_query_time": "10"}"#,

@@ -127,7 +127,7 @@ fn user(fields: &Value) -> Result<(String, ZooKeeperUser), String> {
             ("password", Value::String(text)) => user.password = Secret(text.clone()),
             ("token", Value::String(text)) => user.token = (!text.is_empty()).then(|| Secret(text.clone())),
             ("super", Value::Bool(flag)) => user.is_superuser = *flag,
-            _ => return Err(format!("{key}: a user has the texts name, password and token, and the bool super")),
+            _ => return Err(format!("{key}: a user has the strings name, password and token, and the bool super")),
         }
     }
     if [&name, &user.password.0].iter().any(|text| !(1..limits::MAX_NAME).contains(&text.len())) {

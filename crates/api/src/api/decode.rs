@@ -110,7 +110,7 @@ pub struct DecodeError {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Wrong {
-    /// Such as `must be a text, found 7`.
+    /// Such as `must be a string, found 7`.
     Value(String),
     /// An unknown field, and the field that the client probably meant.
     Field(String, Option<&'static str>),
@@ -323,7 +323,7 @@ impl<'de> Deserializer<'de> for Reader {
         match self.mode.convert(self.value, weak::text) {
             Value::Null => visitor.visit_string(String::new()),
             Value::String(text) => visitor.visit_string(text),
-            other => Err(DecodeError::kind("a text", &other)),
+            other => Err(DecodeError::kind("a string", &other)),
         }
     }
 
@@ -339,7 +339,7 @@ impl<'de> Deserializer<'de> for Reader {
     ) -> Result<V::Value> {
         match self.value {
             Value::String(text) => visitor.visit_enum(text.into_deserializer()),
-            other => Err(DecodeError::kind("a text", &other)),
+            other => Err(DecodeError::kind("a string", &other)),
         }
     }
 
@@ -496,7 +496,7 @@ mod tests {
         let exact = r#"{"Name": "7", "TLSSkipVerify": true, "Args": ["a"], "Inner": [{"Port": 80, "Failures": 2}]}"#;
         let weak = r#"{"Name": 7, "TLSSkipVerify": "true", "Args": "a", "Inner": {"Port": "80", "Failures": 2.0}, "Header": []}"#;
         assert_eq!(read::<Check>(weak.as_bytes(), Unknown::Refused).unwrap(), refused(exact).unwrap());
-        assert_eq!(said(weak), "Name must be a text, found 7");
+        assert_eq!(said(weak), "Name must be a string, found 7");
         let wrong = read::<Check>(br#"{"Port": "http"}"#, Unknown::Refused).unwrap_err();
         assert_eq!(wrong.to_string(), r#"Port must be a whole number from 0 to 65535, found "http""#);
     }
@@ -530,12 +530,12 @@ mod tests {
     fn an_error_names_the_field_and_what_was_expected() {
         for (body, expected) in [
             ("[]", "the body must be an object, found a list"),
-            (r#"{"Name": 1}"#, "Name must be a text, found 1"),
+            (r#"{"Name": 1}"#, "Name must be a string, found 1"),
             (r#"{"Port": 80.5}"#, "Port must be a whole number from 0 to 65535, found 80.5"),
             (r#"{"Port": 65536}"#, "Port must be a whole number from 0 to 65535, found 65536"),
             (r#"{"Failures": -1}"#, "Failures must be a whole number that is not negative, found -1"),
             (r#"{"Header": {"a": "b"}}"#, r#"Header.a must be a list, found "b""#),
-            (r#"{"Header": {"a": ["b", {}]}}"#, "Header.a[1] must be a text, found an object"),
+            (r#"{"Header": {"a": ["b", {}]}}"#, "Header.a[1] must be a string, found an object"),
             (r#"{"Inner": [{}, {"Port": "x"}]}"#, r#"Inner[1].Port must be a whole number from 0 to 65535, found "x""#),
             (r#"{"Kind": "tcp"}"#, r#"Kind must be one of ttl, http, found "tcp""#),
             (r#"{"Colour": "red"}"#, r#"unknown field "Colour""#),

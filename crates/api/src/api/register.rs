@@ -245,7 +245,7 @@ mod tests {
             (r#"{"Nod": "n"}"#, r#"unknown field "Nod", did you mean "Node"?"#),
             (r#"{"Service": {"Porte": 1}}"#, r#"unknown field "Porte" in Service, did you mean "Port"?"#),
             (r#"{"Service": {"Port": 65536}}"#, "Service.Port must be a whole number from 0 to 65535, found 65536"),
-            (r#"{"Service": {"Proxy": {"Mode": 1}}}"#, "Service.Proxy.Mode must be a text, found 1"),
+            (r#"{"Service": {"Proxy": {"Mode": 1}}}"#, "Service.Proxy.Mode must be a string, found 1"),
             (
                 r#"{"Service": {"Connect": {"SidecarService": {}}}}"#,
                 "Service.Connect.SidecarService: is possible only in the definition of a service on an agent: \
@@ -255,7 +255,7 @@ mod tests {
                 r#"{"Checks": [{"Status": "green"}]}"#,
                 r#"Checks[0].Status must be one of passing, warning, critical, found "green""#,
             ),
-            (r#"{"NodeMeta": {"a": 1}}"#, "NodeMeta.a must be a text, found 1"),
+            (r#"{"NodeMeta": {"a": 1}}"#, "NodeMeta.a must be a string, found 1"),
         ] {
             assert_eq!(read(body).unwrap_err(), said, "{body}");
         }

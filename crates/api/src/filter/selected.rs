@@ -68,7 +68,7 @@ impl Match {
 impl Selected for String {
     fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
         if let [next, ..] = path {
-            return Err(question.ended(next, "a text"));
+            return Err(question.ended(next, "a string"));
         }
         let (negated, value) = (question.negated, question.value.text.clone());
         Ok(match question.relation {
@@ -78,7 +78,7 @@ impl Selected for String {
                 let pattern = crate::pattern::Pattern::go(&value).map_err(|error| unfit(&question.value, &error))?;
                 Box::new(move |text| pattern.is_match(text) != negated)
             }
-            Relation::Empty => return Err(question.refused("a text: compare it with \"\"")),
+            Relation::Empty => return Err(question.refused("a string: compare it with \"\"")),
         })
     }
 }

@@ -149,7 +149,7 @@ impl Json for String {
     }
 
     fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {
-        value.as_str().map(String::from).ok_or_else(|| "expected a text".into())
+        value.as_str().map(String::from).ok_or_else(|| "expected a string".into())
     }
 }
 
@@ -162,7 +162,7 @@ impl Json for Bytes {
 
     fn from_json(value: &Value, _: &[&str]) -> Result<Self, String> {
         // The alphabet for URLs is allowed, too.
-        let text = value.as_str().ok_or("expected a text in base64")?.replace('-', "+").replace('_', "/");
+        let text = value.as_str().ok_or("expected a string in base64")?.replace('-', "+").replace('_', "/");
         BASE64
             .decode(quorate_api::text::without_line_breaks(text.as_bytes()))
             .map(Bytes::from)

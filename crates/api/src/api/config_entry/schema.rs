@@ -378,7 +378,7 @@ impl Type {
             (Free, value) => Ok(entries(value, path)?.into_iter().collect()),
             (Texts, value) => match elements(value) {
                 list if list.iter().all(|one| one.is_string() || one.is_number()) => Ok(list.into()),
-                _ => wrong("a list of texts"),
+                _ => wrong("a list of strings"),
             },
             (Duration, value) => match decode::from_value::<GoDuration>(value, Unknown::Refused) {
                 Ok(GoDuration(0)) => Ok(Value::Null),
@@ -387,7 +387,7 @@ impl Type {
             },
             (Text, value @ Value::String(_)) | (Bool, value @ Value::Bool(_)) => Ok(value),
             (Number, value) if value.as_f64().is_some_and(|number| number >= 0.0) => Ok(value),
-            (Text, _) => wrong("a text"),
+            (Text, _) => wrong("a string"),
             (Bool, _) => wrong("true or false"),
             (Number, _) => wrong("a number that is not negative"),
             (Tenant, value) if says_nothing(&value) || value == "default" => Ok(Value::Null),

@@ -1,4 +1,4 @@
-//! `/v1/agent/connect/ca/leaf`: the certificate of a service, with a private key that never leaves this agent.
+//! `/v1/agent/connect/ca/leaf`: the certificate of a service. This agent creates its private key, and sends it to no server.
 //!
 //! The agent caches one for each service. Requests renew it: when about two thirds of its life are over, or when the root has
 //! changed. Every request needs the right to the service, also if the certificate is in the cache.
