@@ -72,3 +72,18 @@ fn a_reader_that_is_slower_than_the_history_is_told_what_it_missed() {
     let past = |at: u64| agent.get(&format!("/v1/kv/k?at={at}")).status;
     assert_eq!((past(oldest), past(oldest - 1)), (200, 410));
 }
+
+#[test]
+fn a_list_that_has_not_changed_can_be_paged_beyond_the_history() {
+    let agent = Agent::start(&["-dev", "-hcl=history { revisions = 2 }"]);
+    for key in ["app/a", "app/b", "x/1", "x/2", "x/3", "x/4"] {
+        assert_eq!(agent.put(&format!("/v1/kv/{key}"), "v").status, 200);
+    }
+    let index = agent.get("/v1/kv/app/?keys&limit=1").index();
+    assert_eq!(agent.get(&format!("/v1/watch?since={index}")).status, 410);
+    let second_page = || agent.get(&format!("/v1/kv/app/?keys&limit=1&start_after=app/a&at={index}"));
+    assert_eq!(second_page().status, 200);
+    assert_eq!(second_page().json(), serde_json::json!(["app/b"]));
+    assert_eq!(agent.request("DELETE", "/v1/kv/app/b", b"").status, 200);
+    assert_eq!(second_page().status, 410, "the current keys are not those of the first page");
+}

@@ -265,7 +265,7 @@ async fn past(
     Box::pin(undone).await.map(Some)
 }
 
-/// The keys at a revision, if a rule has kept their versions.
+/// The keys at a revision, if they have not changed since, or a rule has kept their versions.
 async fn versioned(
     call: &ServerCall,
     (prefix, recurse): (Key, bool),
@@ -273,8 +273,7 @@ async fn versioned(
 ) -> Result<Option<(Answer<KvTable>, Authorizer)>, Failure> {
     let seen = |state: &State, sight: &Authorizer| Ok((state.clone(), sight.clone()));
     let mut answer = call.glance(&call.query.freshness()?, seen).await?;
-    let ruled = answer.value.take().filter(|(state, _)| state.rules().of(prefix.as_bytes()).is_some());
-    let Some((state, sight)) = ruled else { return Ok(None) };
+    let Some((state, sight)) = answer.value.take() else { return Ok(None) };
     let then = Box::pin(call.edge.offload.run(move || state.keys_at(prefix.as_bytes(), recurse, at).ok())).await?;
     Ok(then.map(|then| (Answer { value: Some(then), index: at, ..answer.map(|_| None) }, sight)))
 }
