@@ -99,6 +99,17 @@ fn a_field_has_the_type_that_its_schema_wants() {
 }
 
 #[test]
+fn the_format_of_a_pattern_decides_whether_a_lock_may_create_its_key() {
+    let formats = ["none", "auto", "yaml", "json", "jsonc", "xml"];
+    let files = formats.map(|format| json!({"Pattern": format!("{format}/"), "Format": format}));
+    let agent = ruled(json!({"Format": "json", "Files": files}));
+    let session = agent.put("/v1/session/create", "").json();
+    let lock = |folder| format!("/v1/lock/app/{folder}/leader?session={}", session["ID"].as_str().unwrap());
+    assert_eq!(formats.map(|format| agent.put(&lock(format), "").status), [200, 200, 200, 400, 400, 400]);
+    assert_eq!(agent.put(&lock("other"), "").status, 400);
+}
+
+#[test]
 fn patterns_choose_format_encoding_and_schema_also_below_an_inner_rule() {
     let price =
         |name: &str| json!({"items": {"required": [name], "properties": {name: {"type": "integer"}}}}).to_string();

@@ -141,11 +141,20 @@ impl State {
         })
     }
 
-    /// Refuses to create a key without a value under a schema, or where it must be JSON. The server that has validated
+    /// Refuses to create a key without a value under a schema, or where it must be JSON or XML. The server that has validated
     /// the command may still have seen the key.
     fn check_empty_value(&self, key: &Key) -> Result<()> {
-        let refuses = |AppliedRule { rule, .. }: &AppliedRule<'_>| {
-            rule.format_of(key.as_bytes(), b"").is_some_and(|format| format == Format::Json || !rule.schema.is_empty())
+        let refuses = |applied: &AppliedRule<'_>| {
+            let has_schema = !applied.rule.schema.is_empty();
+            let needs_value = |format: Format| format == Format::Json || has_schema;
+            let file = applied.file(key.as_bytes()).filter(|_| !key.as_bytes().ends_with(b"/"));
+            match file.map_or("", |file| file.format.as_str()) {
+                "" => applied.rule.format_of(key.as_bytes(), b"").is_some_and(needs_value),
+                "auto" => Format::by_ending(key.as_bytes()).is_some_and(needs_value),
+                "none" => false,
+                "json" | "jsonc" | "xml" => true,
+                _ => has_schema,
+            }
         };
         match self.rules().applying(key.as_bytes()).find(refuses) {
             Some(AppliedRule { prefix, .. }) if self.kv.get(key.as_bytes()).is_none() => {

@@ -39,7 +39,7 @@ impl Format {
         crate::api::folder::FORMATS[self as usize]
     }
 
-    fn by_ending(key: &[u8]) -> Option<Format> {
+    pub(super) fn by_ending(key: &[u8]) -> Option<Format> {
         let ending = &key[key.iter().rposition(|byte| *byte == b'.')? + 1..];
         let known = Format::ALL[1..].iter().map(|format| (format.name(), *format));
         known
