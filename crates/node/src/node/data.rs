@@ -55,6 +55,8 @@ const OURS: &[&str] = &[
     RESET,
     TOKENS,
 ];
+/// The further names on a managed host. On any other host, they belong to the operator.
+const OF_MANAGED_HOSTS: &[&str] = &[Managed::BACKUPS, "tls"];
 
 /// The directory of the log.
 pub(super) fn wal(dir: &Path) -> PathBuf {
@@ -225,7 +227,8 @@ pub(super) async fn has_met_others(world: &World, dir: &Path) -> bool {
 /// versions left some files readable.
 async fn make_private(world: &World, dir: &Path) {
     let all = world.disk.list(dir).await.unwrap_or_default();
-    let is_ours = |name: &&String| OURS.contains(&name.trim_end_matches(".tmp"));
+    let managed = if all.iter().any(|name| name == Managed::CREDENTIALS) { OF_MANAGED_HOSTS } else { &[] };
+    let is_ours = |name: &&String| OURS.iter().chain(managed).any(|own| *own == name.trim_end_matches(".tmp"));
     // If there are other files in the directory, their users may need access.
     if all.iter().all(|name| is_ours(&name)) && world.disk.make_private(dir).await.unwrap_or(false) {
         tracing::warn!("other users of this machine could read {}; now they cannot", dir.display());
