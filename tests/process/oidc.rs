@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::login::{PUBLIC, jwt};
-use crate::support::{Agent, Connection, Response, program};
+use crate::support::{Agent, Connection, Response, program, wait_until};
 
 const REDIRECT: &str = "http://localhost:8550/oidc/callback";
 const NONCE: &str = "the nonce of the caller";
@@ -36,8 +36,9 @@ fn redeem(issuer: &str, head: &str, form: &Parameters) -> Option<Value> {
     let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(&form["code_verifier"]));
     let mut claims = json!({"iss": issuer, "aud": request["client_id"], "sub": "user-1", "nonce": request["nonce"]});
     claims.as_object_mut()?.extend(changes.as_object()?.clone());
+    let access_token = changes["access_token"].as_str().unwrap_or("access");
     (is_client && challenge == request["code_challenge"] && form["redirect_uri"] == request["redirect_uri"])
-        .then(|| json!({"id_token": jwt(0, claims), "access_token": "access"}))
+        .then(|| json!({"id_token": jwt(0, claims), "access_token": access_token}))
 }
 
 fn respond(issuer: &str, mut stream: &TcpStream) {
@@ -141,6 +142,7 @@ fn a_wrong_login_gets_its_cause_and_no_token() {
         (with_claims(json!({"sub": null})), "(sub)"),
         (with_claims(json!({"groups": ["guests"]})), "Permission denied"),
         (with_claims(json!({"sub": "user-2"})), "another subject"),
+        (with_claims(json!({"access_token": "revoked"})), "has not sent the user info"),
         (agent.request("POST", "/v1/acl/login", br#"{"AuthMethod": "staff"}"#), "no bearer token"),
         (set_method(&agent, &json!({"OIDCClientID": "a"})), "set OIDCDiscoveryURL"),
         (set_method(&agent, &json!({"JWKSURL": "a"})), "JWKSURL"),
@@ -148,6 +150,7 @@ fn a_wrong_login_gets_its_cause_and_no_token() {
         assert!(response.status >= 400 && response.text().contains(cause), "{cause}: {}", response.text());
     }
     assert_eq!(agent.get("/v1/acl/tokens?token=root&authmethod=staff").json(), json!([]));
+    wait_until("the cause in the log", || agent.log().contains("cannot get the user info"));
     assert!(!agent.log().contains(&valid) && !agent.log().contains("s:cret"));
 }
 

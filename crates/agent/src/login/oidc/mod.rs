@@ -168,7 +168,12 @@ async fn add_user_info(
     access_token: &str,
     claims: &mut Value,
 ) -> Result<(), String> {
-    match provider.request(world, "userinfo_endpoint", Some(format!("Bearer {access_token}")), None).await? {
+    let response = provider.request(world, "userinfo_endpoint", Some(format!("Bearer {access_token}")), None).await;
+    let user_info = response.map_err(|error| {
+        tracing::warn!(error, "cannot get the user info of a login");
+        "the provider has not sent the user info: log in again. If that fails too, check the server's log"
+    })?;
+    match user_info {
         Value::Object(mut merged) if merged.get("sub") == claims.get("sub") => {
             merged.extend(claims.as_object().cloned().unwrap_or_default());
             *claims = merged.into();
