@@ -11,6 +11,7 @@ pub(super) mod tables;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 pub use self::change::{Change, Invalid};
@@ -115,7 +116,8 @@ impl Users {
     pub fn by_token(&self, token: &str) -> Option<&Arc<User>> {
         let (id, secret) = token.split_once('.')?;
         let (_, user) = self.by_id(Uuid::try_parse(id).ok()?)?;
-        (user.password.as_ref()?.secret.0 == secret).then_some(user)
+        // The time that a comparison of hashes takes reveals nothing about the secret.
+        (Sha256::digest(&user.password.as_ref()?.secret.0) == Sha256::digest(secret)).then_some(user)
     }
 
     /// The names of the users who have a role.
