@@ -110,7 +110,7 @@ groups:
         expr: quorate_agent_tls_cert_expiry_seconds < 14 * 86400 or quorate_agent_tls_ca_expiry_seconds < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.file }} on {{ $labels.instance }} expires within 14 days. Replace it, and reload."
+          summary: "{{ $labels.file }} on {{ $labels.instance }} expires within 14 days. Replace the file."
 
       - alert: QuorateDatacenterUnreachable
         expr: max by (job, datacenter) (quorate_wan_reachable) == 0

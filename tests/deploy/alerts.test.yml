@@ -243,9 +243,9 @@ tests:
         eval_time: 3m
         exp_alerts:
           - exp_labels: { severity: warning, job: quorate, instance: a, file: a.pem }
-            exp_annotations: { summary: "a.pem on a expires within 14 days. Replace it, and reload." }
+            exp_annotations: { summary: "a.pem on a expires within 14 days. Replace the file." }
           - exp_labels: { severity: warning, job: quorate, instance: a, file: ca.pem }
-            exp_annotations: { summary: "ca.pem on a expires within 14 days. Replace it, and reload." }
+            exp_annotations: { summary: "ca.pem on a expires within 14 days. Replace the file." }
 
   - name: no server reaches dc2, and one reaches dc3
     interval: 1m

@@ -1,7 +1,7 @@
 //! Imports tokens with their secrets, policies, roles, auth methods and binding rules.
 //!
-//! A token never gets more rights than it had in Consul. So one that links to a policy or a role which cannot be imported
-//! is left out as well, because that may have had its deny rules.
+//! A token that links to a policy or a role which cannot be imported is left out as well, because that may have had its
+//! deny rules. If a policy may change its meaning, the report names it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
