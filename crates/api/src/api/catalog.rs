@@ -39,8 +39,8 @@ pub struct ServiceAddress {
     pub port: u16,
 }
 
-/// The share of requests that an instance gets. A missing field is read as 0. The catalog takes a passing weight
-/// of 0 for 1.
+/// The share of requests that an instance gets. A missing field is read as 0. The catalog stores 1 if the weight
+/// `Passing` is 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Weights {
