@@ -13,6 +13,7 @@ mod failover;
 mod forgotten;
 mod gossip;
 mod hosts;
+mod leadership;
 mod life;
 mod lifecycle;
 mod lost_primary;

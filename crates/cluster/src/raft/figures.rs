@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 
 use super::Raft;
@@ -50,6 +51,13 @@ pub struct Activity {
     pub elections_won: AtomicU64,
 }
 
+/// A server's role, term and leader at one moment. Read separately, a term can come with the leader of the term before.
+pub(crate) struct ElectionState {
+    role: ServerState,
+    term: u64,
+    pub leader_address: Option<String>,
+}
+
 impl Raft {
     pub fn activity(&self) -> &Activity {
         &self.inner.activity
@@ -81,8 +89,20 @@ impl Raft {
         }
     }
 
+    pub(crate) fn election_state(&self) -> ElectionState {
+        let metrics = self.inner.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let leader = metrics.current_leader.and_then(|id| metrics.membership_config.membership().get_node(&id));
+        let leader_address = leader.map(|member| member.address.clone());
+        ElectionState { role: metrics.state, term: metrics.current_term, leader_address }
+    }
+
     /// The same metrics for people, with Consul's names where they exist.
     pub fn stats(&self) -> BTreeMap<&'static str, String> {
+        self.stats_with(&self.election_state())
+    }
+
+    pub(crate) fn stats_with(&self, election: &ElectionState) -> BTreeMap<&'static str, String> {
         let figures = self.figures();
         BTreeMap::from([
             ("applied_index", figures.applied.index.to_string()),
@@ -93,8 +113,8 @@ impl Raft {
             ("last_snapshot_term", figures.checkpoint.term.to_string()),
             ("log_bytes", figures.log_bytes.to_string()),
             ("num_peers", figures.voters.saturating_sub(1).to_string()),
-            ("state", figures.state),
-            ("term", figures.term.to_string()),
+            ("state", format!("{:?}", election.role)),
+            ("term", election.term.to_string()),
         ])
     }
 }

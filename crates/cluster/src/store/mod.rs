@@ -229,11 +229,13 @@ impl Store {
     pub fn stats(&self) -> BTreeMap<&'static str, BTreeMap<&'static str, String>> {
         let view = self.inner.raft.view();
         let leads = self.inner.raft.is_leader();
+        let election = self.inner.raft.election_state();
+        let raft = self.inner.raft.stats_with(&election);
         let consul = BTreeMap::from([
             ("bootstrap", (self.inner.raft.voters().len() == 1).to_string()),
             ("known_datacenters", "1".into()),
             ("leader", leads.to_string()),
-            ("leader_addr", self.leader().unwrap_or_default()),
+            ("leader_addr", election.leader_address.unwrap_or_default()),
             ("server", self.inner.identity.server.to_string()),
         ]);
         let state = BTreeMap::from([
@@ -252,7 +254,7 @@ impl Store {
             ("leases", self.inner.leader.leases().to_string()),
         ]);
         let build = BTreeMap::from([("version", self.inner.identity.version.to_string())]);
-        BTreeMap::from([("build", build), ("consul", consul), ("raft", self.inner.raft.stats()), ("state", state)])
+        BTreeMap::from([("build", build), ("consul", consul), ("raft", raft), ("state", state)])
     }
 
     /// Reads a state without waiting for a change. The read is linearizable unless `options` ask for less.
