@@ -2,61 +2,36 @@
 
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 
-use crate::engines::{self, Aim, Engine};
 use crate::patch::Sources;
+use crate::workspace::{self, Workspace};
 
 /// Directories and files that make a build. Some tests include pages of the manual.
-const PARTS: [&str; 11] =
-    ["src", "crates", "examples", "sim", "jepsen", "benches", "tests", "docs", ".cargo", "Cargo.toml", "Cargo.lock"];
+const PARTS: [&str; 10] =
+    ["src", "crates", "examples", "sim", "jepsen", "benches", "tests", "docs", "Cargo.toml", "Cargo.lock"];
 
-/// Builds engines from a copy of these sources; returns where they are.
-///
-/// # Errors
-/// If a file cannot be read or written, or the copy does not build.
-pub fn build(sources: &Sources, aim: Aim<'_>, wanted: &[&Engine]) -> io::Result<PathBuf> {
-    build_in(sources, &engines::target()?.join("planted"), aim, wanted)
-}
-
-/// The same for a copy in another directory.
-///
-/// # Errors
-/// As [`build`].
-pub fn build_in(sources: &Sources, home: &Path, aim: Aim<'_>, wanted: &[&Engine]) -> io::Result<PathBuf> {
-    let [tree, _] = make_in(sources, home)?;
-    // The libraries are those of the plain engines. The product is outside the simulator's workspace, so cargo tells the
-    // copy from the sources by its path.
-    engines::build(&tree.join("sim"), &engines::target()?, aim, wanted)
-}
-
-/// Builds the product's own program from a copy of these sources; returns where it is.
-///
-/// # Errors
-/// As [`build`].
-pub fn product(sources: &Sources) -> io::Result<PathBuf> {
-    let [tree, target] = make(sources)?;
-    engines::product(&tree, &target)
-}
-
-/// Makes the copy equal to these sources; returns where it is, and where its builds go.
+/// Makes the copy of this name equal to these sources. `flags` has additional arguments of rustc, each with its crate.
 ///
 /// # Errors
 /// If a file cannot be read or written.
-pub fn make(sources: &Sources) -> io::Result<[PathBuf; 2]> {
-    make_in(sources, &engines::target()?.join("planted"))
-}
-
-fn make_in(sources: &Sources, home: &Path) -> io::Result<[PathBuf; 2]> {
-    let tree = home.join("tree");
+pub fn make(name: &str, sources: &Sources, flags: &[(&str, &str)]) -> io::Result<Workspace> {
+    let home = workspace::target()?.join(name);
+    let (tree, wrapper) = (home.join("tree"), home.join("rustc"));
     fs::create_dir_all(&tree)?;
     for part in PARTS {
         sync(sources, &sources.root.join(part), &tree.join(part))?;
     }
-    Ok([tree, home.join("target")])
+    let mut script = String::from("#!/bin/sh\n");
+    for (name, flag) in flags {
+        script += &format!("case \"$*\" in *'--crate-name {name} '*) set -- \"$@\" '{flag}' ;; esac\n");
+    }
+    write_if_changed(&wrapper, (script + "exec \"$@\"\n").as_bytes())?;
+    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755))?;
+    Workspace::copy(tree, home.join("target"), wrapper)
 }
 
-/// Does not touch files that are equal, so that nothing is built again without a change.
 fn sync(sources: &Sources, from: &Path, to: &Path) -> io::Result<()> {
     if from.is_dir() {
         fs::create_dir_all(to)?;
@@ -76,9 +51,10 @@ fn sync(sources: &Sources, from: &Path, to: &Path) -> io::Result<()> {
         }
         return Ok(());
     }
-    let bytes = sources.read(from)?;
-    if fs::read(to).ok().as_ref() != Some(&bytes) {
-        fs::write(to, bytes)?;
-    }
-    Ok(())
+    write_if_changed(to, &sources.read(from)?)
+}
+
+/// Does not touch a file that is equal, so that nothing is built again without a change.
+fn write_if_changed(file: &Path, bytes: &[u8]) -> io::Result<()> {
+    if fs::read(file).is_ok_and(|old| old == bytes) { Ok(()) } else { fs::write(file, bytes) }
 }

@@ -4,33 +4,22 @@
 
 mod report;
 
-use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::copy;
-use crate::engines::{self, Aim, ENGINES};
+use crate::engines::{self, ENGINES};
 use crate::patch::Sources;
+use crate::workspace::{self, Profile};
 
 /// Seeds, unless `--seeds` says otherwise.
 const SEEDS: u64 = 500;
-/// With this variable, the driver is cargo's wrapper around rustc.
-pub const WRAPPER: &str = "SIM_COVERAGE_WRAPPER";
+/// The name of the copy of the sources, and of the directory with the results.
+const COPY: &str = "coverage";
 /// The crates that count their lines. The engine is among them because it links the code that writes the counts.
 const COUNTED: [&str; 5] = ["quorate_agent", "quorate_node", "quorate_cluster", "quorate_state", "quorate_sim_turmoil"];
-
-/// Runs rustc for cargo. Flags for all crates would build the libraries a second time, and slow them down.
-///
-/// # Errors
-/// If rustc cannot be started.
-pub fn rustc(arguments: &[OsString]) -> io::Result<bool> {
-    let (rustc, arguments) = arguments.split_first().ok_or_else(|| io::Error::other("cargo has named no rustc"))?;
-    let counted =
-        arguments.windows(2).any(|pair| pair[0] == "--crate-name" && COUNTED.iter().any(|name| pair[1] == *name));
-    Ok(Command::new(rustc).args(arguments).args(counted.then_some("-Cinstrument-coverage")).status()?.success())
-}
 
 /// Runs the sweep and prints the report; returns whether all seeds passed. Other arguments go to the engine.
 ///
@@ -41,11 +30,17 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     let seeds = crate::take_number(&mut arguments, "--seeds", SEEDS)?;
     let from = crate::take_number(&mut arguments, "--from", 1)?;
     let jobs = crate::take_number(&mut arguments, "--jobs", cores)?.clamp(1, seeds.max(1));
-    let (profdata, cov) = (engines::llvm_tool("llvm-profdata")?, engines::llvm_tool("llvm-cov")?);
-    let home = engines::target()?.join("coverage");
-    let programs = copy::build_in(&Sources::new(engines::root()), &home, Aim::Counted, &ENGINES[..1])?;
+    let (profdata, cov) = (llvm_tool("llvm-profdata")?, llvm_tool("llvm-cov")?);
+    let build = Profile::take(&mut arguments, Profile::Optimized)?;
+    let flags = COUNTED.map(|name| (name, "-Cinstrument-coverage"));
+    let copy = copy::make(COPY, &Sources::new(workspace::root()), &flags)?;
+    let programs = copy.engines(build, &ENGINES[..1])?;
+    let home = workspace::target()?.join(COPY);
     let (raw, profile, pages) = (home.join("raw"), home.join("profile"), home.join("pages"));
-    engines::empty(&raw)?;
+    if raw.exists() {
+        fs::remove_dir_all(&raw)?;
+    }
+    fs::create_dir_all(&raw)?;
 
     // Processes, because threads would wait for each other at every counter.
     let start = |job: u64| {
@@ -63,7 +58,7 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     output(
         Command::new(profdata).arg("merge").args(files("profraw").map(|file| raw.join(file))).arg("-o").arg(&profile),
     )?;
-    let tree = home.join("tree");
+    let tree = copy.root;
     let cov = |verb: &str| {
         let mut command = Command::new(&cov);
         command.arg(verb).arg(programs.join(ENGINES[0].package)).arg("-instr-profile").arg(&profile);
@@ -76,6 +71,17 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     print!("{}{}", report::unreached(&reached), report::lines(&lines, &tree));
     println!("\n{seeds} seeds. The sources with their counts: {}", Path::new(&pages).join("index.html").display());
     Ok(passed)
+}
+
+/// One of the compiler's own tools for profiles. Those of another version may not be able to read them.
+fn llvm_tool(name: &str) -> io::Result<PathBuf> {
+    let libraries = output(Command::new("rustc").args(["--print", "target-libdir"]))?;
+    let tool = Path::new(libraries.trim()).with_file_name("bin").join(name);
+    if tool.exists() {
+        Ok(tool)
+    } else {
+        Err(io::Error::other(format!("this needs {name}: rustup component add llvm-tools")))
+    }
 }
 
 /// What a tool prints.

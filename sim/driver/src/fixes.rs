@@ -4,17 +4,13 @@
 //! the bug, and fail with it.
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::copy;
-use crate::engines;
-use crate::patch::Sources;
 use crate::planted::{Bug, NO_BUG, SWITCH};
+use crate::workspace::Workspace;
 
 /// The longest time for one run. Tests that wait for something give up earlier by themselves.
 const LIMIT: Duration = Duration::from_secs(150);
@@ -23,21 +19,20 @@ const LIMIT: Duration = Duration::from_secs(150);
 ///
 /// # Errors
 /// If the copy does not build, or if a bug does not name exactly one test.
-pub fn main(sources: &Sources, bugs: &[&Bug]) -> io::Result<bool> {
-    let copy = copy::make(sources)?;
+pub fn main(copy: &Workspace, bugs: &[&Bug]) -> io::Result<bool> {
     // All arguments but the name of the test. Cargo refuses a second `--lib`.
     let targets: BTreeSet<&[String]> = bugs.iter().filter_map(|bug| Some(bug.arguments.split_last()?.1)).collect();
-    let mut build = within(&copy, engines::cargo());
-    build.args(["test", "--locked", "--no-run"]).args(targets.into_iter().flatten());
+    let mut build = copy.cargo(&[], "test");
+    build.arg("--no-run").args(targets.into_iter().flatten());
     if !build.status()?.success() {
         return Err(io::Error::other("the tests do not build"));
     }
     let mut good = true;
     println!("{:<30} {:>7}  its test fails at", "bug", "seconds");
     for bug in bugs {
-        let without = run(&copy, NO_BUG, &bug.arguments)?;
+        let without = run(copy, NO_BUG, &bug.arguments)?;
         let began = Instant::now();
-        let (found, line) = match (without, run(&copy, &bug.name, &bug.arguments)?) {
+        let (found, line) = match (without, run(copy, &bug.name, &bug.arguments)?) {
             (None, Some(line)) => (true, line),
             (None, None) => (false, "MISSED".into()),
             (Some(line), _) => (false, format!("WITHOUT THE BUG: {line}")),
@@ -48,20 +43,12 @@ pub fn main(sources: &Sources, bugs: &[&Bug]) -> io::Result<bool> {
     Ok(good)
 }
 
-/// A command that runs in the copy.
-fn within([tree, target]: &[PathBuf; 2], program: impl AsRef<OsStr>) -> Command {
-    let mut command = engines::command(program);
-    command.current_dir(tree).env("CARGO_TARGET_DIR", target);
-    command
-}
-
 /// Runs a test with a bug; returns the line at which it fails, or `None` if it passes.
-fn run(copy: &[PathBuf; 2], bug: &str, arguments: &[String]) -> io::Result<Option<String>> {
+fn run(copy: &Workspace, bug: &str, arguments: &[String]) -> io::Result<Option<String>> {
     let began = Instant::now();
     // Also kills the agents that the test has started.
-    let mut run = within(copy, "timeout");
-    run.args(["--signal=KILL", &LIMIT.as_secs().to_string()]).arg(engines::cargo());
-    run.args(["test", "--locked"]).args(arguments).args(["--", "--exact", "--include-ignored"]).env(SWITCH, bug);
+    let mut run = copy.cargo(&["timeout", "--signal=KILL", &LIMIT.as_secs().to_string()], "test");
+    run.args(arguments).args(["--", "--exact", "--include-ignored"]).env(SWITCH, bug);
     let output = run.output()?;
     if began.elapsed() >= LIMIT {
         return Ok(Some(format!("the limit of {} s", LIMIT.as_secs())));
@@ -71,7 +58,7 @@ fn run(copy: &[PathBuf; 2], bug: &str, arguments: &[String]) -> io::Result<Optio
         let (test, errors) = (arguments.join(" "), String::from_utf8_lossy(&output.stderr));
         return Err(io::Error::other(format!("{test} is not one test that passes or fails:\n{text}{errors}")));
     };
-    Ok(place.map(|place| line(&copy[0], place).unwrap_or_else(|| place.into())))
+    Ok(place.map(|place| line(&copy.root, place).unwrap_or_else(|| place.into())))
 }
 
 /// Where the only test of a run has failed, or `Some(None)` if it has passed.
@@ -112,7 +99,7 @@ mod tests {
 
     #[test]
     fn the_line_of_a_panic_is_shown() {
-        let tree = crate::engines::workspace();
+        let tree = crate::workspace::simulator();
         assert_eq!(line(&tree, "planted/switch.rs:6:1:").as_deref(), Some("pub fn on(bug: &str) -> bool {"));
         assert_eq!(line(&tree, "/rustc/1234/library/core/src/none.rs:6:1:"), None);
     }

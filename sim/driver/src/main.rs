@@ -18,33 +18,28 @@ mod real;
 mod regressions;
 mod seeds;
 mod sweep;
-mod tuned;
+mod workspace;
 
 use std::io;
 use std::process::ExitCode;
 
-use engines::{Aim, ENGINES, Engine};
-
-/// From so many seeds on, a sweep has optimized engines.
-const LONG_SWEEP: u64 = 50;
+use engines::{ENGINES, Engine};
+use workspace::{Profile, Workspace};
 
 fn main() -> ExitCode {
     let mut arguments: Vec<String> = std::env::args().skip(1).collect();
     let done = match arguments.first().map(String::as_str) {
-        _ if std::env::var_os(coverage::WRAPPER).is_some() => {
-            coverage::rustc(&std::env::args_os().skip(1).collect::<Vec<_>>())
-        }
         Some("coverage") => coverage::main(arguments.split_off(1)),
         Some("mutants") => mutants::main(arguments.split_off(1)),
         Some("planted") => planted::main(arguments.split_off(1)),
-        Some("regressions") => regressions::main(),
+        Some("regressions") => regressions::main(arguments.split_off(1)),
         Some("list") => list(),
         _ => {
             let all = [ENGINES, &[real::REAL]].concat();
             match take_engine(&mut arguments, &all) {
                 None => return ExitCode::from(2),
                 Some(wanted) if wanted == [real::REAL] => real::main(&arguments),
-                Some(wanted) => each(&wanted, &arguments),
+                Some(wanted) => each(&wanted, arguments),
             }
         }
     };
@@ -60,34 +55,38 @@ fn main() -> ExitCode {
 
 /// What the engines know, which is the same for all of them, and the planted bugs.
 fn list() -> io::Result<bool> {
-    Ok(each(&ENGINES[..1], &["list".into()])? && {
+    Ok(each(&ENGINES[..1], vec!["list".into()])? && {
         print!("{}", planted::list()?);
         true
     })
 }
 
-fn each(wanted: &[&Engine], arguments: &[String]) -> io::Result<bool> {
-    // The engines' own programs do not know it, and repeat the name of a bug where they say how to run them again.
-    let (tuned, arguments): (Vec<String>, Vec<String>) = arguments.iter().cloned().partition(|word| word == "--tuned");
+fn each(wanted: &[&Engine], mut arguments: Vec<String>) -> io::Result<bool> {
+    let usual = usual_profile(&arguments);
+    let profile = Profile::take(&mut arguments, usual)?;
+    // It stays among the arguments, because an engine repeats it where it says how to replay a run.
     let sabotage = take(&mut arguments.clone(), "--sabotage");
-    let seeds = take(&mut arguments.clone(), "--seeds").and_then(|count| count.parse::<u64>().ok());
-    let aim = if seeds >= Some(LONG_SWEEP) { Aim::Optimized } else { Aim::Fast };
-    let programs = match (&sabotage, tuned.is_empty()) {
-        (None, true) => engines::build(&engines::workspace(), &engines::target()?, aim, wanted)?,
-        (None, false) => tuned::build()?,
-        (Some(bug), true) => planted::build(bug, wanted)?,
-        (Some(_), false) => {
-            return Err(io::Error::other("--tuned takes longer to build than a bug takes to be found: leave it out"));
-        }
-    };
+    let workspace = sabotage.as_deref().map_or_else(Workspace::original, planted::copy_with)?;
+    let programs = workspace.engines(profile, wanted)?;
+    let compares_builds = profile == Profile::Optimized && arguments.iter().any(|argument| argument == "meta");
+    let unoptimized = compares_builds.then(|| workspace.engines(Profile::Dev, wanted)).transpose()?;
     for engine in wanted {
         let mut run = engines::program(&programs, engine);
-        run.envs(sabotage.as_ref().map(|bug| (planted::SWITCH, bug)));
-        if !run.args(&arguments).status()?.success() {
+        run.envs(sabotage.as_ref().map(|bug| (planted::SWITCH, bug))).args(&arguments);
+        if let Some(programs) = &unoptimized {
+            run.arg("--other-build").arg(programs.join(engine.package));
+        }
+        if !run.status()?.success() {
             return Ok(false);
         }
     }
     Ok(true)
+}
+
+/// Only many runs repay an optimized build.
+fn usual_profile(arguments: &[String]) -> Profile {
+    let has = |words: &[&str]| arguments.iter().any(|it| words.contains(&it.split('=').next().unwrap_or_default()));
+    if has(&["--seeds", "meta", "minimize"]) && !has(&["--help", "-h"]) { Profile::Optimized } else { Profile::Dev }
 }
 
 /// Takes `--engine NAME` out of the arguments; the engines' own programs do not know it.
@@ -122,4 +121,25 @@ fn take_number(arguments: &mut Vec<String>, flag: &str, default: u64) -> io::Res
     let parse =
         |text: String| text.parse().map_err(|_| io::Error::other(format!("{flag} needs a number, not {text:?}")));
     take(arguments, flag).map_or(Ok(default), parse)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_many_runs_get_an_optimized_build() {
+        let profile = |line: &str| {
+            let mut arguments = Vec::from_iter(line.split_whitespace().map(String::from));
+            let usual = usual_profile(&arguments);
+            Profile::take(&mut arguments, usual).ok()
+        };
+        for line in ["", "--seed 7", "list", "--sabotage a --seed 35", "meta --help", "--seeds 9 --build dev"] {
+            assert_eq!(profile(line), Some(Profile::Dev), "{line}");
+        }
+        for line in ["--seeds 9", "--seeds=9", "meta", "minimize --seed 7", "--seed 7 --build=optimized"] {
+            assert_eq!(profile(line), Some(Profile::Optimized), "{line}");
+        }
+        assert_eq!(profile("--build release"), None);
+    }
 }

@@ -11,18 +11,19 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Output;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use crate::copy;
-use crate::engines::{self, Aim, ENGINES, Engine};
+use crate::engines::{self, ENGINES, Engine};
 use crate::fixes;
 use crate::parallel::check_all;
 use crate::patch::Sources;
 use crate::seeds::Seeds;
 use crate::sweep;
+use crate::workspace::{self, Profile, Workspace};
 
 /// Seconds that each bug gets, on one core.
 const SECONDS: u64 = 120;
@@ -74,7 +75,7 @@ pub struct Outcome {
 pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     let bugs = all()?;
     let sources = plant(&bugs)?;
-    let seeds = Seeds::read(engines::workspace().join("planted/seeds.txt"))?;
+    let seeds = Seeds::read(workspace::simulator().join("planted/seeds.txt"))?;
     if arguments == ["--check"] {
         seeds.check(&Vec::from_iter(bugs.iter().filter(|bug| !bug.tested).map(|bug| bug.name.as_str())))?;
         println!("{} known bugs can be planted together", bugs.len());
@@ -84,23 +85,22 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     let bugs: Vec<Bug> = bugs.into_iter().filter(|bug| bug.tested == tested).collect();
     if tested {
         arguments.retain(|argument| argument != "--tests");
-        return fixes::main(&sources, &choose(&bugs, &arguments)?);
+        return fixes::main(&make_copy(&sources)?, &choose(&bugs, &arguments)?);
     }
+    let profile = Profile::take(&mut arguments, Profile::Optimized)?;
     if arguments.iter().any(|argument| argument == "--sweep") {
         arguments.retain(|argument| argument != "--sweep");
         let seconds = crate::take_number(&mut arguments, "--seconds", sweep::SECONDS)?;
         let from = crate::take_number(&mut arguments, "--from", 1)?;
         let chosen = choose(&bugs, &arguments)?;
-        let programs = copy::build(&sources, Aim::Optimized, &ENGINES[..1])?;
+        let programs = make_copy(&sources)?.engines(profile, &ENGINES[..1])?;
         return sweep::main(&programs, &chosen, from, seconds);
     }
     let seconds = crate::take_number(&mut arguments, "--seconds", SECONDS)?;
     let starts = crate::take_number(&mut arguments, "--starts", 1)?.max(1);
     let Some(wanted) = crate::take_engine(&mut arguments, ENGINES) else { return Ok(false) };
     let chosen = choose(&bugs, &arguments)?;
-    // A hunt of all bugs takes hours, which repays the longer build.
-    let aim = if arguments.is_empty() { Aim::Optimized } else { Aim::Fast };
-    let programs = copy::build(&sources, aim, &wanted)?;
+    let programs = make_copy(&sources)?.engines(profile, &wanted)?;
 
     println!("{:<30} {:<8} {:<15} {:>6} {:>8} {:>7}  after", "bug", "engine", "found by", "seeds", "seconds", "seed");
     // A hunt of all bugs also tests the product itself, in every kind of run that the bugs ask for.
@@ -136,27 +136,18 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     })
 }
 
-/// Builds engines that can have this bug; returns where they are.
+/// The copy of the sources with all bugs, if there is one of this name.
 ///
 /// # Errors
 /// As [`main`].
-pub fn build(name: &str, wanted: &[&Engine]) -> io::Result<PathBuf> {
-    copy::build(&with(name)?, Aim::Fast, wanted)
-}
-
-/// Builds the product's own program that can have this bug; returns where it is.
-///
-/// # Errors
-/// As [`main`].
-pub fn product(name: &str) -> io::Result<PathBuf> {
-    copy::product(&with(name)?)
-}
-
-/// The sources with all bugs, if there is one of this name.
-fn with(name: &str) -> io::Result<Sources> {
+pub fn copy_with(name: &str) -> io::Result<Workspace> {
     let bugs = all()?;
     choose(&bugs, &[name.to_owned()])?;
-    plant(&bugs)
+    make_copy(&plant(&bugs)?)
+}
+
+fn make_copy(sources: &Sources) -> io::Result<Workspace> {
+    copy::make("planted", sources, &[])
 }
 
 /// All bugs that the simulator must find, a line each.
@@ -249,7 +240,7 @@ pub fn outcome(output: &Output, from: u64, began: Instant) -> Outcome {
 /// All bugs, by name.
 fn all() -> io::Result<Vec<Bug>> {
     let mut bugs = Vec::new();
-    for file in fs::read_dir(engines::workspace().join("planted"))? {
+    for file in fs::read_dir(workspace::simulator().join("planted"))? {
         let path = file?.path();
         if path.extension().is_some_and(|extension| extension == "patch") {
             let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
@@ -271,7 +262,7 @@ fn choose<'a>(bugs: &'a [Bug], names: &[String]) -> io::Result<Vec<&'a Bug>> {
 
 /// The sources with all bugs.
 fn plant(bugs: &[Bug]) -> io::Result<Sources> {
-    let mut sources = Sources::new(engines::root());
+    let mut sources = Sources::new(workspace::root());
     let planted = bugs.iter().map(|bug| bug.plant(&mut sources).map_err(|why| format!("\n{}: {why}", bug.name)));
     let refused: Vec<String> = planted.filter_map(Result::err).collect();
     if !refused.is_empty() {

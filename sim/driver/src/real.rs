@@ -8,8 +8,9 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Command;
 
-use crate::engines::{self, Aim, Engine};
+use crate::engines::Engine;
 use crate::planted;
+use crate::workspace::{self, Profile, Workspace};
 
 /// The engine. Only `cargo jepsen` builds it, because it also needs the product's own program.
 pub const REAL: &Engine = &Engine { name: "real", package: "quorate-sim-real" };
@@ -31,14 +32,15 @@ pub fn main(arguments: &[String]) -> io::Result<bool> {
         return judge(file);
     }
     let mut command = unshare()?;
-    let (workspace, target) = (engines::workspace(), engines::target()?);
-    let sabotage = crate::take(&mut arguments.to_vec(), "--sabotage");
+    let (mut arguments, original) = (arguments.to_vec(), Workspace::original()?);
+    let profile = Profile::take(&mut arguments, Profile::Dev)?;
+    let sabotage = crate::take(&mut arguments.clone(), "--sabotage");
     let product = match (&sabotage, std::env::var_os("QUORATE")) {
-        (Some(bug), _) => planted::product(bug)?,
+        (Some(bug), _) => planted::copy_with(bug)?.product()?,
         (None, Some(program)) => std::path::absolute(program)?,
-        (None, None) => engines::product(&engines::root(), &target)?,
+        (None, None) => original.product()?,
     };
-    let programs = engines::build(&workspace, &target, Aim::Fast, &[REAL])?;
+    let programs = original.engines(profile, &[REAL])?;
     // The nodes have the bug. The clients do not.
     command.envs(sabotage.map(|bug| (planted::SWITCH, bug)));
     Err(command.arg(programs.join(REAL.package)).args(arguments).env("QUORATE", product).exec())
@@ -48,7 +50,7 @@ pub fn main(arguments: &[String]) -> io::Result<bool> {
 fn judge(file: &str) -> io::Result<bool> {
     let file = std::path::absolute(file)?;
     let mut judge = Command::new("go");
-    judge.args(["run", "."]).arg(file).current_dir(engines::workspace().with_file_name("jepsen").join("judge"));
+    judge.args(["run", "."]).arg(file).current_dir(workspace::root().join("jepsen/judge"));
     let status = judge.status().map_err(|error| io::Error::other(format!("cannot run `go` ({error}): install Go")))?;
     Ok(status.success())
 }

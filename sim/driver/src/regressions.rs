@@ -5,15 +5,20 @@
 
 use std::io;
 
-use crate::engines::{self, Aim, ENGINES};
+use crate::engines::{self, ENGINES};
+use crate::workspace::{self, Profile, Workspace};
 
 /// Runs all of them; returns whether all are good.
 ///
 /// # Errors
 /// If the list cannot be read, or an engine does not build.
-pub fn main() -> io::Result<bool> {
-    let list = std::fs::read_to_string(engines::workspace().join("regressions.txt"))?;
-    let programs = engines::build(&engines::workspace(), &engines::target()?, Aim::Fast, ENGINES)?;
+pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
+    let profile = Profile::take(&mut arguments, Profile::Optimized)?;
+    if let Some(unknown) = arguments.first() {
+        return Err(io::Error::other(format!("regressions takes only --build, and not {unknown:?}")));
+    }
+    let list = std::fs::read_to_string(workspace::simulator().join("regressions.txt"))?;
+    let programs = Workspace::original()?.engines(profile, ENGINES)?;
     let mut good = true;
     for line in list.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty()) {
         let (run, found) = line.split_once('#').unwrap_or((line, ""));

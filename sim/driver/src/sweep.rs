@@ -11,10 +11,11 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use crate::engines::{self, ENGINES};
+use crate::engines::ENGINES;
 use crate::groups::Groups;
 use crate::parallel::{check_all, on_all_cores};
 use crate::planted::{self, Bug, NO_BUG};
+use crate::workspace;
 
 /// CPU seconds of the sweep, unless `--seconds` says otherwise. The runs that tell the bugs apart do not count.
 pub const SECONDS: u64 = 600;
@@ -57,7 +58,7 @@ pub fn main(programs: &Path, bugs: &[&Bug], from: u64, seconds: u64) -> io::Resu
     let (progress, groups) = (Mutex::new(Progress::default()), Groups::default());
     let hold = || progress.lock().unwrap_or_else(PoisonError::into_inner);
     let run = |seed, bugs: &[&str]| planted::hunt(&bugs.join(","), ENGINES[0], programs, &[], seed, 0);
-    let file = engines::target()?.join("planted/found.txt");
+    let file = workspace::target()?.join("planted/found.txt");
     let text = fs::read_to_string(&file).unwrap_or_default();
     let hints = BTreeMap::from_iter(text.lines().filter_map(|line| line.split_once(' ')));
     let hinted = bugs.iter().filter_map(|bug| Some((&*bug.name, hints.get(&*bug.name)?.parse::<u64>().ok()?)));

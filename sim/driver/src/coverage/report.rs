@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn every_path_of_an_area_exists() {
-        let missing: Vec<&str> = paths().filter(|path| !crate::engines::root().join(path).exists()).collect();
+        let missing: Vec<&str> = paths().filter(|path| !crate::workspace::root().join(path).exists()).collect();
         assert_eq!(missing, [""; 0]);
     }
 

@@ -10,16 +10,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use self::rules::{Mutation, NUMBER};
-use crate::engines::{self, Aim, ENGINES, Engine};
+use crate::engines::{self, ENGINES};
 use crate::groups::Groups;
 use crate::patch::Sources;
 use crate::planted::{self, Outcome};
+use crate::workspace::{self, Profile};
 use crate::{copy, parallel, take, take_number};
 
 const HELP: &str = "\
@@ -31,6 +32,7 @@ Makes mutants of the product by rule, and lists those that no seed finds.
   --model N   seeds of the scenario `model` (8)
   --seeds N   seeds of the default sweep (60)
   --in PATH   only files whose path contains this
+  --build dev shares the build of `cargo run`, and runs more slowly
   --list      prints the mutants, and builds nothing
 
 Example: cargo sim mutants --in state/queue.rs --count 20 --seeds 10";
@@ -51,8 +53,8 @@ const AREAS: [&str; 9] = [
 const BUILT: usize = 1_500;
 /// A run that takes longer is in an endless loop, which counts as found.
 const TIMEOUT: Duration = Duration::from_secs(150);
-/// The cases of `model/tests/several_nodes`. Its argument is the name of one.
-const CASES: Engine = Engine { name: "several-nodes", package: "quorate-sim-several-nodes" };
+/// The model's test with several nodes.
+const CASES: &str = "several_nodes";
 
 struct Mutant {
     path: String,
@@ -89,6 +91,7 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     let (count, draw) = (number("--count", 100)? as usize, number("--draw", 1)?);
     let skip = number("--skip", 0)? as usize;
     let (of_model, of_sweep) = (number("--model", 8)?, number("--seeds", 60)?);
+    let profile = Profile::take(&mut arguments, Profile::Optimized)?;
     let within = take(&mut arguments, "--in").unwrap_or_default();
     if !arguments.is_empty() && arguments != ["--list"] {
         println!("{HELP}");
@@ -105,10 +108,9 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
         sample.iter().for_each(|number| row(*number, ""));
         return Ok(true);
     }
-    let programs =
-        copy::build_in(&mutate(&mutants)?, &engines::target()?.join("mutants"), Aim::Fast, &[ENGINES[0], &CASES])?;
-    let cases = String::from_utf8_lossy(&engines::program(&programs, &CASES).output()?.stdout).into_owned();
-    let cases = cases.split_whitespace().map(String::from);
+    let copy = copy::make("mutants", &mutate(&mutants)?, &[])?;
+    let programs = Programs { engines: copy.engines(profile, &ENGINES[..1])?, cases: copy.test(profile, CASES)? };
+    let cases = programs.list_cases()?.into_iter();
     let with_access = |seed: u64| if seed.is_multiple_of(4) { "--disable acl " } else { "" };
     let alone = (1..=of_model).map(|seed| format!("--scenario model {}--from {seed}", with_access(seed)));
     let runs = Vec::from_iter(alone.chain(cases).chain((1..=of_sweep).map(|seed| format!("--from {seed}"))));
@@ -132,7 +134,7 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
 fn all(within: &str) -> io::Result<Vec<Mutant>> {
     let (mut paths, mut mutants) = (Vec::from(AREAS.map(|area| format!("crates/{area}"))), Vec::new());
     while let Some(path) = paths.pop() {
-        let file = engines::root().join(&path);
+        let file = workspace::root().join(&path);
         if file.is_dir() {
             for entry in fs::read_dir(file)? {
                 paths.push(format!("{path}/{}", entry?.file_name().to_string_lossy()));
@@ -169,7 +171,7 @@ fn choose(mut all: Vec<Mutant>, draw: u64) -> Vec<Mutant> {
 
 /// The sources with these mutants. They are inserted from the end of each file, so that the positions stay right.
 fn mutate(mutants: &[Mutant]) -> io::Result<Sources> {
-    let (mut sources, mut texts) = (Sources::new(engines::root()), BTreeMap::new());
+    let (mut sources, mut texts) = (Sources::new(workspace::root()), BTreeMap::new());
     let mut numbered = Vec::from_iter(mutants.iter().enumerate());
     numbered.sort_by_key(|(_, mutant)| mutant.position());
     for (number, Mutant { path, mutation }) in numbered.into_iter().rev() {
@@ -182,8 +184,27 @@ fn mutate(mutants: &[Mutant]) -> io::Result<Sources> {
     Ok(sources)
 }
 
+/// What was built with the mutants.
+struct Programs {
+    /// The directory of the engines.
+    engines: PathBuf,
+    /// The program of [`CASES`].
+    cases: PathBuf,
+}
+
+impl Programs {
+    /// Leaves out the tests in modules, which measure costs and judge no response.
+    fn list_cases(&self) -> io::Result<Vec<String>> {
+        let output = Command::new(&self.cases).args(["--list", "--format=terse"]).output()?;
+        let list = String::from_utf8_lossy(&output.stdout);
+        let names = list.lines().filter_map(|line| line.strip_suffix(": test"));
+        let cases = Vec::from_iter(names.filter(|name| !name.contains("::")).map(String::from));
+        if cases.is_empty() { Err(io::Error::other(format!("{CASES} lists no test"))) } else { Ok(cases) }
+    }
+}
+
 struct Hunt {
-    programs: PathBuf,
+    programs: Programs,
     /// The arguments of each run.
     runs: Vec<String>,
     /// The numbers of the mutants to look for.
@@ -254,11 +275,13 @@ impl Hunt {
 }
 
 /// Runs one seed or case with these mutants. Also returns all mutants that it has reached.
-fn run(programs: &Path, arguments: &str, mutants: &[&str]) -> io::Result<(Outcome, BTreeSet<String>)> {
+fn run(programs: &Programs, arguments: &str, mutants: &[&str]) -> io::Result<(Outcome, BTreeSet<String>)> {
     let is_case = !arguments.starts_with('-');
-    let mut engine = engines::program(programs, if is_case { &CASES } else { ENGINES[0] });
-    engine.env(planted::SWITCH, mutants.join(",")).args(arguments.split(' '));
-    engine.args(["--hunt", "0"].into_iter().filter(|_| !is_case));
+    let (mut engine, mode) = match is_case {
+        true => (Command::new(&programs.cases), ["--exact", "--nocapture"]),
+        false => (engines::program(&programs.engines, ENGINES[0]), ["--hunt", "0"]),
+    };
+    engine.env(planted::SWITCH, mutants.join(",")).args(arguments.split(' ')).args(mode);
     let (mut child, began) = (engine.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?, Instant::now());
     while child.try_wait()?.is_none() {
         if began.elapsed() > TIMEOUT {
@@ -272,7 +295,7 @@ fn run(programs: &Path, arguments: &str, mutants: &[&str]) -> io::Result<(Outcom
     let mut outcome = planted::outcome(&output, 0, began);
     if is_case {
         outcome.found =
-            (!output.status.success()).then(|| (0, output.status.code().map_or("killed", |_| CASES.name).into()));
+            (!output.status.success()).then(|| (0, output.status.code().map_or("killed", |_| CASES).into()));
     }
     Ok((outcome, reached))
 }

@@ -13,7 +13,6 @@ mod client;
 mod contender;
 mod diversion;
 mod forward;
-#[cfg(test)]
 mod growth;
 mod health;
 mod heavy;
@@ -85,7 +84,7 @@ fn run(case: impl AsyncFn(&Testbed) -> Checked) {
     }
 }
 
-/// Makes a test of each case. For `cargo sim mutants` it also makes a program, which lists the cases or runs one.
+/// Makes a test of each case.
 macro_rules! cases {
     ($($module:ident: $($case:ident)*;)*) => {
         $($(
@@ -94,14 +93,6 @@ macro_rules! cases {
                 run($module::$case);
             }
         )*)*
-
-        #[cfg(not(test))]
-        fn main() {
-            match std::env::args().nth(1).as_deref() {
-                $($(Some(stringify!($case)) => run($module::$case),)*)*
-                _ => println!("{}", stringify!($($($case)*)*)),
-            }
-        }
     };
 }
 
