@@ -22,8 +22,10 @@
 //!
 //! Start with [`run::run`], then [`run::cluster`].
 
-#[cfg(not(tokio_unstable))]
-compile_error!("build this with `cargo sim`: only tokio_unstable lets the engine seed tokio's own randomness");
+#[cfg(not(any(tokio_unstable, doc)))]
+compile_error!(
+    "the simulator needs the rustflags of .cargo/config.toml, and your own have replaced them: add them to yours"
+);
 
 pub mod check;
 pub mod cli;

@@ -1,10 +1,12 @@
 //! `cargo sim meta`: the same seed gives the same bytes, or nothing else that the simulator says means anything.
 //!
-//! Each seed runs four times: twice in this process, once in another, and once while a second thread runs other seeds. The
-//! detailed traces, with every message and every step of raft, must be the same byte for byte.
+//! Each seed runs four times: twice in this process, once in another, and once while a second thread runs other seeds. With
+//! an optimized build, it also runs in the unoptimized one. The detailed traces, with every message and every step of raft,
+//! must be the same byte for byte.
 
 use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, Write};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -27,6 +29,7 @@ pub fn meta<E: Engine>(
     from: u64,
     count: u64,
     options: &Options,
+    other_build: Option<&Path>,
     replay: impl Fn(u64) -> Vec<String>,
 ) -> io::Result<bool> {
     let mut same = true;
@@ -36,7 +39,10 @@ pub fn meta<E: Engine>(
         for seed in batch.clone() {
             let once = trace_of::<E>(seed, options);
             same &= compare(seed, "a second run", &once, &trace_of::<E>(seed, options));
-            same &= compare(seed, "another process", &once, &elsewhere(&replay(seed))?);
+            same &= compare(seed, "another process", &once, &elsewhere(&std::env::current_exe()?, &replay(seed))?);
+            if let Some(program) = other_build {
+                same &= compare(seed, "the other build", &once, &elsewhere(program, &replay(seed))?);
+            }
             println!("seed {seed}: {} lines", once.hashes.len());
             first.push(once);
         }
@@ -45,7 +51,11 @@ pub fn meta<E: Engine>(
             same &= compare(seed, "two threads", once, &beside);
         }
     }
-    println!("{}", if same { "the same seeds gave the same traces" } else { "NOT DETERMINISTIC" });
+    let builds = if other_build.is_some() { ", also in the other build" } else { "" };
+    println!(
+        "{}",
+        if same { format!("the same seeds gave the same traces{builds}") } else { "NOT DETERMINISTIC".into() }
+    );
     Ok(same)
 }
 
@@ -56,8 +66,8 @@ fn trace_of<E: Engine>(seed: u64, options: &Options) -> Lines {
     std::mem::take(&mut *hold(&lines))
 }
 
-fn elsewhere(arguments: &[String]) -> io::Result<Lines> {
-    let mut child = Command::new(std::env::current_exe()?).args(arguments).stdout(Stdio::piped()).spawn()?;
+fn elsewhere(program: &Path, arguments: &[String]) -> io::Result<Lines> {
+    let mut child = Command::new(program).args(arguments).stdout(Stdio::piped()).spawn()?;
     let mut lines = Lines::default();
     if let Some(mut output) = child.stdout.take() {
         io::copy(&mut output, &mut lines)?;

@@ -109,6 +109,9 @@ struct Args {
     /// Writes what a sweep has reached, in place of its table: what `coverage` reads
     #[arg(long, hide = true, requires = "seeds")]
     reached: Option<PathBuf>,
+    /// Another build of this engine, whose traces `meta` also compares
+    #[arg(long, hide = true)]
+    other_build: Option<PathBuf>,
     /// Prints each seed's hash and number of events, and nothing else
     #[arg(long, conflicts_with = "trace")]
     hash: bool,
@@ -121,7 +124,7 @@ const EXAMPLES: &str = "Examples:
   cargo sim --seed 7                            one run
   cargo sim --seed 7 --report seven.html        … and a page to look at
   cargo sim --seeds 1000 --engine both          many
-  cargo sim --tuned --seeds 5000                with engines that take longer to build and run faster
+  cargo sim --seeds 9 --build dev               a few, without the optimized build that many runs get
   cargo sim --scenario bad-disks --seeds 100    of one kind
   cargo sim --seeds 100 --enable acl,agents     with these features
   cargo sim coverage --seeds 100                the lines and routes that no seed reaches
@@ -238,7 +241,7 @@ fn meta<E: Engine>(args: &Args, options: &Options, count: u64) -> io::Result<boo
         arguments.extend(["--trace", "--detailed", "--bare"].map(String::from));
         arguments
     };
-    meta::meta::<E>(args.from, count, options, replay)
+    meta::meta::<E>(args.from, count, options, args.other_build.as_deref(), replay)
 }
 
 /// `found SEED RUNS SECONDS CHECKER`, or `missed RUNS SECONDS`. The seconds are CPU time, so other work on the machine

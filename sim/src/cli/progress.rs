@@ -1,45 +1,40 @@
 //! Shows how far a run is. A thread beside the run prints it, because the run itself sees only virtual time.
 
 use std::io::{self, IsTerminal};
-use std::sync::atomic::Ordering;
+use std::mem::discriminant;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use crate::scene::Scene;
 
-/// How often a terminal's line is replaced, and how often a log gets a new one.
-const TERMINAL_INTERVAL: Duration = Duration::from_millis(200);
-const LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// How often a terminal's line is replaced.
+const INTERVAL: Duration = Duration::from_millis(200);
+/// A log gets a line for each phase, and another after so many intervals.
+const LOG_INTERVALS: u32 = 50;
 const CLEAR_LINE: &str = "\r\x1b[K";
 
 /// Plays a scene, with its progress on standard error.
 pub fn show<T>(scene: Scene, play: impl FnOnce(Scene) -> T) -> T {
-    let Scene { seed, span, .. } = scene;
-    let elapsed = scene.elapsed_secs.clone();
-    let status = move || format!("seed {seed}: {}", phase(elapsed.load(Ordering::Relaxed), span.as_secs()));
+    let (seed, progress) = (scene.seed, scene.progress.clone());
     std::thread::scope(|scope| {
         let (_running, ended) = mpsc::channel::<()>();
         scope.spawn(move || {
-            let is_running_after = |interval| ended.recv_timeout(interval) == Err(RecvTimeoutError::Timeout);
-            if io::stderr().is_terminal() {
-                while is_running_after(TERMINAL_INTERVAL) {
-                    eprint!("{CLEAR_LINE}{}", status());
+            let is_terminal = io::stderr().is_terminal();
+            let (mut logged, mut silent) = (None, 0);
+            while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                let Some(step) = progress.get() else { continue };
+                silent += 1;
+                if is_terminal {
+                    eprint!("{CLEAR_LINE}seed {seed}: {step}");
+                } else if logged != Some(discriminant(&step)) || silent >= LOG_INTERVALS {
+                    eprintln!("seed {seed}: {step}");
+                    (logged, silent) = (Some(discriminant(&step)), 0);
                 }
+            }
+            if is_terminal {
                 eprint!("{CLEAR_LINE}");
-            } else {
-                eprintln!("{}", status());
-                while is_running_after(LOG_INTERVAL) {
-                    eprintln!("{}", status());
-                }
             }
         });
         play(scene)
     })
-}
-
-fn phase(elapsed: u64, storm: u64) -> String {
-    match elapsed.checked_sub(storm) {
-        None => format!("running clients and faults, {elapsed} of {storm} virtual seconds"),
-        Some(since) => format!("checking the cluster, {since} virtual seconds after the faults"),
-    }
 }

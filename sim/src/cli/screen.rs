@@ -14,12 +14,15 @@ const WIDTH: usize = 100;
 const INDENT: usize = 11;
 /// The checks with the most observations get a line. `--verbose` has all.
 const SHOWN_CHECKS: usize = 10;
+/// The screen names only the other engines, which a person has asked for.
+const USUAL_ENGINE: &str = "turmoil";
 
 /// `replay` is the command that runs it again.
 pub fn screen(engine: &str, report: &Report, took: Took, replay: &str, verbose: bool) -> String {
     let Report { scene, time, alarms, .. } = report;
+    let engine = if engine == USUAL_ENGINE { String::new() } else { format!(" on {engine}") };
     let mut text = format!(
-        "Seed {} on {engine}: {:.0} s of cluster time in {:.1} s of CPU time\n\n",
+        "Seed {}{engine}: {:.0} s of cluster time in {:.1} s of CPU time\n\n",
         scene.seed,
         time.as_secs_f64(),
         took.busy.as_secs_f64()
@@ -59,7 +62,7 @@ fn faults(report: &Report) -> String {
     let seconds = report.scene.span.min(report.time).as_secs_f64();
     let mut text = field("Faults", &format!("within {seconds:.0} s: {}", counts.join(", ")));
     if let Some(after) = report.together_after {
-        text += &field("Recovery", &format!("one leader and one state {:.1} s after the faults", after.as_secs_f64()));
+        text += &field("Recovery", &format!("the servers agreed {:.1} s after the faults", after.as_secs_f64()));
     }
     text
 }
@@ -148,6 +151,25 @@ mod tests {
         assert_eq!(checks(&report, false), "");
         report.operations.all = 12;
         assert_eq!(checks(&report, false), "Checked    reads and writes were linearizable     12 operations\n");
+    }
+
+    #[test]
+    fn the_readme_has_every_word_of_the_screen_of_its_seed() {
+        let mut report = report(Vec::new());
+        report.faults = report.scene.draw.plan.iter().map(|planned| (planned.fault.kind, 1)).collect();
+        (report.together_after, report.operations.all) = (Some(Duration::ZERO), 1);
+        let mut shown = screen(USUAL_ENGINE, &report, Took { time: Duration::ZERO, busy: Duration::ZERO }, "", false);
+        // No client has run, so the screen lacks their lines.
+        for workload in &report.scene.workloads {
+            let unit = workload.counts().first().map_or("", |(unit, _)| unit);
+            shown += &format!(" {} {unit}", workload.about().verdict);
+        }
+        // Without the blocks of code, one of which is this screen.
+        let prose = String::from_iter(include_str!("../../../README.md").split("```").step_by(2)).to_lowercase();
+        let shown = shown.to_lowercase();
+        let words = shown.split(|letter: char| !letter.is_alphabetic());
+        let unknown = Vec::from_iter(words.filter(|word| !prose.contains(word.trim_end_matches('s'))));
+        assert!(unknown.is_empty(), "explain these in README.md, or use other words: {unknown:?}");
     }
 
     #[test]

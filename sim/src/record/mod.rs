@@ -7,6 +7,7 @@ pub mod book;
 pub mod evidence;
 pub mod history;
 pub mod player;
+pub mod progress;
 pub mod register;
 pub mod restores;
 pub mod tape;

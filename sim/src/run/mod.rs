@@ -28,6 +28,7 @@ use crate::check;
 use crate::nemesis::Kind;
 use crate::reached::{self, Reached};
 use crate::record::evidence::{Alarm, Evidence};
+use crate::record::progress::Step;
 use crate::record::views::NodeView;
 use crate::scene::{Options, Scene};
 use crate::trace;
@@ -158,7 +159,10 @@ fn report(stage: Stage, trace: (u64, u64)) -> Report {
     let seen = stage.shared.evidence();
     let observations = std::mem::take(&mut *hold(&stage.shared.observations));
     let mut checks = check::Report::default();
-    stage.scene.workloads.iter().for_each(|workload| workload.check(&seen, &mut checks));
+    for (done, workload) in stage.scene.workloads.iter().enumerate() {
+        stage.scene.progress.set(Step::Checks(done, stage.scene.workloads.len()));
+        workload.check(&seen, &mut checks);
+    }
     checks.add("raft", None, check::raft::check(&observations.views));
     let mut alarms = Vec::new();
     let now = Some(stage.ended);

@@ -16,6 +16,7 @@ use serde::Deserialize;
 use super::{catch_up, isolation, rest, tamper, truncation};
 use crate::event;
 use crate::node::Node;
+use crate::record::progress::Step;
 use crate::record::views::NodeView;
 use crate::trace;
 use crate::workload::http::{Http, Reply};
@@ -105,6 +106,7 @@ async fn come_together(world: &World, shared: &Shared, servers: &[Arc<Node>]) ->
         if calm {
             let now = world.clock.now();
             let waited = now.since(*calm_since.get_or_insert(now));
+            shared.progress.set(Step::Recovery(waited, TOGETHER));
             let settled = shared.is_undisturbed_since(asked);
             if together(&views) && settled {
                 event!("together", "after {waited:?}");
@@ -145,23 +147,36 @@ async fn audit(
     let calm = Calm::new(client, enlisted.map(|node| node.http_addr()).collect());
     let reconnected = client.world.clock.now() + quorate::limits::RPC_SILENCE;
     let first = workloads.iter().position(|workload| DISTURBING.contains(&workload.about().name));
+    // The last audit is `let_go`.
+    let (mut done, all) = (0, workloads.len() + 3 + usize::from(last.isolation) + 2 * usize::from(last.catch_up));
+    let mut begin_next = || {
+        client.shared.progress.set(Step::Audits(done, all));
+        done += 1;
+    };
     for (place, workload) in workloads.iter().enumerate() {
+        begin_next();
         if Some(place) == first {
             rest::audit(&calm, services).await?;
         }
         workload.audit(&calm).await?;
     }
+    begin_next();
     rest::audit(&calm, services).await?;
+    begin_next();
     // It repeats no write. The engines do not resend a lost segment, so its connection hangs until a node gives it up.
     client.world.sleep(reconnected.since(client.world.clock.now())).await;
     tamper::run(&calm, services).await?;
     if last.isolation {
+        begin_next();
         isolation::audit(&calm).await?;
     }
     if last.catch_up {
+        begin_next();
         catch_up::audit(&calm).await?;
+        begin_next();
         truncation::audit(&calm).await?;
     }
+    begin_next();
     Ok(())
 }
 

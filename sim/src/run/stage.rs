@@ -7,7 +7,6 @@ use std::future::Future;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate::world::World;
@@ -16,6 +15,7 @@ use super::cluster::{Cluster, Hosts, Site};
 use super::observer::{self, LastAudits};
 use crate::node::Node;
 use crate::record::player::{OBSERVER, OPERATOR, Player};
+use crate::record::progress::Step;
 use crate::rng::Rng;
 use crate::scene::Scene;
 use crate::workload::registers::Registers;
@@ -88,7 +88,7 @@ impl Stage {
             sites[site].players.push((machine, player));
         }
         let nodes = Node::all(&machines, of_nodes, &scene.setup);
-        let shared = Shared::new(nodes.clone(), registers, scene.most);
+        let shared = Shared::new(nodes.clone(), registers, scene.most, scene.progress.clone());
         Stage {
             cluster: Cluster::new(
                 &scene,
@@ -139,7 +139,9 @@ impl Stage {
     /// Does what is due before the engine's next step; returns whether the run is over. It ends at its first violation.
     pub fn step(&mut self, hosts: &mut dyn Hosts, now: Duration) -> bool {
         self.ended = now;
-        self.scene.elapsed_secs.store(now.as_secs(), Ordering::Relaxed);
+        if self.shared.storms() {
+            self.shared.progress.set(Step::Faults(now, self.scene.span));
+        }
         self.cluster.step(hosts, now);
         if self.shared.phase() == Phase::Storm && now >= self.scene.span {
             crate::event!("calm", "");

@@ -10,11 +10,11 @@ mod model;
 mod patterns;
 pub mod scenario;
 mod shapes;
+mod small;
 
 use std::any::{Any, type_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use quorate::limits;
@@ -26,6 +26,7 @@ use self::scenario::Scenario;
 use crate::nemesis::{Draw, Kind, Size};
 use crate::node::Setup;
 use crate::record::player::{OBSERVER, OPERATOR, Player};
+use crate::record::progress::Progress;
 use crate::rng::Rng;
 use crate::workload::registers::Registers;
 use crate::workload::{WORKLOADS, Workload, datacenters, majority, misconfigured, quota};
@@ -170,8 +171,8 @@ pub struct Scene {
     pub without: BTreeSet<String>,
     /// Whether the run ends with the clients of R10. A scenario that is asked for by name has only its own clients.
     pub audits_isolation: bool,
-    /// The virtual time so far, for a thread that shows the progress.
-    pub elapsed_secs: Arc<AtomicU64>,
+    /// How far the run is.
+    pub progress: Arc<Progress>,
     /// The scenario, if there is one.
     pub scenario: Option<&'static Scenario>,
 }
@@ -179,6 +180,7 @@ pub struct Scene {
 impl Scene {
     /// Draws a scene.
     pub fn draw(seed: u64, options: &Options) -> Self {
+        let options = &Options { scenario: options.scenario.or_else(|| small::draw(seed, options)), ..options.clone() };
         let mut rng = Rng::named(seed, "scene");
         let (drawn_nodes, drawn_span) = (*rng.pick(DRAWN_NODES), rng.between(15, 35));
         let mut swarm = Rng::named(seed, "scenarios");
@@ -219,7 +221,7 @@ impl Scene {
             draw: Draw::default(),
             workloads: WORKLOADS.iter().map(|draw| draw(seed)).collect(),
             most: options.most,
-            elapsed_secs: Arc::default(),
+            progress: Arc::default(),
             sites: Rng::named(seed, "sites").between(1, 3) as usize,
             datacenters: 0,
             headquarters: true,

@@ -112,13 +112,6 @@ mod tests {
     }
 
     #[test]
-    fn the_seed_of_the_readme_has_locks_in_a_cluster_under_faults() {
-        let scene = Scene::draw(7, &Options::of_everything());
-        assert!(scene.founders >= 3 && !scene.draw.plan.is_empty());
-        assert!(scene.workloads.iter().any(|workload| workload.about().name == "locks"));
-    }
-
-    #[test]
     fn no_scenario_of_the_model_takes_away_a_feature_that_was_asked_for() {
         for (seed, feature) in (1..=30).flat_map(|seed| [(seed, "agents"), (seed, lasting::FEATURE)]) {
             let options = Options { features: [(feature, true)].into(), ..Options::of_everything() };

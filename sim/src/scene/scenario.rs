@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate::limits;
 
 use super::shapes::{crowd, real_processes};
-use super::{Scene, lasting, model, patterns};
+use super::{Scene, lasting, model, patterns, small};
 use crate::nemesis::Kind;
 use crate::rng::Rng;
 use crate::workload::counters::Counters;
@@ -498,6 +498,17 @@ pub const SCENARIOS: &[Scenario] = &[
         },
         aim: patterns::long_outage,
         weight: 4,
+    },
+    Scenario {
+        name: small::NAME,
+        about: "a few clients of all three protocols, with locks, under partitions and crashes: the seeds below 10",
+        nodes: Some(3),
+        features: &[],
+        faults: small::FAULTS,
+        only: &["generated", "registers", "locks", "etcd-locks", "zookeeper"],
+        shape: small::shape,
+        aim: AS_DRAWN,
+        weight: 0,
     },
     Scenario {
         name: model::ALONE,

@@ -86,7 +86,7 @@ impl Workload for Generated {
             name: "generated",
             letter: "gen",
             what: "send random requests for the whole API, with old ids, indexes and tokens",
-            verdict: "the model explained every answer",
+            verdict: "every response matched the reference model",
             checkers: &[("model", "every answer is that of a reference model, which replays the committed log")],
         }
     }
@@ -170,7 +170,7 @@ impl Workload for Generated {
             all.filter(|(name, _)| name.starts_with(kind)).map(|(_, count)| count).sum()
         };
         vec![
-            ("answers judged by the model", self.run.get().map_or(0, |(.., history)| history.answers().1 as u64)),
+            ("responses checked", self.run.get().map_or(0, |(.., history)| history.answers().1 as u64)),
             ("expiries judged by the model", judged("expiry")),
             ("races with a change of permissions", judged("race")),
         ]

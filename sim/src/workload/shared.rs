@@ -15,6 +15,7 @@ use super::errands::Errands;
 use super::machines::Machines;
 use crate::node::{Node, Setup};
 use crate::record::evidence::{Alarm, Evidence, Recorder};
+use crate::record::progress::Progress;
 use crate::record::restores::Restores;
 use crate::record::views::Observations;
 use crate::trace;
@@ -44,6 +45,8 @@ pub struct Shared {
     pub observations: Mutex<Observations>,
     /// What the operator is to do.
     pub errands: Arc<Errands>,
+    /// How far the run is.
+    pub progress: Arc<Progress>,
     phase: AtomicU8,
     quiet: Notify,
     /// When the last fault so far ends.
@@ -67,7 +70,7 @@ pub enum Phase {
 
 impl Shared {
     /// The beginning of a run.
-    pub fn new(hosts: Vec<Arc<Node>>, registers: Vec<String>, most: Option<u32>) -> Arc<Self> {
+    pub fn new(hosts: Vec<Arc<Node>>, registers: Vec<String>, most: Option<u32>, progress: Arc<Progress>) -> Arc<Self> {
         let setup = hosts[0].setup.clone();
         Arc::new(Shared {
             nodes: hosts.iter().map(|node| node.http_addr()).collect(),
@@ -82,6 +85,7 @@ impl Shared {
             restores: Mutex::default(),
             observations: Mutex::default(),
             errands: Arc::default(),
+            progress,
             phase: AtomicU8::new(Phase::Storm as u8),
             quiet: Notify::new(),
             disturbed: Mutex::default(),

@@ -32,7 +32,7 @@ const ATTEMPTS: u32 = 6;
 #[derive(Debug, Default)]
 pub struct EtcdLocks {
     /// The first one only observes.
-    clients: u32,
+    pub clients: u32,
     grants: AtomicU64,
     /// The lease of the last holder, until that gives the lock up.
     holder: Mutex<Option<Arc<Lease>>>,
@@ -102,7 +102,7 @@ impl Workload for EtcdLocks {
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        vec![("etcd grants", self.grants.load(Ordering::Relaxed))]
+        vec![("etcd locks acquired", self.grants.load(Ordering::Relaxed))]
     }
 }
 

@@ -1,5 +1,4 @@
 //! Machines in memory. Their clock jumps to the next timer whenever all tasks wait, so no test waits for time.
-#![allow(unexpected_cfgs, reason = "only `cargo sim` sets `tokio_unstable`")]
 
 mod network;
 

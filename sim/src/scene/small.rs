@@ -1,0 +1,76 @@
+//! Small seeds are small runs, as the first cases of a property test are. A person tries them first, without optimization.
+
+use std::time::Duration;
+
+use super::scenario::Scenario;
+use super::{Options, Scene, model};
+use crate::nemesis::Kind;
+use crate::workload::etcd::locks::EtcdLocks;
+use crate::workload::generated::Generated;
+use crate::workload::locks::Locks;
+use crate::workload::registers::Registers;
+use crate::workload::zookeeper::{self, ZooKeeper};
+use crate::world::entropy::Limits;
+
+/// The scenario of the small seeds.
+pub const NAME: &str = "small";
+/// Its kinds of faults.
+pub const FAULTS: &[Kind] = &[Kind::Partition, Kind::Kill, Kind::Power, Kind::Clock];
+/// The first seed that is not small.
+const END: u64 = 10;
+
+/// The scenario of a small seed. `None` if the options ask for something that this scenario lacks.
+pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Scenario> {
+    let wants_features = options.features.iter().any(|(name, is_on)| *is_on || *name == model::FEATURE);
+    let has_chosen_faults = options.faults != Options::of_everything().faults;
+    let wants_faults = has_chosen_faults && options.faults.iter().any(|kind| !FAULTS.contains(kind));
+    Scenario::find(NAME).ok().filter(|_| seed < END && !wants_features && !wants_faults)
+}
+
+/// A few clients of each protocol. The run grows with its seed.
+pub(super) fn shape(scene: &mut Scene) {
+    scene.span = Duration::from_secs(6 + 2 * scene.seed.min(END));
+    let registers = scene.the::<Registers>();
+    (registers.clients, registers.padding, registers.pause) = (2, 0, Duration::from_millis(100));
+    let locks = scene.the::<Locks>();
+    (locks.lockers, locks.locks) = (3, 1);
+    let generated = scene.the::<Generated>();
+    (generated.senders, generated.pause) = (2, 150);
+    scene.the::<EtcdLocks>().clients = 3;
+    scene.the::<ZooKeeper>().clients = zookeeper::ROLES;
+    (scene.spare, scene.sites, scene.limits) = (0, 1, Limits::Real);
+    // An engine visits every host at each step.
+    scene.tick = Duration::from_millis(10);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_small(seed: u64, options: &Options) -> bool {
+        Scene::draw(seed, options).scenario.is_some_and(|scenario| scenario.name == NAME)
+    }
+
+    #[test]
+    fn the_seed_of_the_readme_has_three_servers_partitions_crashes_locks_and_all_protocols() {
+        let scene = Scene::draw(7, &Options::of_everything());
+        assert_eq!((scene.nodes(), scene.setup.etcd, scene.setup.zookeeper), (3, true, true));
+        for kind in [Kind::Partition, Kind::Kill] {
+            assert!(scene.draw.plan.iter().any(|planned| planned.fault.kind == kind), "{kind}");
+        }
+        for name in ["locks", "etcd-locks", "zookeeper"] {
+            assert!(scene.workloads.iter().any(|workload| workload.about().name == name), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_small_seed_stays_small_unless_the_options_ask_for_more() {
+        let all = Options::of_everything;
+        assert!((0..100).all(|seed| is_small(seed, &all()) == (seed < END)));
+        assert!(is_small(7, &Options { faults: [Kind::Kill].into(), features: [("acl", false)].into(), ..all() }));
+        assert!(!is_small(7, &Options { faults: [Kind::Kill, Kind::Eio].into(), ..all() }));
+        assert!(!is_small(7, &Options { features: [("acl", true)].into(), ..all() }));
+        assert!(!is_small(7, &Options { features: [(model::FEATURE, false)].into(), ..all() }));
+        assert!(!is_small(7, &Options { scenario: Scenario::find(model::ALONE).ok(), ..all() }));
+    }
+}
