@@ -1,12 +1,10 @@
 //! Measures applying a write to states of different sizes, comparing two states, and reading a prefix.
 
-#![allow(missing_docs, reason = "criterion's macros make undocumented items")]
-
 use std::hint::black_box;
 use std::time::Duration;
 
 use bytes::Bytes;
-use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
+use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
 use quorate::state::{Command, Entry, Key, LogTime, State};
 
 fn set(key: u64, value: &Bytes) -> Entry {
@@ -94,4 +92,3 @@ fn look(c: &mut Criterion) {
 }
 
 criterion_group!(benches, overwrite, changes, look);
-criterion_main!(benches);

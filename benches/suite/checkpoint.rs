@@ -1,8 +1,6 @@
 //! Measures the checkpoint in fjall: writing changed rows, and loading all rows.
 
-#![allow(missing_docs)]
-
-use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
+use criterion::{BatchSize, Criterion, Throughput, criterion_group};
 use quorate::storage::CheckpointStore;
 use quorate::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
 use quorate::world::real;
@@ -47,4 +45,3 @@ fn checkpoint(c: &mut Criterion) {
 }
 
 criterion_group!(benches, checkpoint);
-criterion_main!(benches);

@@ -2,44 +2,27 @@
 //!
 //! This is the latency for one client. `quorate bench` measures many clients.
 
-#![allow(missing_docs, reason = "criterion's macros make undocumented items")]
-#![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "a benchmark drives the node from outside")]
+#![allow(clippy::unwrap_used, reason = "a benchmark drives the node from outside")]
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
-use criterion::{Criterion, criterion_group, criterion_main};
+use criterion::{Criterion, criterion_group};
 
+use crate::cluster::Cluster;
+
+/// A connection without a runtime, which adds almost nothing to the latency.
 struct Server {
-    child: Child,
     stream: TcpStream,
+    _cluster: Cluster,
 }
 
 impl Server {
-    fn start(args: &[&str]) -> Server {
-        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let mut child = Command::new(env!("CARGO_BIN_EXE_quorate"))
-            .args(["agent", "-bind=127.0.0.1", "-server-port=0", "-serf-lan-port=0", "-dns-port=-1"])
-            .arg(format!("-http-port={port}"))
-            .args(args)
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap();
-        let stream = loop {
-            if let Ok(stream) = TcpStream::connect(("127.0.0.1", port)) {
-                break stream;
-            }
-            assert!(child.try_wait().unwrap().is_none(), "the agent has ended");
-            std::thread::sleep(Duration::from_millis(10));
-        };
+    fn start() -> Server {
+        let cluster = Cluster::start(1);
+        let stream = TcpStream::connect(cluster.leader).unwrap();
         stream.set_nodelay(true).unwrap();
-        let mut server = Server { child, stream };
-        while !server.request("GET", "/v1/status/leader", b"").contains(':') {
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        server
+        Server { stream, _cluster: cluster }
     }
 
     fn request(&mut self, method: &str, path: &str, body: &[u8]) -> String {
@@ -65,16 +48,8 @@ impl Server {
     }
 }
 
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 fn requests(c: &mut Criterion) {
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let mut server = Server::start(&["-server", "-bootstrap", "-data-dir", dir.path().to_str().unwrap()]);
+    let mut server = Server::start();
     let values = [[1; 256], [2; 256]];
     let mut turn = 0;
     c.bench_function("http/put", |b| {
@@ -88,4 +63,3 @@ fn requests(c: &mut Criterion) {
 }
 
 criterion_group!(benches, requests);
-criterion_main!(benches);

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use bytes::Bytes;
-use criterion::{Criterion, Throughput, criterion_group, criterion_main};
+use criterion::{Criterion, Throughput, criterion_group};
 use quorate::storage::Wal;
 use quorate::storage::wal::{EntryKind, LogEntry, Position};
 use quorate::world::real;
@@ -63,4 +63,3 @@ fn append_and_sync(c: &mut Criterion) {
 }
 
 criterion_group!(benches, append_and_sync);
-criterion_main!(benches);
