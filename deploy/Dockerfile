@@ -4,7 +4,8 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
-RUN cargo build --locked --profile dist --bin quorate \
+# RUSTFLAGS leaves out the flags of the simulator, and --package leaves out the features of the tests.
+RUN RUSTFLAGS="" cargo build --locked --profile dist --package quorate --bin quorate \
     && strip -o quorate target/dist/quorate \
     && packaging/licences > THIRD-PARTY-LICENSES.txt
 

@@ -280,10 +280,27 @@ fn libraries(arguments: &[&str]) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_tests_build_no_library_of_the_program_again() {
-    let (program, tests) = (libraries(&["--edges", "no-dev"]), libraries(&[]));
-    let again: Vec<&String> = program.difference(&tests).collect();
-    assert!(again.is_empty(), "the tests turn on more features of these; turn them on in Cargo.toml: {again:#?}");
+fn the_tests_and_the_simulator_build_no_library_of_the_program_again() {
+    let (first_build, everything) = (libraries(&["--edges", "no-dev"]), libraries(&["--workspace"]));
+    let again: Vec<&String> = first_build.difference(&everything).collect();
+    assert!(again.is_empty(), "turn on the further features of these in sim/features/Cargo.toml: {again:#?}");
+}
+
+#[test]
+fn packages_have_no_features_of_the_tests() {
+    let can_pause_time = |arguments| libraries(arguments).iter().any(|line| line.contains("test-util"));
+    assert!(can_pause_time(&["--edges", "no-dev"]));
+    assert!(!can_pause_time(&["--edges", "no-dev", "--package", "quorate"]));
+    for script in ["packaging/release", "deploy/Dockerfile"] {
+        let text = fs::read_to_string(root().join(script)).unwrap();
+        let build = text.lines().find(|line| line.contains("cargo build")).unwrap();
+        assert!(build.contains("--package quorate ") && build.contains("RUSTFLAGS="), "{script}: {build}");
+    }
+}
+
+#[test]
+fn the_benchmarks_share_the_release_build() {
+    assert!(!fs::read_to_string(root().join("Cargo.toml")).unwrap().contains("[profile.bench"));
 }
 
 #[test]
