@@ -5,7 +5,7 @@ released! {
     items [quorate_agent::agent] { Agent Cluster Defined Distant Events NodeView Seen Servers Setup States SyncError
         SyncService exec import local pattern probe watches }
     members [quorate_agent::agent::Agent] { changed deregister deregister_check events maintain maintain_with open
-        register register_all register_check reload report shutdown start }
+        register register_all register_check reload report service_changed set_certificates shutdown start take_over }
     unchecked_members [quorate_agent::agent::Agent] { guarded look }
     unchecked_members [quorate_agent::agent::Cluster] { changed known place write }
     fields [quorate_agent::agent::Defined] { certificates checks rules services }
@@ -13,10 +13,10 @@ released! {
     members [quorate_agent::agent::Distant] { new }
     fields [quorate_agent::agent::NodeView] { filtered seen }
     fields [quorate_agent::agent::Seen] { catalog epoch index }
-    unchecked_members [quorate_agent::agent::Servers] { read_node sync update_coordinate watch_node }
+    unchecked_members [quorate_agent::agent::Servers] { read_node refresh_node sync update_coordinate watch_node }
     fields [quorate_agent::agent::Setup] { defined dir gossip node server servers sidecar_ports tokens }
     items [quorate_agent::agent::SyncError] { Denied Failed Refused }
-    members [quorate_agent::agent::SyncService] { answer_coordinate answer_read answer_sync new }
+    members [quorate_agent::agent::SyncService] { answer_coordinate answer_delta answer_read answer_sync new }
     items [quorate_agent::agent::exec] { Exec serve }
     items [quorate_agent::agent::local] { Due Item Kept Local NODE_MAINTENANCE OwnCheck OwnService Refused
         SERVICE_MAINTENANCE Source What own_id take_checks }
@@ -26,7 +26,7 @@ released! {
     members [quorate_agent::agent::local::Kept] { item }
     members [quorate_agent::agent::local::Local] { all_kept changes check checks checks_of deregister deregister_check
         due flaps found is_unsent kept maintain new next_due next_unsent reap register register_all register_check
-        reload remember report retag rules service services states tell turns unkept unsent }
+        reload remember report retag rules service services services_named states tell turns unkept unsent }
     fields [quorate_agent::agent::local::OwnCheck] { check definition source }
     fields [quorate_agent::agent::local::OwnService] { definition service source }
     items [quorate_agent::agent::local::Refused] { Denied Invalid Missing }
@@ -52,12 +52,12 @@ released! {
     items [quorate_agent::agent::probe::Unended] { Failed Late }
     items [quorate_agent::agent::watches] { Watch Watches plan query read }
     members [quorate_agent::agent::watches::Watches] { new run through }
-    items [quorate_agent::agent::watches::plan, quorate::watches::plan] { FLAG KEY Kind Plan Question Target }
+    items [quorate_agent::agent::watches::plan] { FLAG KEY Kind Plan Question Target }
     items [quorate_agent::agent::watches::plan::Kind] { Checks Event Events Key KeyPrefix Nodes Service Services }
     items [quorate_agent::agent::watches::plan::Plan] { Events Query }
     fields [quorate_agent::agent::watches::plan::Question] { kind path }
     members [quorate_agent::agent::watches::plan::Target] { plan }
-    items [quorate_agent::agent::watches::query, quorate::watches::query] { Failed News Query }
+    items [quorate_agent::agent::watches::query] { Failed News Query }
     fields [quorate_agent::agent::watches::query::Failed] { error hopeless pause }
     fields [quorate_agent::agent::watches::query::News] { index json result }
     members [quorate_agent::agent::watches::query::Query] { new next }
@@ -70,9 +70,9 @@ released! {
     fields [quorate_agent::backup::Reader] { size }
     members [quorate_agent::backup::Reader] { next open rewind }
     items [quorate_agent::config, quorate_node::config] { Acl Addresses AuditLog AutoEncrypt Autopilot Certificates
-        CheckRules Checkpoints Config Dns DnsCache Encrypt Etcd FlagValue Flags HttpRules Join Limits LogLevel
-        LogTargets Mesh Performance Ports Rates RecursorStrategy Replication Secret Soa Sockets Telemetry Tls Ui
-        ZooKeeper keys log_level raw services_in sockaddr }
+        CheckRules Checkpoints Config Dns DnsCache Encrypt Etcd FlagValue Flags HostIdentity HttpRules Join JoinToken
+        Limits LogLevel LogTargets Managed Mesh Performance Ports Rates RecursorStrategy Replication Secret Soa Sockets
+        Telemetry Tls Ui ZooKeeper ZooKeeperUser keys log_level raw services_in sockaddr }
     fields [quorate_agent::config::Acl] { default_policy down_policy enabled initial_management key_lists persist
         token_ttl tokens }
     fields [quorate_agent::config::Addresses] { dns http https }
@@ -86,14 +86,15 @@ released! {
     fields [quorate_agent::config::CheckRules] { discard_output local_scripts output output_interval remote_scripts }
     fields [quorate_agent::config::Checkpoints] { interval trailing }
     fields [quorate_agent::config::Config] { acl addresses allowed_hosts async_token_cache audit auto_encrypt autopilot
-        backup bind_addr bootstrap bootstrap_expect check_rules checkpoints checks client_addr coordinates data_dir
-        datacenter default_query_time dev discovery_max_stale dns dns_cache enable_debug encrypt etcd gossip_lan history
-        http join lease_reads leave_on_terminate limits log_json log_level log_segment_bytes log_targets max_query_time
-        mesh node_id node_meta node_name other_primary performance pid_file ports pretty_json read_replica remote_exec
-        replication require_auth server services session_ttl_min skip_leave_on_interrupt sockets supported_version
-        telemetry tls ui wan warnings watches worker_threads zookeeper }
+        await_restore backup bind_addr bootstrap bootstrap_expect check_rules checkpoints checks client_addr coordinates
+        data_dir datacenter default_query_time dev discovery_max_stale dns dns_cache enable_debug encrypt etcd
+        gossip_lan history http join lease_reads leave_on_terminate limits log_json log_level log_segment_bytes
+        log_targets managed max_query_time memory mesh node_id node_meta node_name other_primary performance pid_file
+        ports pretty_json read_replica remote_exec replication require_auth server services session_ttl_min
+        skip_leave_on_interrupt sockets supported_version telemetry tls ui wan warnings watches worker_threads zookeeper
+        }
     members [quorate_agent::config::Config] { advertise_addr changed_keys check_ports dns_addrs etcd_addrs http_addrs
-        https_addrs is_live load take_over zookeeper_addrs }
+        https_addrs is_live load take_over zookeeper_addrs zookeeper_tls_addrs }
     fields [quorate_agent::config::Dns] { a_record_limit allow_stale alt_domain disable_compression domain
         enable_truncate max_stale node_meta_txt node_ttl only_passing recursor_strategy recursor_timeout recursors
         service_ttls soa udp_answer_limit }
@@ -103,13 +104,18 @@ released! {
         }
     fields [quorate_agent::config::FlagValue] { flag key value }
     fields [quorate_agent::config::Flags] { dev format hcl lists paths scalars }
+    fields [quorate_agent::config::HostIdentity] { datacenter fingerprint name server }
     fields [quorate_agent::config::HttpRules] { cached closed headers writers }
     fields [quorate_agent::config::Join] { from reconnect rejoin_after_leave retry_interval retry_join retry_max
         start_join }
+    fields [quorate_agent::config::JoinToken] { addresses datacenter fingerprint secret server }
+    members [quorate_agent::config::JoinToken] { encode }
     fields [quorate_agent::config::Limits] { http_max_conns_per_client https_handshake_timeout kv_max_value_size
         requests sessions_per_client txn_max_req_len }
     items [quorate_agent::config::LogLevel] { Debug Error Info Trace Warn }
     fields [quorate_agent::config::LogTargets] { file syslog }
+    fields [quorate_agent::config::Managed] { absent_host_ttl dir extra_names init init_from join_token }
+    members [quorate_agent::config::Managed] { BACKUPS CA CERTIFICATE CREDENTIALS }
     fields [quorate_agent::config::Mesh] { allows_by_default authority bootstrap enabled sidecar_ports }
     members [quorate_agent::config::Mesh] { overrides_default }
     fields [quorate_agent::config::Performance] { raft_multiplier }
@@ -125,7 +131,9 @@ released! {
     fields [quorate_agent::config::Tls] { for_checks https internal_rpc keyed_clients }
     fields [quorate_agent::config::Ui] { content_path dir }
     fields [quorate_agent::config::ZooKeeper] { addresses certificate_tokens max_request_bytes max_session_timeout
-        min_session_timeout port reads_locally reap_interval tls }
+        min_session_timeout port reads_locally reap_interval tls tls_port users }
+    fields [quorate_agent::config::ZooKeeperUser] { is_superuser password token }
+    members [quorate_agent::config::ZooKeeperUser] { RESERVED_NAME }
     items [quorate_agent::config::keys, quorate::config::keys, quorate_node::config::keys] { Fate Key Kind all
         asks_for_nothing find nearest }
     items [quorate_agent::config::keys::Fate] { Also Idle Moot Old Used }
@@ -139,14 +147,15 @@ released! {
     fields [quorate_agent::config::raw::Layer] { source tree }
     members [quorate_agent::config::raw::Layer] { check of_flag parse }
     unchecked_members [quorate_agent::config::raw::Layer] { new }
-    items [quorate_agent::config::sockaddr, quorate::config::sockaddr, quorate_node::config::sockaddr] { expand }
+    items [quorate_agent::config::sockaddr, quorate_node::config::sockaddr] { expand }
     items [quorate_agent::context] { Audited Backend Context Setup Stop not_serving remote_rights }
     members [quorate_agent::context::Audited] { end }
     items [quorate_agent::context::Backend] { Client Server }
     members [quorate_agent::context::Backend] { generation store }
-    fields [quorate_agent::context::Context] { access backend budgets identity machine metrics names tokens world }
-    members [quorate_agent::context::Context] { authorize caller checks_tokens client down_policy enforces_tokens
-        identify is_recovery_token is_stopping serving_store start stopped }
+    fields [quorate_agent::context::Context] { access backend budgets identity machine metrics names relay tokens world
+        }
+    members [quorate_agent::context::Context] { authorize caller checks_tokens client diversion diverted down_policy
+        enforces_tokens has_audit_log identify is_recovery_token is_stopping serving_store start stopped }
     unchecked_members [quorate_agent::context::Context] { audit }
     fields [quorate_agent::context::Setup] { access audit data data_dir down_policy identity machine token_ttl tokens
         wan world }
@@ -167,8 +176,8 @@ released! {
     members [quorate_agent::forward::Streams] { finish }
     unchecked_members [quorate_agent::forward::Streams] { serve }
     fields [quorate_agent::forward::Tasks] { 0 }
-    items [quorate_agent::limits, quorate::limits, quorate_node::limits] { AGENT_ITEMS AUDIT_BYTES AUDIT_FILES
-        AUDIT_LINES CARRIED_AT_ONCE CARRIED_WINDOW CHECK_OUTPUT COMMANDS COMMAND_KILLED COMMAND_PRINTS COMMAND_TIMEOUT
+    items [quorate_agent::limits, quorate_node::limits] { AGENT_ITEMS AUDIT_BYTES AUDIT_FILES AUDIT_LINES
+        CARRIED_AT_ONCE CARRIED_WINDOW CHECK_OUTPUT COMMANDS COMMAND_KILLED COMMAND_PRINTS COMMAND_TIMEOUT
         DEREGISTER_MIN DNS_CONNECTIONS DNS_LOOK EXECS EXEC_CHUNK EXEC_HEARTBEAT_MAX EXEC_HEARTBEAT_MIN EXEC_MOMENT
         EXEC_OUTPUT EXEC_PATIENCE FIRST_PROBE FLAPPING FLAPS FOLLOW_INTERVAL FORWARDED_WAIT_WEIGHT HANDLER_OUTPUT
         HANDLER_PATIENCE HTTPS_HANDSHAKE HTTP_CONNECTIONS HTTP_CONNECTIONS_PER_CLIENT KEPT_AGAIN KEPT_ANSWER
@@ -179,8 +188,9 @@ released! {
         REFUSED_AGAIN REGISTRATIONS_ROOM SHUTDOWN_GRACE STATES_INTERVAL STATUS_CHANGES TELL_AGAIN TELL_PLACE
         TELL_PLACE_ANYWAY TOLD_AT_ONCE TOLD_WAIT WAN_FAILOVER WATCHES WATCH_PROGRAM WATCH_RETRY WATCH_RETRY_CAP
         WATCH_WAIT ZOOKEEPER_REAP_INTERVAL }
-    items [quorate_agent::login] { Verifiers binding check variables }
-    members [quorate_agent::login::Verifiers] { verify }
+    items [quorate_agent::login] { Verified Verifiers binding check variables }
+    fields [quorate_agent::login::Verified] { claims identity }
+    members [quorate_agent::login::Verifiers] { authenticate oidc_auth_url oidc_callback verify }
     items [quorate_agent::login::binding] { Bound bind check }
     fields [quorate_agent::login::binding::Bound] { grants templates }
     items [quorate_agent::replication] { Health ReplicaStatus Replication Source }
@@ -189,8 +199,8 @@ released! {
     members [quorate_agent::replication::Replication] { start status }
     fields [quorate_agent::replication::Source] { access identity store }
     members [quorate_agent::replication::Source] { position serve }
-    items [quorate_agent::telemetry] { audit file log metrics readers }
-    items [quorate_agent::telemetry::audit, quorate::telemetry::audit] { Audit Record }
+    items [quorate_agent::telemetry] { audit file log metrics problems readers }
+    items [quorate_agent::telemetry::audit] { Audit Record }
     members [quorate_agent::telemetry::audit::Audit] { note reserve start }
     fields [quorate_agent::telemetry::audit::Record] { accessor agent client method path status time took_ms }
     items [quorate_agent::telemetry::file] { Kind LogFile }
@@ -213,13 +223,14 @@ released! {
     items [quorate_agent::telemetry::metrics::consul::Reading] { Counter Gauge Timer }
     fields [quorate_agent::telemetry::metrics::consul::Renamed] { name reading }
     items [quorate_agent::telemetry::metrics::process] { collect }
-    items [quorate_agent::telemetry::metrics::server] { activity checkpoint collect fitness storage }
+    items [quorate_agent::telemetry::metrics::server] { activity catch_up checkpoint collect fitness storage }
     items [quorate_agent::telemetry::metrics::statsd] { Sink }
     members [quorate_agent::telemetry::metrics::statsd::Sink] { all send }
+    items [quorate_agent::telemetry::problems] { check_clock metric }
     items [quorate_agent::telemetry::readers] { Reader }
     members [quorate_agent::telemetry::readers::Reader] { next silence }
     items [quorate_agent::tokens] { RESET TOKENS Tokens has_reset reset }
-    members [quorate_agent::tokens::Tokens] { configure for_names get give import open or_default subscribe }
+    members [quorate_agent::tokens::Tokens] { configure for_names get give import open or_default set_issued subscribe }
     items [quorate_agent::wan] { LinkStatus NO_PATH Setup Wan WeakWan keyring query }
     fields [quorate_agent::wan::LinkStatus] { alive datacenter queued reachable round_trip servers }
     fields [quorate_agent::wan::Setup] { identity keyring service settings timing }

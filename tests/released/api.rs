@@ -4,8 +4,8 @@ released! {
     items [quorate_api] { api filter hcl limits pattern text }
     items [quorate_api::api, quorate::api, quorate_client::api, quorate_node::api, quorate::client::api,
         quorate_node::client::api] { NO_LEADER acl agent authority autopilot ca catalog cluster config_entry coordinate
-        datacenter decode definition duration etcd event exec folder host intention json kv lock login metrics operator
-        phrase query register session sidecar summary time txn weak zookeeper }
+        datacenter decode definition duration etcd event exec folder glob host intention join_token json kv lock login
+        metrics operator phrase problem query register rollout session sidecar summary time txn weak zookeeper }
     items [quorate_api::api::acl, quorate::api::acl, quorate_client::api::acl, quorate_node::api::acl,
         quorate::client::api::acl, quorate_node::client::api::acl] { AgentToken Bootstrap Copied Expanded Link
         NodeIdentity Policy PolicyHead Replication Role ServiceIdentity Token }
@@ -107,19 +107,19 @@ released! {
     fields [quorate_api::api::cluster::ClusterSettings] { enforce_agent_tokens lock_delay quota_bytes }
     fields [quorate_api::api::cluster::ClusterStatus] { enforce_agent_tokens lock_delay quota_bytes servers stored_bytes
         version }
-    fields [quorate_api::api::cluster::ClusterUpdate] { acl enforce_agent_tokens lock_delay quota_bytes }
+    fields [quorate_api::api::cluster::ClusterUpdate] { acl await_restore enforce_agent_tokens lock_delay quota_bytes }
     fields [quorate_api::api::cluster::ServerVersion] { id node supported_version }
     fields [quorate_api::api::cluster::SettingConflict] { setting values }
     members [quorate_api::api::cluster::SettingConflict] { new }
-    unchecked_fields [quorate_api::api::cluster::WithAgreement] { acl base setting_conflicts }
+    unchecked_fields [quorate_api::api::cluster::WithAgreement] { acl await_restore base setting_conflicts }
     unchecked_members [quorate_api::api::cluster::WithAgreement] { new }
     items [quorate_api::api::config_entry, quorate::api::config_entry, quorate_client::api::config_entry,
         quorate_node::api::config_entry, quorate::client::api::config_entry, quorate_node::client::api::config_entry] {
         ConfigEntry GLOBAL Invalid MESH PROXY_DEFAULTS Requirement SERVICE_DEFAULTS SERVICE_INTENTIONS SERVICE_RESOLVER
         SERVICE_ROUTER SERVICE_SPLITTER check_kind has_field is_http }
     fields [quorate_api::api::config_entry::ConfigEntry] { fields kind name }
-    members [quorate_api::api::config_entry::ConfigEntry] { has_subset protocol read requirements set_sources shown
-        sources validate }
+    members [quorate_api::api::config_entry::ConfigEntry] { has_subset protocol read requirements set_sources
+        set_sources_typed shown sources validate }
     items [quorate_api::api::config_entry::Invalid] { Malformed Rejected Unsupported }
     items [quorate_api::api::config_entry::Requirement] { Http Subset }
     unchecked_fields [quorate_api::api::config_entry::Requirement::Http] { service }
@@ -182,23 +182,34 @@ released! {
     members [quorate_api::api::exec::Job] { of_script script }
     items [quorate_api::api::exec::Word] { Begins Ended Prints }
     items [quorate_api::api::folder, quorate::api::folder, quorate_client::api::folder, quorate_node::api::folder,
-        quorate::client::api::folder, quorate_node::client::api::folder] { Content Draft Entry Erased FORMATS Host
-        HostStatus KeyVersion LogEntry LogKey MESSAGE_HEADER Push Report Rule Set Status Written }
+        quorate::client::api::folder, quorate_node::client::api::folder] { Content Draft Entry Erased ExtendedLogEntry
+        ExtendedRule FORMATS FileRule Host HostStatus KeyVersion LogEntry LogKey MESSAGE_HEADER Preview PreviewKey Push
+        Report Rule RuleChange Set Status Written applying }
     fields [quorate_api::api::folder::Content] { complete deleted draft draft_revision keys revision rule }
     fields [quorate_api::api::folder::Draft] { accessor author base canary keys message name prefix revision time }
     fields [quorate_api::api::folder::Entry] { flags key modify_index secret value }
     fields [quorate_api::api::folder::Erased] { discarded erased }
+    fields [quorate_api::api::folder::ExtendedLogEntry] { entry rule }
+    fields [quorate_api::api::folder::ExtendedRule] { files format inherit prefix publisher review schema secret
+        versions }
+    members [quorate_api::api::folder::ExtendedRule] { file }
+    fields [quorate_api::api::folder::FileRule] { encoding format pattern schema }
     fields [quorate_api::api::folder::Host] { host meta }
     fields [quorate_api::api::folder::HostStatus] { draft error host revision time }
     fields [quorate_api::api::folder::KeyVersion] { accessor author erased estimated message time version }
     fields [quorate_api::api::folder::LogEntry] { accessor author keys message revision time }
     fields [quorate_api::api::folder::LogKey] { deleted erased key }
+    fields [quorate_api::api::folder::Preview] { author contributed draft_revision keys merge own revision }
+    fields [quorate_api::api::folder::PreviewKey] { after before conflict key marked merged }
     fields [quorate_api::api::folder::Push] { base canary delete draft dry_run message set }
     fields [quorate_api::api::folder::Report] { draft error host revision }
     fields [quorate_api::api::folder::Rule] { format prefix review schema secret versions }
+    fields [quorate_api::api::folder::RuleChange] { after before prefix }
     fields [quorate_api::api::folder::Set] { flags key value }
     fields [quorate_api::api::folder::Status] { hosts revision }
     fields [quorate_api::api::folder::Written] { revision }
+    items [quorate_api::api::glob, quorate::api::glob, quorate_client::api::glob, quorate_node::api::glob,
+        quorate::client::api::glob, quorate_node::client::api::glob] { matches }
     items [quorate_api::api::host, quorate::api::host, quorate_client::api::host, quorate_node::api::host,
         quorate::client::api::host, quorate_node::client::api::host] { Cpu Disk Host Memory System }
     fields [quorate_api::api::host::Cpu] { core_id cores cpu family flags mhz model model_name physical_id stepping
@@ -212,15 +223,25 @@ released! {
         procs uptime }
     items [quorate_api::api::intention, quorate::api::intention, quorate_client::api::intention,
         quorate_node::api::intention, quorate::client::api::intention, quorate_node::client::api::intention] { ALLOW ANY
-        AuthorizeRequest DEFAULT_HEADER DENY Decision Intention Source complete decide service_in }
+        AuthorizeRequest DEFAULT_HEADER DENY Decision Intention InvalidName InvalidSources Source complete decide
+        service_in }
     fields [quorate_api::api::intention::AuthorizeRequest] { client_cert_serial client_cert_uri target }
     fields [quorate_api::api::intention::Decision] { authorized reason }
     fields [quorate_api::api::intention::Intention] { action create_index created_at description destination_name
         destination_ns hash id meta modify_index permissions precedence source_name source_ns source_type updated_at }
     members [quorate_api::api::intention::Intention] { into_source new order }
+    items [quorate_api::api::intention::InvalidName] { Character Missing PartialWildcard }
+    items [quorate_api::api::intention::InvalidSources] { Action ActionAndPermissions Description Destination Duplicate
+        Empty Name PermissionAction PermissionsForAny Type }
     fields [quorate_api::api::intention::Source] { action description kind legacy_create_time legacy_id legacy_meta
         legacy_update_time name permissions precedence }
     members [quorate_api::api::intention::Source] { towards }
+    items [quorate_api::api::join_token, quorate::api::join_token, quorate_client::api::join_token,
+        quorate_node::api::join_token, quorate::client::api::join_token, quorate_node::client::api::join_token] {
+        CreateJoinTokenRequest EnrolledHost JoinTokenInfo }
+    fields [quorate_api::api::join_token::CreateJoinTokenRequest] { addresses server ttl uses }
+    fields [quorate_api::api::join_token::EnrolledHost] { accessor_id join_time node server }
+    fields [quorate_api::api::join_token::JoinTokenInfo] { expiration_time id server token uses_left }
     items [quorate_api::api::json, quorate::api::json, quorate_client::api::json, quorate_node::api::json,
         quorate::client::api::json, quorate_node::client::api::json] { Style Writer or_null to_vec }
     items [quorate_api::api::json::Style] { Compact Indented Pretty }
@@ -241,7 +262,7 @@ released! {
     fields [quorate_api::api::lock::Waiting] { place session }
     items [quorate_api::api::login, quorate::api::login, quorate_client::api::login, quorate_node::api::login,
         quorate::client::api::login, quorate_node::client::api::login] { AuthMethod BindingRule Claims Extended
-        Extension Login Template TemplatedPolicy Variables }
+        Extension Login OidcAuthUrlRequest OidcAuthUrlResponse OidcCallbackRequest Template TemplatedPolicy Variables }
     fields [quorate_api::api::login::AuthMethod] { config create_index description display_name kind max_token_ttl
         modify_index name token_locality }
     fields [quorate_api::api::login::BindingRule] { auth_method bind_name bind_type bind_vars create_index description
@@ -252,6 +273,9 @@ released! {
     fields [quorate_api::api::login::Extension] { auth_method templated_policies }
     members [quorate_api::api::login::Extension] { is_empty }
     fields [quorate_api::api::login::Login] { auth_method bearer_token meta }
+    fields [quorate_api::api::login::OidcAuthUrlRequest] { auth_method client_nonce meta redirect_uri }
+    fields [quorate_api::api::login::OidcAuthUrlResponse] { auth_url }
+    fields [quorate_api::api::login::OidcCallbackRequest] { auth_method client_nonce code state }
     fields [quorate_api::api::login::Template] { description schema template template_name }
     fields [quorate_api::api::login::TemplatedPolicy] { datacenters template_name template_variables }
     fields [quorate_api::api::login::Variables] { name }
@@ -278,6 +302,10 @@ released! {
         INTENTION_NOT_FOUND INVALID_PATH INVALID_SESSION INVALID_SESSION_TTL LEADS_ALREADY MESH_DISABLED MISSING_SESSION
         NO_LEADER NO_OTHER_PEER NO_PATH NO_SUCH_PEER PERMISSION_DENIED QUERY_NOT_FOUND TOO_LARGE UNKNOWN_CHECK
         UNKNOWN_SERVICE name_taken no_config_entry no_ttl nothing_to_delete }
+    items [quorate_api::api::problem, quorate::api::problem, quorate_client::api::problem, quorate_node::api::problem,
+        quorate::client::api::problem, quorate_node::client::api::problem] { Diagnosis Problem }
+    fields [quorate_api::api::problem::Diagnosis] { nodes omitted problems }
+    fields [quorate_api::api::problem::Problem] { age_seconds cause cure kind node severity subject summary transient }
     items [quorate_api::api::query, quorate::api::query, quorate_client::api::query, quorate_node::api::query,
         quorate::client::api::query, quorate_node::client::api::query] { Created Dns Execution Explanation Failover
         NAME_PREFIX Origin Query Service Target Template }
@@ -308,6 +336,13 @@ released! {
         skip_node_update tagged_addresses }
     members [quorate_api::api::register::Registration] { into_parts }
     items [quorate_api::api::register::Status] { Critical Passing Warning }
+    items [quorate_api::api::rollout, quorate::api::rollout, quorate_client::api::rollout, quorate_node::api::rollout,
+        quorate::client::api::rollout, quorate_node::client::api::rollout] { EXECUTABLE_FLAGS HostState OPT_IN_FILTER
+        OPT_IN_META Rollout RolloutHost }
+    items [quorate_api::api::rollout::HostState] { Applied Behind Canary Failed Lost }
+    members [quorate_api::api::rollout::HostState] { name }
+    fields [quorate_api::api::rollout::Rollout] { folder_revision hosts revision }
+    fields [quorate_api::api::rollout::RolloutHost] { draft error host prefix revision state time }
     items [quorate_api::api::session, quorate::api::session, quorate_client::api::session, quorate_node::api::session,
         quorate::client::api::session, quorate_node::client::api::session] { Behavior Created NewSession SERF_HEALTH
         ServiceCheck Session }
@@ -366,26 +401,26 @@ released! {
     fields [quorate_api::api::zookeeper::Listing] { children has_more node zxid }
     fields [quorate_api::api::zookeeper::Node] { acl aversion children ctime cversion czxid is_null kind mtime mzxid
         path pzxid session value version }
-    items [quorate_api::filter, quorate::filter, quorate_node::filter] { Error Filter Selected implement paths }
-    unchecked_members [quorate_api::filter::Filter] { of parse wants wants_all }
+    items [quorate_api::filter, quorate_node::filter] { Error Filter Selected implement memory parse_memory paths }
+    unchecked_members [quorate_api::filter::Filter] { holding of parse wants wants_all }
     unchecked_members [quorate_api::filter::Selected] { test }
-    items [quorate_api::filter::implement, quorate::filter::implement, quorate_node::filter::implement] { Match Mistake
-        Test Word inside }
+    items [quorate_api::filter::implement, quorate_node::filter::implement] { Match Mistake Test Word inside }
     fields [quorate_api::filter::implement::Match] { negated path relation value }
     members [quorate_api::filter::implement::Match] { no_field }
     fields [quorate_api::filter::implement::Mistake] { at said }
     members [quorate_api::filter::implement::Mistake] { shown }
     fields [quorate_api::filter::implement::Word] { at text }
-    items [quorate_api::hcl, quorate::hcl, quorate_node::hcl] { Entry Node check_encoding document group is_json lenient
-        parse }
+    items [quorate_api::hcl, quorate_node::hcl] { Entry Node check_encoding document group has_unclosed_comment is_json
+        lenient parse }
     items [quorate_api::hcl::Node] { List Object Scalar }
     members [quorate_api::hcl::Node] { combine elements entries scalar to_value }
-    items [quorate_api::limits, quorate::limits, quorate_agent::limits, quorate_client::limits, quorate_cluster::limits,
+    items [quorate_api::limits, quorate_agent::limits, quorate_client::limits, quorate_cluster::limits,
         quorate_node::limits, quorate_state::limits, quorate::client::limits, quorate_node::client::limits] {
         FILTER_DEPTH FILTER_PATTERN FILTER_PATTERNS FILTER_TEXT LAST_CONTACT_THRESHOLD LEAF_LIFE LEAF_LIVES
-        MAX_INTENTION_DESCRIPTION MAX_ROOT_LIFE MAX_TRAILING_LOGS ROOT_LIFE SIDECAR_CHECK_INTERVAL SIDECAR_PORTS
-        STABILIZATION_TIME }
-    items [quorate_api::pattern] { compile }
+        MAX_INTENTION_DESCRIPTION MAX_ROOT_LIFE MAX_TRAILING_LOGS PATTERN_SYNTAX_BYTES ROOT_LIFE SIDECAR_CHECK_INTERVAL
+        SIDECAR_PORTS STABILIZATION_TIME }
+    items [quorate_api::pattern] { Pattern cause compile }
+    members [quorate_api::pattern::Pattern] { ecma ecma_steps is_match memory search }
     items [quorate_api::text] { decode decode_base64 portable strict_json without_line_breaks }
     unchecked_items [unnamed::Relation] { Contains Empty Equal Matches }
 }

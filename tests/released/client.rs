@@ -2,11 +2,11 @@
 
 released! {
     items [quorate_client, quorate::client, quorate_node::client] { acl address agent api catalog election error folder
-        health http keeper kv limits lock log mesh operator path queue semaphore services session snapshot stream tls
-        txn world }
+        health hidden http keeper kv limits lock log mesh operator path queue semaphore services session snapshot stream
+        tls txn world }
     items [quorate_client::acl, quorate::client::acl, quorate_node::client::acl] { Client Kind OWN }
-    members [quorate_client::acl::Client] { bootstrap clone_token expanded extended_token login logout new preview
-        set_agent_token templates token }
+    members [quorate_client::acl::Client] { bootstrap clone_token expanded extended_token login logout new oidc_auth_url
+        oidc_callback preview set_agent_token templates token }
     unchecked_members [quorate_client::acl::Client] { create delete list named read update whole_id }
     unchecked_members [quorate_client::acl::Kind] { ALL Head NAME id }
     items [quorate_client::address, quorate::client::address, quorate_node::client::address] { Address }
@@ -32,16 +32,20 @@ released! {
     members [quorate_client::folder::Follower] { keys new next report revision }
     fields [quorate_client::folder::Selection] { at draft host since }
     items [quorate_client::health, quorate::client::health, quorate_node::client::health] { ServiceEntry Status }
+    items [quorate_client::hidden, quorate::client::hidden, quorate_node::client::hidden] { ANONYMOUS HiddenResults }
+    members [quorate_client::hidden::HiddenResults] { are_certain are_possible note }
     items [quorate_client::http, quorate::client::http, quorate_node::client::http] { Http Reply Request connect }
     members [quorate_client::http::Http] { address another autopilot autopilot_state ca_configuration
         catalog_datacenters catalog_deregister catalog_instances catalog_node catalog_nodes catalog_register
         catalog_services change_keyring checks_in_state cluster_agreement cluster_status config_entries
         config_entries_matching config_entry configure_cluster create_intention delete_config_entry delete_intention
-        deregister_check deregister_service facts fire folder_content folder_delete_rule folder_discard folder_drafts
-        folder_erase folder_forget folder_log folder_publish folder_push folder_report folder_rules folder_set_rule
-        folder_status force_leave force_leave_wan health_instances in_datacenter intention intention_by_id intentions
-        is_allowed join keyring kv_delete kv_get kv_keys kv_list kv_put kv_put_annotated kv_put_fenced leader leave
-        lock_queue lock_release log maintain maintained matching_intentions members new node_checks own_checks
+        deregister_check deregister_service facts fire folder_content folder_delete_rule folder_discard
+        folder_draft_rollout folder_drafts folder_erase folder_extended_log folder_extended_rules folder_forget
+        folder_log folder_preview folder_publish folder_publish_merged folder_push folder_push_cas folder_report
+        folder_retire_host folder_rollout folder_rules folder_set_extended_rule folder_set_rule folder_status
+        force_leave force_leave_wan health_instances in_datacenter intention intention_by_id intentions is_allowed join
+        keyring kv_delete kv_get kv_keys kv_list kv_put kv_put_annotated kv_put_fenced leader leave lock_queue
+        lock_release log maintain maintained matching_intentions members new node_checks noting_hidden own_checks
         own_services passing_instances peers raft_configuration raft_remove_peer raft_transfer_leader register_check
         register_service register_with_sidecar reload rotate_root send service_checks session_create session_destroy
         session_info session_renew sessions set_autopilot set_ca_configuration set_config_entry set_intention
@@ -70,10 +74,10 @@ released! {
     fields [quorate_client::kv::ReadOptions] { consistency datacenter index wait }
     fields [quorate_client::kv::Under] { fence lock }
     items [quorate_client::kv::When] { Acquire Always Release Unchanged }
-    items [quorate_client::limits, quorate::limits, quorate_agent::limits, quorate_node::limits,
-        quorate::client::limits, quorate_node::client::limits] { CLIENT_CAUSE CLIENT_CONNECT CLIENT_PATIENCE
-        CLIENT_REPLY LEASE_PARTS LOCK_FAREWELL LOCK_RETRY LOCK_TTL LOCK_TURN SNAPSHOT_TIME STREAM_LINE STREAM_RETRY
-        STREAM_RETRY_CAP STREAM_SILENCE }
+    items [quorate_client::limits, quorate_agent::limits, quorate_node::limits, quorate::client::limits,
+        quorate_node::client::limits] { CLIENT_CAUSE CLIENT_CONNECT CLIENT_PATIENCE CLIENT_REPLY LEASE_PARTS
+        LOCK_FAREWELL LOCK_RETRY LOCK_TTL LOCK_TURN SNAPSHOT_TIME STREAM_LINE STREAM_RETRY STREAM_RETRY_CAP
+        STREAM_SILENCE }
     items [quorate_client::lock, quorate::client::lock, quorate_node::client::lock] { Guard LOCK_FLAGS Lock
         SEMAPHORE_FLAGS }
     members [quorate_client::lock::Guard] { fence is_held keeper key lost release under until }

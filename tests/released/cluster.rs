@@ -2,32 +2,34 @@
 
 released! {
     items [quorate_cluster] { budget gossip leader limits raft rpc storage store validation }
-    items [quorate_cluster::budget] { Account Budgets Client Connection Host Permit Resource Usage }
+    items [quorate_cluster::budget] { Account Budgets Client Connection Host Memory Permit Resource Usage }
     members [quorate_cluster::budget::Account] { acquire acquire_eventually acquire_now acquire_queued available charge
-        has_room refuse room try_acquire }
-    members [quorate_cluster::budget::Budgets] { connection forwarded new usage }
+        has_room memory refuse room try_acquire }
+    members [quorate_cluster::budget::Budgets] { connection forwarded memory new usage }
     items [quorate_cluster::budget::Client] { Anonymous Host Token }
     members [quorate_cluster::budget::Connection] { account }
     members [quorate_cluster::budget::Host] { new }
+    members [quorate_cluster::budget::Memory] { bytes capacity connections of }
+    members [quorate_cluster::budget::Permit] { shrink }
     items [quorate_cluster::budget::Resource] { Answers Decoded Requests Streams Waits Watches }
     members [quorate_cluster::budget::Resource] { ALL capacity name }
     fields [quorate_cluster::budget::Usage] { refusals used waiting }
-    items [quorate_cluster::gossip, quorate::gossip, quorate_node::gossip] { Datacenter Dismissals Encrypt Event Gossip
-        GossipLan Heard Held KeyStep Keyring LOCATE Life Member Members Recent Secret Settings locate_response
+    items [quorate_cluster::gossip, quorate_node::gossip] { Datacenter Dismissals Encrypt Event Gossip GossipLan Heard
+        Held KeyStep Keyring LOCATE Life Member Members Recent Secret Settings local_diagnosis locate_response
         locate_wan_response }
     fields [quorate_cluster::gossip::Datacenter] { identity name round_trip servers }
     members [quorate_cluster::gossip::Dismissals] { dismiss }
     fields [quorate_cluster::gossip::Encrypt] { accepts_plain connects_plain key keyring_file }
     fields [quorate_cluster::gossip::Event] { id name node payload service tag time }
     members [quorate_cluster::gossip::Gossip] { address change_keys cluster_changes coordinate coordinate_of datacenter
-        datacenters dismiss dismissals events fire follow gave_up has_datacenters is_joining join keys leave members
-        shutdown start start_wan start_with }
+        datacenters diagnose dismiss dismissals events fire follow gave_up has_datacenters is_joining join keys leave
+        members shutdown start start_wan start_with }
     fields [quorate_cluster::gossip::GossipLan] { gossip_interval gossip_nodes probe_interval probe_timeout
         retransmit_mult suspicion_mult }
     members [quorate_cluster::gossip::GossipLan] { WAN }
     members [quorate_cluster::gossip::Heard] { follow hear next_time written }
     items [quorate_cluster::gossip::KeyStep] { Install Remove Use }
-    members [quorate_cluster::gossip::Keyring] { forget_unproven guard import open }
+    members [quorate_cluster::gossip::Keyring] { export forget_unproven guard import merge open }
     items [quorate_cluster::gossip::Life] { Alive Failed Left Unknown }
     fields [quorate_cluster::gossip::Member] { address datacenter id life name server_port version }
     members [quorate_cluster::gossip::Member] { server }
@@ -35,8 +37,8 @@ released! {
     fields [quorate_cluster::gossip::Secret] { 0 }
     fields [quorate_cluster::gossip::Settings] { advertise coordinates from interval join known listen most port
         reconnect rejoin }
-    items [quorate_cluster::leader, quorate::leader] { Alive Condition Granted Leader Left News Nodes Noted Question
-        Renewed Report Settings ask authority leases versions }
+    items [quorate_cluster::leader] { Alive Condition Granted Leader Left News Nodes Noted Question Renewed Report
+        Settings ask authority leases versions }
     fields [quorate_cluster::leader::Alive] { 0 }
     fields [quorate_cluster::leader::Condition] { healthy last_contact last_term read_replica server since status }
     fields [quorate_cluster::leader::Granted] { 0 }
@@ -48,26 +50,25 @@ released! {
     items [quorate_cluster::leader::Renewed] { Alive Gone Refused }
     fields [quorate_cluster::leader::Report] { 0 }
     fields [quorate_cluster::leader::Settings] { autopilot founded history }
-    items [quorate_cluster::leader::authority, quorate::leader::authority] { configuration configure cross_signed rotate
-        settings signer }
-    items [quorate_cluster::leader::leases, quorate::leader::leases] { Expiry Leases Renewal promised }
+    items [quorate_cluster::leader::authority] { configuration configure cross_signed rotate settings signer }
+    items [quorate_cluster::leader::leases] { Expiry Leases Renewal promised }
     fields [quorate_cluster::leader::leases::Expiry] { session term }
     members [quorate_cluster::leader::leases::Leases] { count decided expire follow learn left next renew term }
     unchecked_members [quorate_cluster::leader::leases::Leases] { lead }
     items [quorate_cluster::leader::leases::Renewal] { Elsewhere Endless Gone Granted Refused Undecided }
-    items [quorate_cluster::leader::versions, quorate::leader::versions] { version }
-    items [quorate_cluster::limits, quorate::limits, quorate_agent::limits, quorate_node::limits] { ACCEPT_PAUSE
-        ADMISSION_WAIT ADMITTED_COMMANDS ALIVE_ANSWER ANSWER_BYTES APPENDS_IN_FLIGHT APPEND_BYTES APPEND_ENTRIES
-        APPEND_WAIT BATCH_BYTES BUDGET_WAIT CALL_BACK CARD_TEXT CHECKPOINT_BLOCK_BYTES CHECKPOINT_CACHE_BYTES
-        CHECKPOINT_INTERVAL CHECKPOINT_LOG_BYTES CHECKPOINT_OPEN_FILES CHECKPOINT_POLL CHECKPOINT_RETRY CHECKPOINT_SLACK
-        CLOCK_RATE_PPM CONNECTION_ALLOWANCE_BYTES CONNECTION_QUEUE DIGEST_COMPLAINT DIGEST_MARKS DIGEST_STRIDE
+    items [quorate_cluster::leader::versions] { version }
+    items [quorate_cluster::limits, quorate_agent::limits, quorate_node::limits] { ACCEPT_PAUSE ADMISSION_WAIT
+        ADMITTED_COMMANDS ALIVE_ANSWER ANSWER_BYTES APPENDS_IN_FLIGHT APPEND_BYTES APPEND_ENTRIES APPEND_WAIT
+        BATCH_BYTES BUDGET_WAIT CALL_BACK CARD_TEXT CHECKPOINT_BLOCK_BYTES CHECKPOINT_CACHE_BYTES CHECKPOINT_INTERVAL
+        CHECKPOINT_LOG_BYTES CHECKPOINT_OPEN_FILES CHECKPOINT_POLL CHECKPOINT_RETRY CHECKPOINT_SLACK CLOCK_RATE_PPM
+        CLOCK_WARNING CONNECTION_ALLOWANCE_BYTES CONNECTION_QUEUE DIGEST_COMPLAINT DIGEST_MARKS DIGEST_STRIDE
         DNS_PORT_TRIES ELECTION EVENTS EVENT_BYTES EVENT_JUMP EXCHANGE_PERIOD EXCHANGE_WAIT EXPIRIES_IN_FLIGHT
         EXPIRY_RETRY FIRST_EXCHANGE FORWARD_RETRY FORWARD_WAIT FULL_DISK_RETRY GOSSIP_DATAGRAM GOSSIP_MEMBERS
         GOSSIP_PERIOD GOSSIP_PORT GREETING_MEMORY GREETING_PAUSE GREETING_WAIT HAND_OVER_WAIT HEALTH_DOUBT HEALTH_GAP
         HEALTH_POLL HEARTBEAT JOINED_AT_ONCE KEEP_LOG_BYTES KEYLESS_LOG_PAUSE KEYS KEYS_TOLD_AT_ONCE KEY_MARKS
         KNOWN_PAUSE LEADER_RETRY LEADER_WAIT LEASE_MARGIN LEAVE_REPEATS LEAVE_TRIES LOST MAX_LOG_BYTES MAX_SEGMENT_BYTES
         MAX_SERVERS MAX_STORE_WAITS MAX_WAITS MEASURED_IN_A_ROW MEASURED_OFTEN MEASURE_PERIOD MEMBERSHIP_RETRY
-        MEMBERSHIP_WAIT MEMBERS_WAIT MEMBER_TEXT OLD_KEY_GRACE PLACES_AT_ONCE PLACES_PERIOD PLACES_WAITING
+        MEMBERSHIP_WAIT MEMBERS_WAIT MEMBER_TEXT MIN_MEMORY OLD_KEY_GRACE PLACES_AT_ONCE PLACES_PERIOD PLACES_WAITING
         PREPARE_STEP_BYTES PROBE_PERIOD RAFT_MULTIPLIER READ_QUEUE READ_ROUND READ_WAIT RECALL_INTERVAL RECALL_KEEP
         RECALL_WAIT RECONCILE RECONNECT RESTORE_RETRY RIGHTS_TRIES ROOT_RENEWAL_SHARE ROUND_TRIP_WAIT RPC_ACCEPT_PAUSE
         RPC_BACKOFF_CAP RPC_BACKOFF_FIRST RPC_BODY RPC_CALLS RPC_CALL_BYTES RPC_CONNECT RPC_CONNECTIONS
@@ -77,49 +78,53 @@ released! {
         SESSION_TTL_MIN SILENCE SMALL_FILE SMALL_REQUEST SNAPSHOT_CHUNK SNAPSHOT_INSTALL SNAPSHOT_WAIT SNAPSHOT_WINDOW
         SPARE_SEGMENTS SUSPICION SYNC_WARNING_INTERVAL UNCOUNTED_BYTES UNKNOWN_NODE_GRACE VERSION_POLL WAN_PORT
         WATCH_RECENT WATCH_SCAN WRITE_WAIT admitted_bytes }
-    items [quorate_cluster::raft, quorate::raft, quorate_node::raft] { Activity Checkpoints Cluster Contact Discovery
-        Duties Figures Member Observer Options Raft Records Roster Server Service SharedSettings View checkpoint_index
-        read_id records recovery write_id }
+    items [quorate_cluster::raft, quorate_node::raft] { Activity Checkpoints Cluster Contact Diagnostics Discovery
+        Duties Figures Lag Member Observer Options Raft Records RetentionStats Roster Server Service SharedSettings View
+        checkpoint_index read_id records recovery write_id }
     fields [quorate_cluster::raft::Activity] { candidacies commits elections_won }
     fields [quorate_cluster::raft::Checkpoints] { interval trailing }
-    members [quorate_cluster::raft::Cluster] { id identity leave open supported_version supporting }
+    members [quorate_cluster::raft::Cluster] { expecting_restore id identity leave open supported_version supporting }
     fields [quorate_cluster::raft::Contact] { last_term server silence }
+    fields [quorate_cluster::raft::Diagnostics] { checkpoints failed_calls failed_proposals log_syncs round_trips }
     fields [quorate_cluster::raft::Discovery] { addresses expect interval members most port rejoin }
     unchecked_members [quorate_cluster::raft::Duties] { answer }
     fields [quorate_cluster::raft::Figures] { appended_bytes applied checkpoint committed knows_leader last last_contact
         leads log_bytes state syncs term voters }
+    items [quorate_cluster::raft::Lag] { Behind Disk NoLeader SlowWrites }
+    members [quorate_cluster::raft::Lag] { ALL is_stale label }
     fields [quorate_cluster::raft::Member] { address name }
     unchecked_members [quorate_cluster::raft::Observer] { applied published }
     fields [quorate_cluster::raft::Options] { bootstrap checkpoints cluster copied discovery member multiplier
         read_replica }
-    members [quorate_cluster::raft::Raft] { activity alive allow_rejoin ask change_votes cluster confirmed
+    members [quorate_cluster::raft::Raft] { activity alive allow_rejoin ask change_votes cluster confirmed diagnostics
         enable_lease_reads failed figures go_on_with_copy hand_over has_stalled_writes heartbeat is_leader is_writable
-        knows_leader lags last_contact leader leads_in leads_no_more_in leave linearizable log_time other_servers
-        propose_in remove resignations roles roster rpc_identity serve servers share_settings shutdown start stats
-        step_down time versions view voters world_with_cluster_time }
-    unchecked_members [quorate_cluster::raft::Raft] { propose }
+        knows_leader lag lags last_contact leader leads_in leads_no_more_in leave linearizable log_time other_servers
+        propose_in remove resignations retention_stats roles roster rpc_identity serve servers share_settings shutdown
+        start stats step_down time versions view voters world_with_cluster_time }
+    unchecked_members [quorate_cluster::raft::Raft] { propose wait_for_lag }
     fields [quorate_cluster::raft::Records] { refused }
     members [quorate_cluster::raft::Records] { committed }
+    fields [quorate_cluster::raft::RetentionStats] { disk_bytes read_failures snapshots_sent }
     fields [quorate_cluster::raft::Roster] { servers }
     fields [quorate_cluster::raft::Server] { id last_index leader member voter }
     members [quorate_cluster::raft::Service] { open }
     fields [quorate_cluster::raft::View] { state }
     members [quorate_cluster::raft::View] { applied_index applied_term }
-    items [quorate_cluster::raft::recovery, quorate::raft::recovery, quorate_node::raft::recovery] { Election Outcome
-        Peer Peers Survivor enter_cluster }
+    items [quorate_cluster::raft::recovery, quorate_node::raft::recovery] { Election Outcome Peer Peers Survivor
+        enter_cluster }
     members [quorate_cluster::raft::recovery::Election] { check_lost listen new outcome }
     items [quorate_cluster::raft::recovery::Outcome] { Chosen Join }
     fields [quorate_cluster::raft::recovery::Peer] { address id non_voter }
     members [quorate_cluster::raft::recovery::Peers] { iter new parse to_json }
     members [quorate_cluster::raft::recovery::Survivor] { last load members recover state }
-    items [quorate_cluster::rpc, quorate::rpc, quorate_node::rpc] { Admission Call CallKind Client Guard Identity Own
-        Peer Pool Receiver Refusal Repeat RpcError Rules Sender Server Service StreamKind enroll serve supersedes }
+    items [quorate_cluster::rpc, quorate_node::rpc] { Admission Call CallKind Client Guard Identity Own Peer Pool
+        Receiver Refusal Repeat RpcError Rules Sender Server Service StreamKind enroll enroll_pinned serve supersedes }
     fields [quorate_cluster::rpc::Admission] { other_clusters other_datacenters }
     unchecked_members [quorate_cluster::rpc::Call] { KIND Request Response decode_request decode_response encode_request
         encode_response }
     items [quorate_cluster::rpc::CallKind] { Append Ask ClusterVersion Dns ExecuteQuery Greet HandOver Join ListKeys
-        Locate LocateWan PreVote Read ReadNode Recall Recovery Remove ResolveToken Rights Role Servers SourcePosition
-        SyncCatalog Transfer UpdateCoordinate Version Vote Write }
+        Locate LocateWan MemoryLimit PreVote Read ReadNode ReadNodeDelta Recall Recovery Remove ResolveToken Rights Role
+        Servers SourcePosition SyncCatalog Transfer UpdateCoordinate Version Vote Write }
     members [quorate_cluster::rpc::CallKind] { admit from_number is_for_agents is_refused_as_unknown known_in number
         repeat since }
     members [quorate_cluster::rpc::Client] { call last_failure new stream }
@@ -129,7 +134,7 @@ released! {
     members [quorate_cluster::rpc::Identity] { cluster new with_admission }
     fields [quorate_cluster::rpc::Own] { certificates keyed_clients server_name verify_incoming verify_outgoing }
     fields [quorate_cluster::rpc::Peer] { address cluster node server }
-    members [quorate_cluster::rpc::Pool] { get new }
+    members [quorate_cluster::rpc::Pool] { clear get new }
     members [quorate_cluster::rpc::Receiver] { receive }
     items [quorate_cluster::rpc::Refusal] { Open TooManyConnections Version WrongCluster WrongNode }
     unchecked_fields [quorate_cluster::rpc::Refusal::Version] { client server }
@@ -146,48 +151,50 @@ released! {
     members [quorate_cluster::rpc::Sender] { end send }
     fields [quorate_cluster::rpc::Server] { addr }
     members [quorate_cluster::rpc::Server] { close shutdown }
-    unchecked_members [quorate_cluster::rpc::Service] { call call_world disconnected enroll is_member stream
+    unchecked_members [quorate_cluster::rpc::Service] { call call_world disconnected enroll enroll_from is_member stream
         stream_world superseded }
     items [quorate_cluster::rpc::StreamKind] { Append Http Replica Snapshot }
     members [quorate_cluster::rpc::StreamKind] { admit from_number number repeat since }
-    items [quorate_cluster::storage, quorate::storage, quorate_node::storage] { CURE CheckpointStore Wal checkpoint lock
-        original small wal }
+    items [quorate_cluster::storage, quorate_node::storage] { CURE CheckpointStore Wal checkpoint lock original small
+        wal }
     unchecked_members [quorate_cluster::storage::CheckpointStore] { disk_bytes failures install load write }
     members [quorate_cluster::storage::Wal] { append appended_bytes bytes close committed durable entries exists failed
         failure index_keeping last open purge purged save_committed save_vote segment_bytes syncs truncate_after vote
         writable }
-    items [quorate_cluster::storage::checkpoint, quorate::storage::checkpoint, quorate_node::storage::checkpoint] {
-        CheckpointRow CheckpointStore FjallCheckpoint MemoryCheckpoint Rows }
+    items [quorate_cluster::storage::checkpoint, quorate_node::storage::checkpoint] { CheckpointRow CheckpointStore
+        FjallCheckpoint MemoryCheckpoint Rows }
     fields [quorate_cluster::storage::checkpoint::CheckpointRow] { key row table }
     members [quorate_cluster::storage::checkpoint::FjallCheckpoint] { open }
     members [quorate_cluster::storage::checkpoint::MemoryCheckpoint] { new }
     unchecked_members [quorate_cluster::storage::checkpoint::Rows] { each }
-    items [quorate_cluster::storage::original, quorate::storage::original, quorate_node::storage::original] { file
-        is_copy mark }
-    items [quorate_cluster::storage::small, quorate::storage::small, quorate_node::storage::small] { read replace }
-    items [quorate_cluster::storage::wal, quorate::storage::wal, quorate_node::storage::wal] { Done Durable EntryKind
-        LogEntry Position Vote Wal }
+    items [quorate_cluster::storage::original, quorate_node::storage::original] { file is_copy mark }
+    items [quorate_cluster::storage::small, quorate_node::storage::small] { read replace }
+    items [quorate_cluster::storage::wal, quorate_node::storage::wal] { Done Durable EntryKind LogEntry Position Vote
+        Wal }
     fields [quorate_cluster::storage::wal::Durable] { batch last vote }
     items [quorate_cluster::storage::wal::EntryKind] { Blank Command Membership }
     fields [quorate_cluster::storage::wal::LogEntry] { at bytes kind }
     fields [quorate_cluster::storage::wal::Position] { index term }
     fields [quorate_cluster::storage::wal::Vote] { candidate committed term }
-    items [quorate_cluster::store, quorate::store, quorate_node::store] { AccessError Alive Answer AuthorizedStore
-        AuthorizedStream Backup Caller Condition Confirm Consistency Event Figures Forgotten Found ReadOptions Scope
-        Server Settings Store Stream WatchIndex WriteOptions etcd zookeeper }
+    items [quorate_cluster::store, quorate_node::store] { AccessError Alive Answer AuthorizedStore AuthorizedStream
+        Backup Caller CallerGroup Condition Confirm Consistency Event Figures Forgotten Found ReadOptions Scope Server
+        Settings Store Stream WatchIndex WriteError WriteOptions etcd zookeeper }
     items [quorate_cluster::store::AccessError] { Denied Failed UnknownToken }
     fields [quorate_cluster::store::Alive] { id lease row }
     unchecked_fields [quorate_cluster::store::Answer] { consistency epoch index known_leader last_contact value }
     unchecked_members [quorate_cluster::store::Answer] { map }
     members [quorate_cluster::store::AuthorizedStore] { access authorize authorizer_here catch_up catch_up_with_primary
-        client commit create_session dry_run has_recovery_token knows_token lacks_acl_state lock needs_primary past
-        refused_parts remembering renew_session require_acl_state resolve_in_primary start stream sync unchecked
-        update_coordinate wait_for_acl wait_for_token warn_if_read_is_exempt write write_catalog write_with }
-    unchecked_members [quorate_cluster::store::AuthorizedStore] { glance read }
+        client commit commit_typed create_session create_session_typed dry_run dry_run_typed enforces has_recovery_token
+        is_authorized_since knows_token lacks_acl_state lock lock_typed may_enforce needs_primary past read_users
+        refused_parts remembering renew_session require_acl_state resolve_in_primary stamp start stream sync sync_typed
+        unchecked update_coordinate user wait_for_acl wait_for_token warn_if_read_is_exempt write write_catalog
+        write_catalog_typed write_staged write_typed write_with write_with_typed }
+    unchecked_members [quorate_cluster::store::AuthorizedStore] { glance read run_parser }
     members [quorate_cluster::store::AuthorizedStream] { changed is_over position ready }
     fields [quorate_cluster::store::Backup] { origin state }
     members [quorate_cluster::store::Caller] { address agent client confirming datacenter filtered is_agent needing
-        syncing_agent token }
+        syncing_agent token unknown_token_reporter with_users }
+    members [quorate_cluster::store::CallerGroup] { changes join leave new outdated }
     items [quorate_cluster::store::Confirm] { Always AtStart IfPossible }
     items [quorate_cluster::store::Consistency] { Consistent Default Stale }
     items [quorate_cluster::store::Event] { Bookmark Changes Gone Restored }
@@ -201,43 +208,49 @@ released! {
     items [quorate_cluster::store::Scope] { Key Prefix }
     members [quorate_cluster::store::Scope] { subject }
     fields [quorate_cluster::store::Settings] { default_query_time max_query_time session_ttl_min }
-    members [quorate_cluster::store::Store] { activity applied backup cluster_id create_session entries figures
-        hand_over health identity knows_leader leader leads leases member members new node past peers place query_time
-        raft remembering remove_server renew_session restore servers servers_stricter_than setting_conflicts stats
-        stream supported_versions unchanged_between version world }
-    unchecked_members [quorate_cluster::store::Store] { glance glance_as here lock read write }
+    members [quorate_cluster::store::Store] { activity applied awaits_restore backup changes_between cluster_id
+        create_session entries figures hand_over health identity knows_leader last_change leader leads leases member
+        members new node past peers place query_time raft remembering remove_server renew_session report_restore_wait
+        require_data restore restore_capacity servers servers_stricter_than setting_conflicts skip_restore stats stream
+        supported_versions throttle_bulk_write unchanged_between version world write_if_effective }
+    unchecked_members [quorate_cluster::store::Store] { glance glance_as here lock read write write_typed }
     members [quorate_cluster::store::Stream] { changed is_over position ready }
     members [quorate_cluster::store::WatchIndex] { remembering }
+    items [quorate_cluster::store::WriteError] { Failed Refused RightsChanged }
+    unchecked_members [quorate_cluster::store::WriteError] { untyped }
     fields [quorate_cluster::store::WriteOptions] { expire message }
-    items [quorate_cluster::store::etcd, quorate::store::etcd, quorate_node::store::etcd] { Batch Candidate EtcdError
-        EtcdStore Hashed Leader LeaseStatus Observer Transacted Turn Watch }
+    items [quorate_cluster::store::etcd, quorate_node::store::etcd] { Batch Candidate EtcdError EtcdStore Hashed Leader
+        LeaseStatus Observer Transacted Turn Watch }
     items [quorate_cluster::store::etcd::Batch] { Compacted Events }
     unchecked_fields [quorate_cluster::store::etcd::Batch::Events] { events is_complete }
     fields [quorate_cluster::store::etcd::Candidate] { created key }
     items [quorate_cluster::store::etcd::EtcdError] { Access Invalid Refused }
-    members [quorate_cluster::store::etcd::EtcdStore] { advance authorized enqueue evict grant hash lease leases
-        max_operations new next_leader observe renew resign transact transact_charged update wait_for_turn watch
-        with_max_operations withdraw write }
+    members [quorate_cluster::store::etcd::EtcdStore] { advance authorized change_users enqueue enqueue_typed evict
+        grant grant_typed hash lease leases max_operations new next_leader observe renew resign resign_typed scan
+        transact transact_charged transact_charged_typed update update_typed wait_for_turn wait_for_turn_typed watch
+        with_max_operations withdraw write write_typed }
     fields [quorate_cluster::store::etcd::Hashed] { compacted hash revision }
     fields [quorate_cluster::store::etcd::Leader] { key revision row }
     fields [quorate_cluster::store::etcd::LeaseStatus] { keys lease left }
     fields [quorate_cluster::store::etcd::Transacted] { results revision }
     items [quorate_cluster::store::etcd::Turn] { Deleted Granted Lost }
     members [quorate_cluster::store::etcd::Watch] { is_ahead_of wakes }
-    items [quorate_cluster::store::zookeeper, quorate::store::zookeeper, quorate_node::store::zookeeper] { Client Ended
-        Found Lease Query Read Resumed Rights Session Watches ZooKeeperStore reap }
+    items [quorate_cluster::store::zookeeper, quorate_node::store::zookeeper] { Client Ended Found Lease Query Read
+        Resumed Rights Session Watches ZooKeeperStore reap }
     fields [quorate_cluster::store::zookeeper::Client] { account caller credentials }
     items [quorate_cluster::store::zookeeper::Ended] { NoLeader Session Silent }
     items [quorate_cluster::store::zookeeper::Found] { Acl Children Count Data Paths Stat }
-    members [quorate_cluster::store::zookeeper::Lease] { hear is_valid keep release timeout valid }
+    members [quorate_cluster::store::zookeeper::Lease] { authorize_or_condemn hear is_valid keep release set_caller
+        timeout valid }
     items [quorate_cluster::store::zookeeper::Query] { Acl Children Data Descendants Ephemerals Exists }
     fields [quorate_cluster::store::zookeeper::Read] { path query watch }
     fields [quorate_cluster::store::zookeeper::Resumed] { children data missing persistent recursive zxid }
     members [quorate_cluster::store::zookeeper::Rights] { is_listed is_superuser of }
     fields [quorate_cluster::store::zookeeper::Session] { client }
-    members [quorate_cluster::store::zookeeper::Session] { add_watch events find_watch has_events knows_token read
-        refresh resume_watches write }
+    members [quorate_cluster::store::zookeeper::Session] { add_watch events find_watch has_events is_provisional
+        knows_token read refresh resume_watches retry_watches settle_watches write }
     members [quorate_cluster::store::zookeeper::Watches] { ANY CHILDREN DATA PERSISTENT RECURSIVE }
-    members [quorate_cluster::store::zookeeper::ZooKeeperStore] { authorized connect new watches }
-    items [quorate_cluster::validation, quorate::validation] { check check_schema }
+    members [quorate_cluster::store::zookeeper::ZooKeeperStore] { authorized connect may_inspect new visible_ephemerals
+        watched_paths watches watching_connections }
+    items [quorate_cluster::validation] { check check_schema decode_text }
 }

@@ -1,5 +1,5 @@
 //! A program written against a release keeps compiling. These lists have the public names of all crates of commit
-//! 1e0523f, which include those of the releases before it.
+//! 6f931a25, which include those of the releases before it.
 //!
 //! The compiler checks every item and variant, and the fields and methods that are not generic. The script `run` also
 //! checks the lines that begin with `unchecked`, and that `added.txt` has every other public name.

@@ -2,7 +2,7 @@
 
 released! {
     items [quorate_node] { acl api archive client codec compat config dial dns error etcd filter gossip hcl http
-        identity import limits node raft rpc state storage store tls world zookeeper }
+        identity import limits node raft rpc state storage store tls visits world zookeeper }
     items [quorate_node::compat] { dns http }
     items [quorate_node::compat::dns] { Server look serve }
     members [quorate_node::compat::dns::Server] { addrs configure shutdown }
@@ -15,9 +15,10 @@ released! {
     members [quorate_node::compat::http::Server] { addrs rename secure_addrs shutdown }
     items [quorate_node::dns] { CALL }
     items [quorate_node::etcd] { client messages }
-    items [quorate_node::etcd::client] { Client }
-    members [quorate_node::etcd::client::Client] { authenticate connect }
+    items [quorate_node::etcd::client] { Client Watch }
+    members [quorate_node::etcd::client::Client] { authenticate connect watch }
     unchecked_members [quorate_node::etcd::client::Client] { call }
+    members [quorate_node::etcd::client::Watch] { receive request_progress }
     items [quorate_node::etcd::messages] { AlarmMember AlarmRequest AlarmResponse AuthStatusResponse AuthenticateRequest
         AuthenticateResponse CampaignRequest CampaignResponse CompactionRequest Compare DeleteRangeRequest
         DeleteRangeResponse Empty Event HashRequest HashResponse HeaderOnly HealthCheckRequest HealthCheckResponse
@@ -87,12 +88,11 @@ released! {
     items [quorate_node::http::Ask] { Leave Logs Reload }
     fields [quorate_node::http::Rates] { permissive read write }
     fields [quorate_node::http::Secure] { acceptor listen }
-    items [quorate_node::http::parameters, quorate::http::parameters] { BELOW CACHED COMMON FAILING FILTER FORMAT FRESH
-        IN_MESH Kind MAINTENANCE NEAR NODE_META NOTE PART Parameter SEGMENT SESSION TAG UNDER WAIT duration flag number
-        text texts }
+    items [quorate_node::http::parameters] { BELOW CACHED COMMON FAILING FILTER FORMAT FRESH IN_MESH Kind MAINTENANCE
+        NEAR NODE_META NOTE PART Parameter SEGMENT SESSION TAG UNDER WAIT duration flag number text texts }
     items [quorate_node::http::parameters::Kind] { Duration Flag Number Text Texts }
     fields [quorate_node::http::parameters::Parameter] { docs kind name }
-    items [quorate_node::http::routes, quorate::http::routes] { Access By Content Right Route all }
+    items [quorate_node::http::routes] { Access By Content Right Route all }
     items [quorate_node::http::routes::By] { Leader Node Server }
     items [quorate_node::http::routes::Content] { Bytes Json Nothing }
     fields [quorate_node::http::routes::Route] { body by docs method needs parameters path }
@@ -100,20 +100,20 @@ released! {
     items [quorate_node::http::ui] { File Ui }
     fields [quorate_node::http::ui::File] { content kind }
     members [quorate_node::http::ui::Ui] { file new path }
-    items [quorate_node::limits, quorate::limits] { ACTIVITY_INTERVAL ACTIVITY_MOMENTS BODY_TIMEOUT CARRIED_BODY
-        DNS_ALIASES DNS_ALIAS_RECORDS DNS_ALIAS_STEPS DNS_CONNECTIONS_PER_CLIENT DNS_DATAGRAM DNS_DATAGRAM_RECORDS
-        DNS_FILES DNS_IDLE DNS_NAME_SERVERS DNS_PENDING DNS_QUESTION DRAIN_BYTES DRAIN_TIME ETCD_LISTED_KEYS GZIP_MIN
-        HEAD_TIMEOUT HELD_ANSWERS HELD_WAIT HTTP_FILES IDLE_TIMEOUT LEAVE_WAIT LOG_SILENCE MAX_ACL_NAME MAX_PAGE
-        MAX_PARAMETERS MAX_TXN_ANSWER PAGE_FILE RATED_CLIENTS REFUSAL_TIME RENDERED_BODIES RENDERED_BYTES SNAPSHOT_TURN
-        SUMMARY_NAMES SUMMARY_OUTPUT SUMMARY_ROWS TOKEN_LIFE_MIN UPLOAD_RATE ZOOKEEPER_LISTED_NODES }
-    items [quorate_node::node] { Ask Event Node Offline OpenCheckpoint check start start_observed start_with }
+    items [quorate_node::limits] { ACTIVITY_INTERVAL ACTIVITY_MOMENTS BODY_TIMEOUT CARRIED_BODY DNS_ALIASES
+        DNS_ALIAS_RECORDS DNS_ALIAS_STEPS DNS_CONNECTIONS_PER_CLIENT DNS_DATAGRAM DNS_DATAGRAM_RECORDS DNS_FILES
+        DNS_IDLE DNS_NAME_SERVERS DNS_PENDING DNS_QUESTION DRAIN_BYTES DRAIN_TIME ETCD_LISTED_KEYS GZIP_MIN HEAD_TIMEOUT
+        HELD_ANSWERS HELD_WAIT HTTP_FILES IDLE_TIMEOUT LEAVE_WAIT LOG_SILENCE MAX_ACL_NAME MAX_PAGE MAX_PARAMETERS
+        MAX_TXN_ANSWER PAGE_FILE RATED_CLIENTS REFUSAL_TIME RENDERED_BODIES RENDERED_BYTES SNAPSHOT_TURN SUMMARY_NAMES
+        SUMMARY_OUTPUT SUMMARY_ROWS TOKEN_LIFE_MIN UPLOAD_RATE ZOOKEEPER_LISTED_NODES }
+    items [quorate_node::node] { Ask Event Node Offline OpenCheckpoint check preflight start start_observed start_with }
     items [quorate_node::node::Event] { Asked Failed }
     members [quorate_node::node::Node] { dns_addrs etcd_addrs gossip_addr http_addrs https_addrs is_enrolling is_joining
         leave next node_id reload rpc_addr shutdown stopped store wan_addr zookeeper_addrs }
     fields [quorate_node::node::Offline] { id is_copy records survivor }
     members [quorate_node::node::Offline] { open write_peers }
     items [quorate_node::zookeeper] { client wire }
-    items [quorate_node::zookeeper::client] { Client Reply }
+    items [quorate_node::zookeeper::client] { Client Reply sasl_response }
     members [quorate_node::zookeeper::client::Client] { connect flush receive }
     unchecked_members [quorate_node::zookeeper::client::Client] { queue }
     fields [quorate_node::zookeeper::client::Reply] { body error xid zxid }

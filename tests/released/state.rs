@@ -3,22 +3,26 @@
 released! {
     items [quorate_state] { acl archive convert import limits prepared_query state }
     items [quorate_state::acl, quorate_node::acl] { Access AccessControl Authorizer Bearer ClusterView Denied DownPolicy
-        Filtered Named PROXY Primary Purpose Resolution Resource Right Rights Rules TokenResolver UnknownToken etcd
-        founded guarding manager permit permit_on_node refused_parts reserved_for templates }
+        Filtered Named PROXY Permission Primary Purpose Resolution Resource Right Rights Rules TokenResolver
+        UnknownToken Visibility etcd founded guarding manager permit permit_on_node permit_users refused_parts
+        reserved_for templates }
     items [quorate_state::acl::Access] { Deny List Read Write }
     members [quorate_state::acl::Access] { name }
     fields [quorate_state::acl::AccessControl] { async_cache key_lists primary }
     members [quorate_state::acl::AccessControl] { authorize_listing authorizer authorizer_or_deny awaits_confirmation
         configured_mode follow followed is_on is_on_in is_secondary join life may_be_on mode needs_primary new off
-        off_in primary_refuses resolve_with resolver_for rights rights_in secondary_to time }
-    members [quorate_state::acl::Authorizer] { authorize_endpoint check config_entry event given instance intention
-        is_open key new node open query rights service session }
+        off_in primary_refuses resolve_with resolver_for rights rights_beside_users rights_in secondary_to time
+        user_rights }
+    members [quorate_state::acl::Authorizer] { accessor authorize_endpoint check config_entry event given instance
+        intention is_open key may_filter new node open query returned_bytes rights service session }
     unchecked_members [quorate_state::acl::Authorizer] { demand }
     items [quorate_state::acl::Bearer] { Agent Anonymous Recovery Token }
     unchecked_members [quorate_state::acl::ClusterView] { acl_mode expects_copy has_caught_up time }
     members [quorate_state::acl::Denied] { is_anonymous }
     items [quorate_state::acl::DownPolicy] { Allow Deny Extend }
     members [quorate_state::acl::Filtered] { get set }
+    fields [quorate_state::acl::Permission] { may_propose restricted }
+    members [quorate_state::acl::Permission] { of restricted_reads }
     unchecked_members [quorate_state::acl::Primary] { catch_up is_down is_pending refuses }
     items [quorate_state::acl::Purpose] { Agent Default Dns Recovery Registration Replication }
     members [quorate_state::acl::Purpose] { named }
@@ -34,15 +38,16 @@ released! {
     unchecked_members [quorate_state::acl::Rights] { access allows allows_all allows_some demand demand_all }
     members [quorate_state::acl::Rules] { about beginning check_storable join least_below of_stored one parse storable }
     unchecked_members [quorate_state::acl::TokenResolver] { cached resolve }
+    members [quorate_state::acl::Visibility] { bytes new }
     items [quorate_state::acl::etcd, quorate_node::acl::etcd] { permit_lease permit_txn }
     items [quorate_state::acl::templates, quorate_node::acl::templates] { TEMPLATES Template is_identity_name }
     fields [quorate_state::acl::templates::Template] { description name }
     members [quorate_state::acl::templates::Template] { find render takes_name text }
-    items [quorate_state::archive, quorate::archive, quorate_node::archive] { Archive Capacity Configuration Encoder
-        Meta Origin Own Purpose Server Share Sizer Summary read read_meta write }
+    items [quorate_state::archive, quorate_node::archive] { Archive Capacity Configuration Encoder Meta Origin Own
+        Purpose Server Share Sizer Summary read read_meta write }
     fields [quorate_state::archive::Archive] { chunks meta state }
     members [quorate_state::archive::Archive] { keys kinds }
-    members [quorate_state::archive::Capacity] { check_file of }
+    members [quorate_state::archive::Capacity] { check_file of with_memory }
     fields [quorate_state::archive::Configuration] { servers }
     members [quorate_state::archive::Encoder] { plain_size size }
     fields [quorate_state::archive::Meta] { configuration configuration_index id index own peers size term version }
@@ -59,34 +64,37 @@ released! {
     items [quorate_state::convert::to_api] { all answers_for catalog_service check check_on instance is_native node
         service service_entry session status status_named }
     items [quorate_state::convert::to_state] { check node registration service validated }
-    items [quorate_state::import, quorate::import, quorate_node::import] { Decoded Decoder Note Report default_port read
-        }
+    items [quorate_state::import, quorate_node::import] { Decoded Decoder Note Report default_port read }
     fields [quorate_state::import::Decoded] { archive report summary }
     members [quorate_state::import::Decoder] { feed finish new }
     fields [quorate_state::import::Note] { count examples }
     fields [quorate_state::import::Report] { imported longest_lock notes }
     members [quorate_state::import::Report] { note }
-    items [quorate_state::limits, quorate::limits, quorate_agent::limits, quorate_cluster::limits, quorate_node::limits]
-        { COMPILED_RULES_BYTES DEFAULT_QUOTA DUE_DELAYS DUE_TOKENS DUE_TOMBSTONES DUE_WAITERS ETCD_HISTORY_BYTES
-        FOREIGN_JUMP HISTORY_BYTES HISTORY_OVERHEAD HISTORY_REVISIONS LOCK_VALUE_ABOVE_QUOTA MAX_ACL_LINKS MAX_ANSWERS
-        MAX_ARCHIVE MAX_ARCHIVE_META MAX_CHECKPOINT_KEY MAX_CHECK_OUTPUT MAX_CONFIG_ENTRY MAX_ETCD_KEY
-        MAX_ETCD_NESTED_OPERATIONS MAX_ETCD_OPERATIONS MAX_ETCD_REQUEST MAX_ETCD_TTL MAX_ETCD_URL MAX_INCARNATIONS
-        MAX_KEY MAX_LOCK_DELAY MAX_LOCK_WAIT MAX_MESH MAX_MESSAGE MAX_META_KEY MAX_META_VALUE MAX_NAME MAX_PAIRS
-        MAX_POLICY MAX_PREPARED_QUERY MAX_REPLICAS MAX_REPORT_ERROR MAX_RESTORE MAX_RETIRED_ROOTS MAX_REVISION MAX_ROOT
-        MAX_SCHEMA MAX_SECRET MAX_SESSION_CHECKS MAX_SESSION_TTL MAX_TAGS MAX_TAG_BYTES MAX_TOMBSTONES
+    items [quorate_state::limits, quorate_agent::limits, quorate_cluster::limits, quorate_node::limits] {
+        COMPILED_RULES_BYTES DEFAULT_QUOTA DUE_DELAYS DUE_TOKENS DUE_TOMBSTONES DUE_WAITERS ETCD_HISTORY_BYTES
+        FOREIGN_JUMP HISTORY_BYTES HISTORY_OVERHEAD HISTORY_REVISIONS JUMP_PER_MILLISECOND LOCK_VALUE_ABOVE_QUOTA
+        MAX_ACL_LINKS MAX_ANSWERS MAX_ARCHIVE MAX_ARCHIVE_META MAX_CHECKPOINT_KEY MAX_CHECK_OUTPUT MAX_CONFIG_ENTRY
+        MAX_ETCD_KEY MAX_ETCD_NESTED_OPERATIONS MAX_ETCD_OPERATIONS MAX_ETCD_REQUEST MAX_ETCD_TTL MAX_ETCD_URL
+        MAX_INCARNATIONS MAX_KEY MAX_LOCK_DELAY MAX_LOCK_WAIT MAX_MESH MAX_MESSAGE MAX_META_KEY MAX_META_VALUE MAX_NAME
+        MAX_PAIRS MAX_POLICY MAX_PREPARED_QUERY MAX_REPLICAS MAX_REPORT_ERROR MAX_RESTORE MAX_RETIRED_ROOTS MAX_REVISION
+        MAX_ROOT MAX_SCHEMA MAX_SECRET MAX_SESSION_CHECKS MAX_SESSION_TTL MAX_TAGS MAX_TAG_BYTES MAX_TOMBSTONES
         MAX_TXN_OPERATIONS MAX_TXN_RESULTS MAX_WAITERS MAX_ZNODE_ACL MAX_ZNODE_GRANTS MAX_ZOOKEEPER_TIMEOUT
-        OPEN_REQUESTS REQUEST_MEMORY RESTORE_PART RESTORE_PATIENCE RIGHTS_KEPT SEAL_PATIENCE TOMBSTONE_TTL }
+        MIGRATION_BATCH MIGRATION_BATCH_BYTES OPEN_REQUESTS REQUEST_MEMORY RESTORE_PART RESTORE_PATIENCE RIGHTS_KEPT
+        SEAL_PATIENCE TOMBSTONE_TTL }
     items [quorate_state::prepared_query] { checked find id near resolve shown ttl }
-    items [quorate_state::prepared_query::near, quorate::queries::near] { Asking CLIENT sort }
+    items [quorate_state::prepared_query::near] { Asking CLIENT sort }
     fields [quorate_state::prepared_query::near::Asking] { agent client }
-    items [quorate_state::state, quorate::state, quorate_node::state] { Acl AclMode Authority AuthorityChange
-        AuthorityRow Autopilot AutopilotConfig AutopilotRow BASE_VERSION Catalog Change ClusterChange Command Digest
-        Entry FACTS_VERSION GROWN History Holder Key KvRow KvTable Loader LogTime Origin QUOTA_EXCEEDED Query QueryRow
-        QueryTable Queues Quota Registration Reply RequestId Response RetiredRoot Root RootRow Rotation SETTINGS_VERSION
-        STATE_FORMAT Session SessionRow SessionTable Standing State StoredRow Subject Touched Waiter acl catalog config
-        etcd folder history query replica restore session txn zookeeper }
+    items [quorate_state::state, quorate_node::state] { Acl AclMode Authority AuthorityChange AuthorityRow Autopilot
+        AutopilotConfig AutopilotRow BASE_VERSION Catalog Change ClusterChange Command Difference Digest Entry
+        FACTS_VERSION FOOTPRINT_VERSION GROWN Guard GuardedEntry GuardedOrigin History Holder ISOLATION_VERSION
+        IdempotencyKey Key KvRow KvTable LeaseEnds Loader LogTime MERGE_VERSION Mismatch Origin QUOTA_EXCEEDED Query
+        QueryRow QueryTable Queues Quota Registration Reply RequestId Response RetiredRoot Root RootRow Rotation
+        SETTINGS_VERSION STATE_FORMAT Session SessionRow SessionTable Standing State StoredRow Subject Touched Waiter
+        acl catalog config enrollment etcd folder history index migration query refusal replica restore session txn
+        users zookeeper }
     members [quorate_state::state::Acl] { all_auth_methods all_policies all_roles all_tokens auth_method auth_method_of
-        binding_rule binding_rules_of borne changed_at extension has_digests policy policy_named role role_named token }
+        author binding_rule binding_rules_of borne changed_at extension has_digests identity policy policy_named
+        principal role role_named roles_with sources_of token tokens_with }
     items [quorate_state::state::AclMode] { Allow Deny Off }
     members [quorate_state::state::AclMode] { name }
     members [quorate_state::state::Authority] { root row signer }
@@ -98,21 +106,24 @@ released! {
     fields [quorate_state::state::AutopilotConfig] { cleanup_dead_servers last_contact_threshold max_trailing_logs
         min_quorum server_stabilization_time }
     fields [quorate_state::state::AutopilotRow] { config create_index modify_index }
-    members [quorate_state::state::Catalog] { all_services check checks checks_of checks_on counts instance_count
-        instances names_and_tags node node_by_id node_called nodes nodes_at of_node place places service services
-        services_at services_on }
+    members [quorate_state::state::Catalog] { all_services changed_ids check checks checks_of checks_on
+        checks_with_status counts failing_count instance_count instances names_and_tags node node_by_id node_called
+        node_delta nodes nodes_after nodes_at nodes_with_meta of_node own_checks place places service services
+        services_at services_on with_node_delta }
     unchecked_members [quorate_state::state::Catalog] { shuffled_instances sort_by_distance }
     unchecked_fields [quorate_state::state::Change] { after before key revision }
     unchecked_members [quorate_state::state::Change] { without_before }
-    items [quorate_state::state::ClusterChange] { Configure LowerAcl PrepareRestore RaiseAcl Upgrade }
+    items [quorate_state::state::ClusterChange] { Configure LowerAcl PlanRestore PrepareRestore RaiseAcl ServerMemory
+        Upgrade }
     unchecked_fields [quorate_state::state::ClusterChange::Configure] { enforce_agent_tokens lock_delay quota }
     unchecked_fields [quorate_state::state::ClusterChange::PrepareRestore] { cluster id time }
     unchecked_fields [quorate_state::state::ClusterChange::Upgrade] { new version }
-    items [quorate_state::state::Command] { Acl Annotated Authority AutopilotSet Cluster Config Deregister Etcd Folder
-        InstallRoot KeepHistory KeepRoot KvAcquire KvDelete KvDeleteTree KvFenced KvRelease KvSet LockCallOff LockPass
-        LockQueue LockRelease Places QueryDelete QuerySet Register Replica Restore SessionCreate SessionCreateWithin
-        SessionDestroy SessionExpire Txn ZooKeeper }
-    members [quorate_state::state::Command] { annotated first_version folder_change has_rule key_writes }
+    items [quorate_state::state::Command] { Acl Annotated Authority AutopilotSet Cluster Config Deregister Enrollment
+        Etcd Folder InstallRoot KeepHistory KeepRoot KvAcquire KvDelete KvDeleteTree KvFenced KvRelease KvSet
+        LockCallOff LockPass LockQueue LockRelease Migration Places QueryDelete QuerySet Register Replica Restore
+        SessionCreate SessionCreateWithin SessionDestroy SessionExpire Txn Users ZooKeeper }
+    members [quorate_state::state::Command] { annotated first_version folder_change has_rule key_writes
+        without_annotation }
     unchecked_fields [quorate_state::state::Command::AutopilotSet] { cas config }
     unchecked_fields [quorate_state::state::Command::Deregister] { check node service }
     unchecked_fields [quorate_state::state::Command::InstallRoot] { key root }
@@ -133,16 +144,24 @@ released! {
     unchecked_fields [quorate_state::state::Command::SessionCreateWithin] { id quota session }
     unchecked_fields [quorate_state::state::Command::SessionDestroy] { id }
     unchecked_fields [quorate_state::state::Command::SessionExpire] { id term }
+    fields [quorate_state::state::Difference] { kind mismatch name }
     fields [quorate_state::state::Digest] { 0 }
     fields [quorate_state::state::Entry] { command request rights time }
+    fields [quorate_state::state::Guard] { fingerprint token }
+    fields [quorate_state::state::GuardedEntry] { entry guard }
+    fields [quorate_state::state::GuardedOrigin] { guard request rights }
+    members [quorate_state::state::GuardedOrigin] { new }
     unchecked_members [quorate_state::state::History] { after bounds bytes floor is_empty len }
     fields [quorate_state::state::Holder] { fence session }
+    fields [quorate_state::state::IdempotencyKey] { fingerprint id }
     members [quorate_state::state::Key] { as_bytes }
     fields [quorate_state::state::KvRow] { create_index flags holder lock_index modify_index value }
     members [quorate_state::state::KvTable] { as_of as_of_between get held_by history holds index is_empty key_index len
         prefix prefix_after prefix_index written_since }
+    members [quorate_state::state::LeaseEnds] { add spares }
     members [quorate_state::state::Loader] { finish row }
     fields [quorate_state::state::LogTime] { 0 }
+    items [quorate_state::state::Mismatch] { Added Changed Missing }
     fields [quorate_state::state::Origin] { request rights }
     fields [quorate_state::state::Query] { definition name session template }
     fields [quorate_state::state::QueryRow] { create_index modify_index query }
@@ -167,29 +186,35 @@ released! {
     fields [quorate_state::state::SessionRow] { create_index session }
     members [quorate_state::state::SessionTable] { get is_empty iter len on_node }
     items [quorate_state::state::Standing] { Condemned Endless Gone Renewable }
-    members [quorate_state::state::State] { acl acl_mode acl_origin acl_updates apply authority autopilot backup
-        bootstrapped catalog changes_since check_replica check_version check_work cluster_version config config_updates
-        delays_zookeeper deleted_since deleted_within digest draft drafts edits_of enforces_agent_tokens entries epoch
-        etcd first_cluster folder_revision has_own index_of is_delayed_semaphore is_sealed is_unchanged keep_secret
-        keys_at kv loader lock_delay log_time needs_time next_due pack queries queues read_transaction records recover
-        recover_at recovery_delay replicas reports returned_bytes revision rows rows_after rules sessions standing
-        storage_quota stored_bytes total_bytes updates_to versions zookeeper }
+    members [quorate_state::state::State] { acl acl_mode acl_origin acl_updates apply apply_guarded apply_typed
+        author_position authority authorize_join autopilot backup base_of bootstrapped catalog changes_since
+        check_replica check_version check_work cluster_ca cluster_version compare_with config config_updates
+        delays_zookeeper deleted_since deleted_within digest draft draft_affects draft_rollout drafts drafts_around
+        edits_of enforces_agent_tokens enrolled_host enrolled_hosts entries epoch etcd etcd_standing failed_rollouts
+        first_cluster folder_revision has_diverged has_own index_of is_delayed_semaphore is_enrolled is_revoked_since
+        is_sealed is_unchanged join_tokens keep_secret keys_at kv loader lock_delay log_time migration_page
+        migration_status needs_time next_due pack published queries queues read_transaction records recover recover_at
+        recovery_delay remembers replicas reports returned_bytes revision rollout rows rows_after rule_changes rules
+        server_memory sessions standing storage_quota stored_bytes total_bytes updates_to users versions work zookeeper
+        }
     fields [quorate_state::state::StoredRow] { key row table }
     members [quorate_state::state::StoredRow] { kind }
-    items [quorate_state::state::Subject] { Acl Autopilot Bootstrap Check Config Etcd EtcdLease Folder Kv Lock Node
-        NodeServices Place Query Report Revoked Root Service Session Znode ZooKeeperSession }
+    items [quorate_state::state::Subject] { Acl Autopilot Bootstrap Check Config Etcd EtcdLease FailingCheck Folder
+        Intention Kv KvTree Lock Node NodeServices NodeSessions Place Query Report Revoked Root Service ServiceNames
+        Session Znode ZooKeeperSession }
+    members [quorate_state::state::Subject] { parent watched }
     fields [quorate_state::state::Touched] { key revision subject }
     members [quorate_state::state::Touched] { session }
     fields [quorate_state::state::Waiter] { asked session until }
-    items [quorate_state::state::acl, quorate::state::acl, quorate_node::state::acl] { ANONYMOUS Acl AuthMethod
-        BindingRule Change Extension Grants INITIAL_TOKEN Indexed MANAGEMENT NodeIdentity Owner Policy PolicyRow
-        READ_ONLY Role RoleRow ServiceIdentity TemplatedPolicy Token TokenRow }
+    items [quorate_state::state::acl, quorate_node::state::acl] { ANONYMOUS Acl AuthMethod BindingRule Change Extension
+        Grants IDENTITY_VERSION INITIAL_TOKEN Identity IdentityChange Indexed Link MANAGEMENT NodeIdentity Owner Policy
+        PolicyRow READ_ONLY Role RoleRow ServiceIdentity TemplatedPolicy Token TokenRow }
     fields [quorate_state::state::acl::AuthMethod] { config description display_name kind max_token_ttl name
         token_locality }
     fields [quorate_state::state::acl::BindingRule] { auth_method bind_name bind_type bind_variable description selector
         }
     items [quorate_state::state::acl::Change] { Bootstrap DropAuthMethod DropBindingRule DropPolicy DropRole DropToken
-        Found SetAuthMethod SetBindingRule SetExtendedRole SetExtendedToken SetPolicy SetRole SetToken }
+        Found Identity SetAuthMethod SetBindingRule SetExtendedRole SetExtendedToken SetPolicy SetRole SetToken }
     members [quorate_state::state::acl::Change] { extended is_missing }
     unchecked_fields [quorate_state::state::acl::Change::Bootstrap] { accessor reset token }
     unchecked_fields [quorate_state::state::acl::Change::Found] { policies tokens }
@@ -202,7 +227,13 @@ released! {
     fields [quorate_state::state::acl::Extension] { auth_method templates }
     members [quorate_state::state::acl::Extension] { is_empty }
     fields [quorate_state::state::acl::Grants] { nodes policies roles services }
+    fields [quorate_state::state::acl::Identity] { name principal }
+    members [quorate_state::state::acl::Identity] { new }
+    items [quorate_state::state::acl::IdentityChange] { CreateToken }
+    members [quorate_state::state::acl::IdentityChange] { for_version }
+    unchecked_fields [quorate_state::state::acl::IdentityChange::CreateToken] { accessor extension identity life token }
     unchecked_fields [quorate_state::state::acl::Indexed] { create_index modify_index value }
+    items [quorate_state::state::acl::Link] { AuthMethod Policy Role Service }
     fields [quorate_state::state::acl::NodeIdentity] { datacenter name }
     items [quorate_state::state::acl::Owner] { Role Token }
     fields [quorate_state::state::acl::Policy] { datacenters description name rules }
@@ -216,9 +247,8 @@ released! {
     members [quorate_state::state::acl::Token] { is_hashed }
     fields [quorate_state::state::acl::TokenRow] { create_index modify_index token until }
     unchecked_members [quorate_state::state::acl::TokenRow] { has_expired life }
-    items [quorate_state::state::catalog, quorate::state::catalog, quorate_node::state::catalog] { Catalog Check
-        CheckRow Counts Node NodeRow Service ServiceAddress ServiceRow Status Weights first_id in_mesh watch_key
-        watch_node }
+    items [quorate_state::state::catalog, quorate_node::state::catalog] { Catalog Check CheckRow Counts Node NodeDelta
+        NodeRow Service ServiceAddress ServiceRow Status Weights first_id in_mesh watch_key watch_node }
     fields [quorate_state::state::catalog::Check] { definition id interval kind name notes output service_id
         service_name service_tags status timeout }
     members [quorate_state::state::catalog::Check] { fits }
@@ -233,21 +263,34 @@ released! {
     fields [quorate_state::state::catalog::ServiceAddress] { address port }
     fields [quorate_state::state::catalog::ServiceRow] { create_index modify_index node_name service }
     items [quorate_state::state::catalog::Status] { Critical Passing Warning }
+    members [quorate_state::state::catalog::Status] { watch_key }
     fields [quorate_state::state::catalog::Weights] { passing warning }
-    items [quorate_state::state::config, quorate::state::config, quorate_node::state::config] { ConfigChange ConfigTable
-        Parsed Selector StoredEntry key }
+    items [quorate_state::state::config, quorate_node::state::config] { ConfigChange ConfigTable Parsed Selector
+        StoredEntry key }
     items [quorate_state::state::config::ConfigChange] { Delete Intention Set }
     members [quorate_state::state::config::ConfigChange] { target }
     unchecked_fields [quorate_state::state::config::ConfigChange::Delete] { cas kind name }
     unchecked_fields [quorate_state::state::config::ConfigChange::Intention] { destination new old }
     unchecked_fields [quorate_state::state::config::ConfigChange::Set] { cas entry }
-    members [quorate_state::state::config::ConfigTable] { get intentions intentions_to is_empty of_kind }
+    members [quorate_state::state::config::ConfigTable] { get intention_by_id intentions intentions_from intentions_to
+        is_empty of_kind }
     fields [quorate_state::state::config::Parsed] { entry indexes intentions }
     items [quorate_state::state::config::Selector] { Id Source }
     fields [quorate_state::state::config::StoredEntry] { fields kind name }
-    items [quorate_state::state::etcd, quorate::state::etcd, quorate_node::state::etcd] { Block Change Compare End Event
-        Executed Import Invalid KeyRange KeyRow KeySpace Lease Op OpResult Outcome Page Put Query Refusal Relation
-        Snapshot Sort Target Txn }
+    items [quorate_state::state::enrollment, quorate_node::state::enrollment] { CaRow Change HostRow JoinTokenRow
+        NewHost SecretHash }
+    fields [quorate_state::state::enrollment::CaRow] { admin certificate key }
+    items [quorate_state::state::enrollment::Change] { CreateToken ExpireHost Init Join RevokeHost RevokeToken }
+    unchecked_fields [quorate_state::state::enrollment::Change::CreateToken] { now token }
+    unchecked_fields [quorate_state::state::enrollment::Change::ExpireHost] { accessor name }
+    unchecked_fields [quorate_state::state::enrollment::Change::Join] { host replaces token }
+    fields [quorate_state::state::enrollment::HostRow] { accessor hash id joined name server }
+    fields [quorate_state::state::enrollment::JoinTokenRow] { expires hash server uses_left }
+    fields [quorate_state::state::enrollment::NewHost] { agent_token datacenter row }
+    members [quorate_state::state::enrollment::SecretHash] { id of }
+    items [quorate_state::state::etcd, quorate_node::state::etcd] { Block Change Compare End Event Executed Import
+        Invalid KeyRange KeyRow KeySpace Lease Op OpResult Outcome Page Put Query Refusal Relation Scan Snapshot Sort
+        Target Txn }
     fields [quorate_state::state::etcd::Block] { compare failure success }
     items [quorate_state::state::etcd::Change] { Advertise Compact Expire Grant Import KeepHistory Revoke Txn }
     unchecked_fields [quorate_state::state::etcd::Change::Advertise] { server url }
@@ -262,8 +305,9 @@ released! {
     fields [quorate_state::state::etcd::KeyRange] { end from }
     members [quorate_state::state::etcd::KeyRange] { common_prefix contains new prefix }
     fields [quorate_state::state::etcd::KeyRow] { create_revision lease mod_revision value version }
-    members [quorate_state::state::etcd::KeySpace] { bytes compacted compares_too_much endpoint evaluate get history
-        key_count keys_of lease lease_count lease_of leases read read_budget revision snapshot snapshot_at }
+    members [quorate_state::state::etcd::KeySpace] { HISTORY_WITHIN_QUOTA bytes check_readable compacted
+        compares_too_much endpoint evaluate get history key_count keys_of lease lease_count lease_of leases read
+        read_budget revision snapshot snapshot_at snapshot_from }
     fields [quorate_state::state::etcd::Lease] { id ttl }
     members [quorate_state::state::etcd::Lease] { life timer }
     items [quorate_state::state::etcd::Op] { Delete Put Range Txn }
@@ -279,27 +323,39 @@ released! {
     members [quorate_state::state::etcd::Query] { all }
     items [quorate_state::state::etcd::Refusal] { Compacted FutureRevision KeyNotFound LeaseExists LeaseNotFound }
     items [quorate_state::state::etcd::Relation] { Equal Greater Less NotEqual }
+    fields [quorate_state::state::etcd::Scan] { count more }
+    members [quorate_state::state::etcd::Scan] { advance is_finished new rows supports }
     members [quorate_state::state::etcd::Snapshot] { digest read }
     items [quorate_state::state::etcd::Sort] { Created Key Modified Value Version }
     items [quorate_state::state::etcd::Target] { Created Lease Modified Value Version }
     fields [quorate_state::state::etcd::Txn] { 0 }
     members [quorate_state::state::etcd::Txn] { check check_within comparisons of only_reads operations }
-    items [quorate_state::state::folder, quorate::state::folder, quorate_node::state::folder] { Annotated Commit Content
-        Draft Edit Erasure FolderChange Format INVALID_VALUE KeyWrite NewDraft Outcome REVIEW_REQUIRED Report ReportRow
-        Rule Rules Stamp Unreachable Value Version Versions }
+    items [quorate_state::state::folder, quorate_node::state::folder] { Annotated AppliedRule Commit Content Draft Edit
+        Erasure ExpectedHost FileRule FolderChange Format INVALID_VALUE KeyWrite NewDraft Outcome Protection
+        REVIEW_REQUIRED Report ReportRow Rule RuleChange RuleExtension Rules Stamp Unreachable Value Version Versions }
     members [quorate_state::state::folder::Annotated] { command stamp }
+    fields [quorate_state::state::folder::AppliedRule] { extension knows_all_endings prefix rule }
+    members [quorate_state::state::folder::AppliedRule] { file }
     fields [quorate_state::state::folder::Commit] { base draft edits prefix upload }
     items [quorate_state::state::folder::Content] { Deleted Erased Value }
     fields [quorate_state::state::folder::Draft] { base canary id name prefix revision stamp }
     fields [quorate_state::state::folder::Edit] { key value }
     members [quorate_state::state::folder::Edit] { size }
     fields [quorate_state::state::folder::Erasure] { drafts history versions }
-    items [quorate_state::state::folder::FolderChange] { Abandon Commit Discard Erase Publish Report SetRule Stage }
+    fields [quorate_state::state::folder::ExpectedHost] { host prefix row state }
+    fields [quorate_state::state::folder::FileRule] { encoding format pattern schema }
+    items [quorate_state::state::folder::FolderChange] { Abandon Commit Discard Erase EraseCopies Merge Publish Report
+        RetireHost SetExtendedRule SetRule Stage }
+    members [quorate_state::state::folder::FolderChange] { new_rule }
     unchecked_fields [quorate_state::state::folder::FolderChange::Abandon] { upload }
     unchecked_fields [quorate_state::state::folder::FolderChange::Discard] { name prefix }
     unchecked_fields [quorate_state::state::folder::FolderChange::Erase] { erasure prefix recurse }
+    unchecked_fields [quorate_state::state::folder::FolderChange::EraseCopies] { bases keys }
+    unchecked_fields [quorate_state::state::folder::FolderChange::Merge] { merged name revision }
     unchecked_fields [quorate_state::state::folder::FolderChange::Publish] { name prefix revision }
     unchecked_fields [quorate_state::state::folder::FolderChange::Report] { host prefix report }
+    unchecked_fields [quorate_state::state::folder::FolderChange::RetireHost] { host prefix }
+    unchecked_fields [quorate_state::state::folder::FolderChange::SetExtendedRule] { extension prefix rule }
     unchecked_fields [quorate_state::state::folder::FolderChange::SetRule] { prefix rule }
     unchecked_fields [quorate_state::state::folder::FolderChange::Stage] { edits part upload }
     items [quorate_state::state::folder::Format] { Auto Csv Json Properties Toml Yaml }
@@ -308,32 +364,193 @@ released! {
     members [quorate_state::state::folder::KeyWrite] { has_rule }
     fields [quorate_state::state::folder::NewDraft] { canary cas name }
     items [quorate_state::state::folder::Outcome] { Conflict NoDraft OwnDraft Written }
+    items [quorate_state::state::folder::Protection] { Erasure Secrecy }
+    unchecked_members [quorate_state::state::folder::Protection] { digest }
+    unchecked_fields [quorate_state::state::folder::Protection::Erasure] { key revision }
+    unchecked_fields [quorate_state::state::folder::Protection::Secrecy] { is_secret prefix }
     fields [quorate_state::state::folder::Report] { draft error revision }
     fields [quorate_state::state::folder::ReportRow] { report time }
     fields [quorate_state::state::folder::Rule] { format review schema secret versions }
     members [quorate_state::state::folder::Rule] { format_of }
-    members [quorate_state::state::folder::Rules] { is_empty of under }
+    fields [quorate_state::state::folder::RuleChange] { after before revision stamp }
+    fields [quorate_state::state::folder::RuleExtension] { files inherit publisher }
+    members [quorate_state::state::folder::Rules] { applying at copied_secrecy digest exported_protections is_empty
+        is_secret of review_of stored_protections under versions_of }
     fields [quorate_state::state::folder::Stamp] { accessor author message time }
     items [quorate_state::state::folder::Unreachable] { Dropped Erased Unversioned }
     fields [quorate_state::state::folder::Value] { bytes flags }
     fields [quorate_state::state::folder::Version] { content revision }
     members [quorate_state::state::folder::Version] { value }
-    members [quorate_state::state::folder::Versions] { between get of stamp under }
-    items [quorate_state::state::history, quorate::state::history, quorate_node::state::history] { Bounds Change History
-        net }
+    members [quorate_state::state::folder::Versions] { between get newest_under of stamp under }
+    items [quorate_state::state::history, quorate_node::state::history] { Bounds Change History net }
     fields [quorate_state::state::history::Bounds] { bytes revisions }
-    items [quorate_state::state::query, quorate::state::query, quorate_node::state::query] { Query QueryRow QueryTable }
-    items [quorate_state::state::replica, quorate::state::replica, quorate_node::state::replica] { Ancestor Cursor
-        Dataset Item Lineage Position READ_ONLY_COPY Record ReplicaChange ReplicaRow Replicas Source Staged Update }
+    items [quorate_state::state::index, quorate_node::state::index] { Counted OrdMap OrdSet }
+    unchecked_members [quorate_state::state::index::OrdMap] { decrement iter keys range values }
+    unchecked_members [quorate_state::state::index::OrdSet] { group iter range }
+    items [quorate_state::state::migration, quorate_node::state::migration] { Action Change Migration Page Progress
+        Protocol Record Scope Status Transaction }
+    items [quorate_state::state::migration::Action] { Apply Begin Cancel Cutover TakeOver }
+    unchecked_fields [quorate_state::state::migration::Action::Apply] { batch progress transactions }
+    unchecked_fields [quorate_state::state::migration::Action::Begin] { excluded leases local source }
+    unchecked_fields [quorate_state::state::migration::Action::Cutover] { writes }
+    fields [quorate_state::state::migration::Change] { action importer protocol root }
+    fields [quorate_state::state::migration::Migration] { batches importer progress scope source }
+    fields [quorate_state::state::migration::Page] { 0 }
+    fields [quorate_state::state::migration::Progress] { ephemerals position writes }
+    items [quorate_state::state::migration::Protocol] { Etcd ZooKeeper }
+    members [quorate_state::state::migration::Protocol] { contains }
+    items [quorate_state::state::migration::Record] { Key Node }
+    members [quorate_state::state::migration::Record] { bytes check footprint lease }
+    unchecked_fields [quorate_state::state::migration::Record::Key] { row ttl }
+    fields [quorate_state::state::migration::Scope] { excluded local protocol root }
+    members [quorate_state::state::migration::Scope] { contains covers is_below new overlaps shares }
+    fields [quorate_state::state::migration::Status] { cutovers datacenter free_bytes imports position }
+    fields [quorate_state::state::migration::Transaction] { revision updates }
+    items [quorate_state::state::query, quorate_node::state::query] { Query QueryRow QueryTable }
+    items [quorate_state::state::refusal, quorate_node::state::refusal] { Diagnostic EncodedResponse Entity
+        FailedOperation Field InvalidEtcdKey InvalidZnode Refusal TypedResponse Unmet }
+    members [quorate_state::state::refusal::EncodedResponse] { decode }
+    items [quorate_state::state::refusal::Entity] { AuthMethod BindingRule Check CheckId Draft Host Node NodeIdentity
+        Policy Role Service ServiceId ServiceIdentity TemplatedPolicy Token }
+    fields [quorate_state::state::refusal::FailedOperation] { operation refusal }
+    items [quorate_state::state::refusal::Field] { AuthMethodText BindingRuleText Configuration Description Meta Name
+        Rules Selector TaggedAddresses }
+    items [quorate_state::state::refusal::InvalidEtcdKey] { Length NoLease Revisions ValueTooLarge }
+    items [quorate_state::state::refusal::InvalidZnode] { EphemeralParent Exists NewerThanZxid NoParent Path TooLarge }
+    items [quorate_state::state::refusal::Refusal] { AclFieldTooLong AclIdTaken AclNameTaken AclRowNotFound
+        AnnotationNotAllowed AnonymousTokenDeleted AuthMethodNotFound AuthMethodTypeChanged AuthenticationRequired
+        AuthorityTooLarge BackupExceedsMemory BackupExhaustsRevisions BackupIncomplete BackupNotSealed
+        BackupPartOutOfOrder BackupTooLarge BindingRuleMethodChanged BuiltInPolicyChanged BuiltInPolicyDeleted
+        CanaryFilterTooLong CatalogRowNotFound CheckTooLarge ClientNameTooLong ClusterLockDelayTooLong
+        ConfigEntryTooLarge DatacenterNameTooLong DraftChanged DraftNotAsReviewed DraftNotMerged EditTooLarge
+        EmptyAclName EmptyCatalogName EmptyKey EtcdClaimDelayed EtcdImport EtcdRevisionTooHigh EtcdUrlTooLong
+        ExpiryNotAllowed FactsNeedUpgrade FenceCheckFailed FenceCheckNotHeld FolderChanged FoldersNeedUpgrade
+        HostNameTaken ImportConflict ImportedLeaseInUse ImportsOverlap IncarnationFromFuture IndexCheckFailed
+        IndexCheckKeyNotFound IntentionIdTaken InvalidCatalogName InvalidEtcdLease InvalidEtcdTxn InvalidExpiry
+        InvalidFileRules InvalidHandshake InvalidIntentions InvalidJoinToken InvalidName InvalidSecretLength
+        InvalidUserChange InvalidZooKeeperSession JoinTokenForClients KeyExists KeyNotFound KeyOutsideFolder KeyTooLong
+        Legacy LegacyConflict LockDelayed LockHeld LockNotHeld LockSessionNotFound LockWaitTooLong LockWithoutValue
+        LockedTwice LossyKey MalformedConfigEntry MalformedIntention MeshSettingsTooLarge MessageTooLong
+        MultiResultsTooLarge NoSpaceForLongName NodeNameTaken NodeNotFound NodeWithoutAddress NotPublisher PairsTooLarge
+        PartlyApplied PolicyNotFound PublisherWithoutReview QueryIdTaken QueryNameIsId QueryNameTaken QueryNameTooLong
+        QueryNotFound QueryTooLong QuotaExceeded ReadOnlyCopy ReadOnlyImport ReplicaCoversLock ReplicaCoversOwnData
+        ReplicaOverlaps ReportFromFuture ReportTooLarge RequestIdOfAnotherToken RequestIdReused ReservedLock
+        ReviewRequired RevisionsExhausted RoleNotFound RoleTooLarge RoleWithRoles RolledBack RootTooLarge RuleTooLarge
+        SecretChanged SecretTaken SequenceZero ServiceNotFound SessionCheckCritical SessionCheckFailed
+        SessionCheckKeyNotFound SessionCheckNotFound SessionEnded SessionIdTaken SessionLockDelayTooLong
+        SessionNameTooLong SessionNotFound SessionTtlTooLong SettingsNeedUpgrade StaleCatalogDelete StaleCatalogSet
+        StaleDelete StaleSet TagsNeedUpgrade TokenLocalityChanged TooManyAclLinks TooManyDrafts TooManyFirstVersions
+        TooManyImports TooManyJoinTokens TooManyOpenRequests TooManyOperations TooManyPolicyDatacenters TooManyReplicas
+        TooManyReports TooManyRetiredRoots TooManyRules TooManySessionChecks TooManyTaggedAddresses TooManyTags
+        TooManyTemplatedPolicies TooManyTrimmedVersions TooManyUploads TooManyWaiters TxnReadsTooMuch UnknownPublisher
+        UnmetRequirement UnreadableBackup UnreadableCommand UpdateOutsideDataset UploadLost UserTooLarge ValueTooLarge
+        VerbNotFenceable VersionsBeingTrimmed ZnodeImport ZxidTooHigh }
+    members [quorate_state::state::refusal::Refusal] { is_conflict }
+    unchecked_fields [quorate_state::state::refusal::Refusal::AclFieldTooLong] { limit what }
+    unchecked_fields [quorate_state::state::refusal::Refusal::AclIdTaken] { id what }
+    unchecked_fields [quorate_state::state::refusal::Refusal::AclNameTaken] { name owner what }
+    unchecked_fields [quorate_state::state::refusal::Refusal::AclRowNotFound] { id what }
+    unchecked_fields [quorate_state::state::refusal::Refusal::AuthMethodNotFound] { name }
+    unchecked_fields [quorate_state::state::refusal::Refusal::BackupExceedsMemory] { capacity }
+    unchecked_fields [quorate_state::state::refusal::Refusal::BackupIncomplete] { parts staged }
+    unchecked_fields [quorate_state::state::refusal::Refusal::BackupPartOutOfOrder] { number staged }
+    unchecked_fields [quorate_state::state::refusal::Refusal::CatalogRowNotFound] { kind name }
+    unchecked_fields [quorate_state::state::refusal::Refusal::DraftChanged] { name }
+    unchecked_fields [quorate_state::state::refusal::Refusal::DraftNotAsReviewed] { current name revision }
+    unchecked_fields [quorate_state::state::refusal::Refusal::DraftNotMerged] { key name }
+    unchecked_fields [quorate_state::state::refusal::Refusal::EditTooLarge] { key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::EmptyAclName] { what }
+    unchecked_fields [quorate_state::state::refusal::Refusal::EmptyCatalogName] { what }
+    unchecked_fields [quorate_state::state::refusal::Refusal::EtcdImport] { key why }
+    unchecked_fields [quorate_state::state::refusal::Refusal::FenceCheckFailed] { current expected key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::FenceCheckNotHeld] { fence key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::FolderChanged] { base current prefix }
+    unchecked_fields [quorate_state::state::refusal::Refusal::HostNameTaken] { name }
+    unchecked_fields [quorate_state::state::refusal::Refusal::ImportConflict] { name }
+    unchecked_fields [quorate_state::state::refusal::Refusal::ImportedLeaseInUse] { key lease }
+    unchecked_fields [quorate_state::state::refusal::Refusal::ImportsOverlap] { root }
+    unchecked_fields [quorate_state::state::refusal::Refusal::IndexCheckFailed] { current expected key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::IndexCheckKeyNotFound] { key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::InvalidCatalogName] { what }
+    unchecked_fields [quorate_state::state::refusal::Refusal::InvalidEtcdTxn] { why }
+    unchecked_fields [quorate_state::state::refusal::Refusal::InvalidIntentions] { why }
+    unchecked_fields [quorate_state::state::refusal::Refusal::InvalidName] { what }
+    unchecked_fields [quorate_state::state::refusal::Refusal::InvalidUserChange] { why }
+    unchecked_fields [quorate_state::state::refusal::Refusal::KeyExists] { key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::KeyNotFound] { key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::KeyOutsideFolder] { key prefix }
+    unchecked_fields [quorate_state::state::refusal::Refusal::KeyTooLong] { len }
+    unchecked_fields [quorate_state::state::refusal::Refusal::LockDelayed] { key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::LockHeld] { key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::LockNotHeld] { key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::LockSessionNotFound] { key session }
+    unchecked_fields [quorate_state::state::refusal::Refusal::LockWaitTooLong] { wait }
+    unchecked_fields [quorate_state::state::refusal::Refusal::LockWithoutValue] { key prefix }
+    unchecked_fields [quorate_state::state::refusal::Refusal::LockedTwice] { key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::LossyKey] { key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::NodeNameTaken] { name other }
+    unchecked_fields [quorate_state::state::refusal::Refusal::NodeNotFound] { node }
+    unchecked_fields [quorate_state::state::refusal::Refusal::NotPublisher] { prefix role }
+    unchecked_fields [quorate_state::state::refusal::Refusal::PairsTooLarge] { what }
+    unchecked_fields [quorate_state::state::refusal::Refusal::PolicyNotFound] { id }
+    unchecked_fields [quorate_state::state::refusal::Refusal::QueryIdTaken] { id }
+    unchecked_fields [quorate_state::state::refusal::Refusal::QueryNameIsId] { name }
+    unchecked_fields [quorate_state::state::refusal::Refusal::QueryNameTaken] { name owner }
+    unchecked_fields [quorate_state::state::refusal::Refusal::QueryNotFound] { id }
+    unchecked_fields [quorate_state::state::refusal::Refusal::QuotaExceeded] { bytes quota }
+    unchecked_fields [quorate_state::state::refusal::Refusal::ReadOnlyCopy] { dataset source }
+    unchecked_fields [quorate_state::state::refusal::Refusal::ReadOnlyImport] { root }
+    unchecked_fields [quorate_state::state::refusal::Refusal::ReplicaCoversLock] { dataset lock }
+    unchecked_fields [quorate_state::state::refusal::Refusal::ReplicaCoversOwnData] { dataset }
+    unchecked_fields [quorate_state::state::refusal::Refusal::ReplicaOverlaps] { dataset other }
+    unchecked_fields [quorate_state::state::refusal::Refusal::ReportFromFuture] { newest revision }
+    unchecked_fields [quorate_state::state::refusal::Refusal::ReviewRequired] { key prefix }
+    unchecked_fields [quorate_state::state::refusal::Refusal::RoleNotFound] { id }
+    unchecked_fields [quorate_state::state::refusal::Refusal::RootTooLarge] { len }
+    unchecked_fields [quorate_state::state::refusal::Refusal::ServiceNotFound] { id node }
+    unchecked_fields [quorate_state::state::refusal::Refusal::SessionCheckCritical] { check }
+    unchecked_fields [quorate_state::state::refusal::Refusal::SessionCheckFailed] { current expected key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::SessionCheckKeyNotFound] { key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::SessionCheckNotFound] { check node }
+    unchecked_fields [quorate_state::state::refusal::Refusal::SessionEnded] { session }
+    unchecked_fields [quorate_state::state::refusal::Refusal::SessionIdTaken] { id }
+    unchecked_fields [quorate_state::state::refusal::Refusal::SessionLockDelayTooLong] { delay }
+    unchecked_fields [quorate_state::state::refusal::Refusal::SessionNotFound] { session }
+    unchecked_fields [quorate_state::state::refusal::Refusal::SessionTtlTooLong] { ttl }
+    unchecked_fields [quorate_state::state::refusal::Refusal::StaleCatalogDelete] { kind name }
+    unchecked_fields [quorate_state::state::refusal::Refusal::StaleCatalogSet] { kind name }
+    unchecked_fields [quorate_state::state::refusal::Refusal::StaleDelete] { key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::StaleSet] { key }
+    unchecked_fields [quorate_state::state::refusal::Refusal::TooManyFirstVersions] { prefix }
+    unchecked_fields [quorate_state::state::refusal::Refusal::TooManyOperations] { found }
+    unchecked_fields [quorate_state::state::refusal::Refusal::TooManyReplicas] { dataset }
+    unchecked_fields [quorate_state::state::refusal::Refusal::TooManyTrimmedVersions] { prefix }
+    unchecked_fields [quorate_state::state::refusal::Refusal::TxnReadsTooMuch] { size }
+    unchecked_fields [quorate_state::state::refusal::Refusal::UnknownPublisher] { role }
+    unchecked_fields [quorate_state::state::refusal::Refusal::UnmetRequirement] { entry why }
+    unchecked_fields [quorate_state::state::refusal::Refusal::UnreadableBackup] { cause }
+    unchecked_fields [quorate_state::state::refusal::Refusal::UnreadableCommand] { cause }
+    unchecked_fields [quorate_state::state::refusal::Refusal::UpdateOutsideDataset] { dataset }
+    unchecked_fields [quorate_state::state::refusal::Refusal::ValueTooLarge] { len }
+    unchecked_fields [quorate_state::state::refusal::Refusal::VersionsBeingTrimmed] { prefix }
+    unchecked_fields [quorate_state::state::refusal::Refusal::ZnodeImport] { path why }
+    fields [quorate_state::state::refusal::TypedResponse] { reply revision }
+    members [quorate_state::state::refusal::TypedResponse] { encode }
+    unchecked_members [quorate_state::state::refusal::TypedResponse] { inspect_untyped }
+    items [quorate_state::state::refusal::Unmet] { Http Subset }
+    unchecked_fields [quorate_state::state::refusal::Unmet::Http] { protocol service }
+    unchecked_fields [quorate_state::state::refusal::Unmet::Subset] { service subset }
+    items [quorate_state::state::replica, quorate_node::state::replica] { Ancestor Cursor Dataset Item Lineage Position
+        READ_ONLY_COPY Record ReplicaChange ReplicaRow Replicas Source Staged Update }
     fields [quorate_state::state::replica::Ancestor] { datacenter id }
     fields [quorate_state::state::replica::Cursor] { generation position }
     items [quorate_state::state::replica::Dataset] { Acl Config Prefix }
     members [quorate_state::state::replica::Dataset] { how_to_end }
-    items [quorate_state::state::replica::Item] { Config Extension Key Policy Role Token }
+    items [quorate_state::state::replica::Item] { Config Extension Identity Key Policy Protection Role Token }
     fields [quorate_state::state::replica::Lineage] { 0 }
     fields [quorate_state::state::replica::Position] { cluster index }
     members [quorate_state::state::replica::Position] { includes }
-    items [quorate_state::state::replica::Record] { Config Extension Key Policy Role Token }
+    items [quorate_state::state::replica::Record] { Config Extension Identity Key Policy Protection Role Token }
     members [quorate_state::state::replica::Record] { item }
     unchecked_fields [quorate_state::state::replica::Record::Key] { flags key value }
     unchecked_fields [quorate_state::state::replica::Record::Token] { accessor life token }
@@ -347,17 +564,18 @@ released! {
     fields [quorate_state::state::replica::Source] { datacenter hashed }
     fields [quorate_state::state::replica::Staged] { batch parts }
     items [quorate_state::state::replica::Update] { Delete Put }
-    members [quorate_state::state::replica::Update] { exported of_key size }
-    items [quorate_state::state::restore, quorate::state::restore, quorate_node::state::restore] { Stage unpack }
+    members [quorate_state::state::replica::Update] { exported is_identity of_key size }
+    items [quorate_state::state::restore, quorate_node::state::restore] { RestorePlan Stage unpack }
+    members [quorate_state::state::restore::RestorePlan] { new }
     items [quorate_state::state::restore::Stage] { Abandon Again Begin Part Seal Switch }
     unchecked_fields [quorate_state::state::restore::Stage::Begin] { foreign }
     unchecked_fields [quorate_state::state::restore::Stage::Part] { number rows }
     unchecked_fields [quorate_state::state::restore::Stage::Seal] { parts }
-    items [quorate_state::state::session, quorate::state::session, quorate_node::state::session] { Behavior SERF_HEALTH
-        Session SessionRow SessionTable Standing }
+    items [quorate_state::state::session, quorate_node::state::session] { Behavior SERF_HEALTH Session SessionRow
+        SessionTable Standing }
     items [quorate_state::state::session::Behavior] { Delete Release }
-    items [quorate_state::state::txn, quorate::state::txn, quorate_node::state::txn] { CatalogVerb Failure Given KvVerb
-        Operation READS_TOO_MUCH }
+    items [quorate_state::state::txn, quorate_node::state::txn] { CatalogVerb Failure Given KvVerb Operation
+        READS_TOO_MUCH }
     items [quorate_state::state::txn::CatalogVerb] { Cas Delete DeleteAt DeleteCas Get Set }
     fields [quorate_state::state::txn::Failure] { operation why }
     items [quorate_state::state::txn::Given] { Check Kv Node Service }
@@ -367,19 +585,40 @@ released! {
     unchecked_fields [quorate_state::state::txn::KvVerb::Lock] { flags session value }
     unchecked_fields [quorate_state::state::txn::KvVerb::Set] { flags value }
     unchecked_fields [quorate_state::state::txn::KvVerb::Unlock] { fence flags session value }
-    items [quorate_state::state::txn::Operation] { Check Kv Node Service SessionDelete }
+    items [quorate_state::state::txn::Operation] { Check GetRanges Kv Node Service SessionDelete }
     members [quorate_state::state::txn::Operation] { only_reads }
     unchecked_fields [quorate_state::state::txn::Operation::Check] { check node verb }
     unchecked_fields [quorate_state::state::txn::Operation::Kv] { key verb }
     unchecked_fields [quorate_state::state::txn::Operation::Node] { node verb }
     unchecked_fields [quorate_state::state::txn::Operation::Service] { node service verb }
-    items [quorate_state::state::zookeeper, quorate::state::zookeeper, quorate_node::state::zookeeper] { Acl Applied
-        Batch Change Children Code Counts Credentials Data Event EventKind Failure Grant Handshake Identity Import Kind
-        Mode Namespace Op Outcome Permission Request Session Stat Written Znode path }
+    items [quorate_state::state::users, quorate_node::state::users] { Change Invalid Password Permission ROOT Role User
+        Users }
+    items [quorate_state::state::users::Change] { AddRole AddUser DeleteRole DeleteUser Disable Enable GrantPermission
+        GrantRole RevokePermission RevokeRole SetPassword }
+    unchecked_fields [quorate_state::state::users::Change::AddRole] { role }
+    unchecked_fields [quorate_state::state::users::Change::AddUser] { id password user }
+    unchecked_fields [quorate_state::state::users::Change::DeleteRole] { role }
+    unchecked_fields [quorate_state::state::users::Change::DeleteUser] { user }
+    unchecked_fields [quorate_state::state::users::Change::GrantPermission] { permission role }
+    unchecked_fields [quorate_state::state::users::Change::GrantRole] { role user }
+    unchecked_fields [quorate_state::state::users::Change::RevokePermission] { range role }
+    unchecked_fields [quorate_state::state::users::Change::RevokeRole] { role user }
+    unchecked_fields [quorate_state::state::users::Change::SetPassword] { password user }
+    items [quorate_state::state::users::Invalid] { EmptyRange EmptyRoleName EmptyUserName NoRootRole NoRootUser
+        PermissionNotGranted RoleExists RoleNotFound RoleNotGranted RootRequired UserExists UserNotFound }
+    fields [quorate_state::state::users::Password] { hash secret }
+    fields [quorate_state::state::users::Permission] { range reads writes }
+    fields [quorate_state::state::users::Role] { permissions }
+    fields [quorate_state::state::users::User] { id password roles }
+    members [quorate_state::state::users::User] { has_role token }
+    members [quorate_state::state::users::Users] { by_id by_token is_enabled role role_names user user_names }
+    items [quorate_state::state::zookeeper, quorate_node::state::zookeeper] { Acl Applied Batch Change Children Code
+        Counts Credentials Data Event EventKind Failure Grant Handshake Identity Import Kind Mode Namespace Op Outcome
+        Permission Request Session Stat Written Znode path }
     members [quorate_state::state::zookeeper::Acl] { allows bytes grants is_open redacted resolve }
     items [quorate_state::state::zookeeper::Applied] { Changed Created Done }
     fields [quorate_state::state::zookeeper::Batch] { credentials requests time timer }
-    items [quorate_state::state::zookeeper::Change] { Expire Import Open Reap Resume Write }
+    items [quorate_state::state::zookeeper::Change] { Condemn Expire Import Open Reap Resume Write }
     unchecked_fields [quorate_state::state::zookeeper::Change::Expire] { term timer }
     members [quorate_state::state::zookeeper::Children] { after }
     items [quorate_state::state::zookeeper::Code] { AuthFailed BadArguments BadVersion InvalidAcl Marshalling NoAuth
@@ -394,7 +633,7 @@ released! {
     members [quorate_state::state::zookeeper::Grant] { everybody }
     fields [quorate_state::state::zookeeper::Handshake] { password session timeout zxid }
     fields [quorate_state::state::zookeeper::Identity] { id scheme }
-    members [quorate_state::state::zookeeper::Identity] { DIGEST IP X509 bytes }
+    members [quorate_state::state::zookeeper::Identity] { DIGEST IP SASL X509 bytes }
     fields [quorate_state::state::zookeeper::Import] { nodes zxid }
     items [quorate_state::state::zookeeper::Kind] { Container Ephemeral Persistent Ttl }
     unchecked_fields [quorate_state::state::zookeeper::Kind::Ttl] { millis until }
@@ -413,7 +652,7 @@ released! {
     items [quorate_state::state::zookeeper::Permission] { Admin Create Delete Read Write }
     items [quorate_state::state::zookeeper::Request] { Close Ops }
     fields [quorate_state::state::zookeeper::Session] { id timeout }
-    members [quorate_state::state::zookeeper::Session] { timer }
+    members [quorate_state::state::zookeeper::Session] { life timer }
     fields [quorate_state::state::zookeeper::Stat] { aversion children ctime cversion czxid data_length ephemeral_owner
         mtime mzxid pzxid version }
     members [quorate_state::state::zookeeper::Stat] { describe }
@@ -421,7 +660,7 @@ released! {
     fields [quorate_state::state::zookeeper::Znode] { acl aversion children created ctime czxid data kind mtime mzxid
         pzxid version }
     members [quorate_state::state::zookeeper::Znode] { data_length stat }
-    items [quorate_state::state::zookeeper::path, quorate::state::zookeeper::path, quorate_node::state::zookeeper::path]
-        { CONFIG QUOTA ROOT SYSTEM is_valid join parent }
+    items [quorate_state::state::zookeeper::path, quorate_node::state::zookeeper::path] { CONFIG QUOTA ROOT SYSTEM
+        is_valid join parent }
     unchecked_members [unnamed::Iter] { skip_alike }
 }

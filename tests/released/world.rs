@@ -2,78 +2,87 @@
 
 released! {
     items [quorate_world] { limits tls world }
-    items [quorate_world::limits, quorate::limits, quorate_agent::limits, quorate_client::limits,
-        quorate_cluster::limits, quorate_node::limits, quorate::client::limits, quorate_node::client::limits] {
-        LOCK_KILL_MARGIN LOCK_STOP LOCK_TICK MAX_CONFIG_FILES MAX_DATAGRAM ORPHAN_SWEEP PEM_FILE RESOLVE_WAIT
-        ROOT_LEEWAY TCP_KEEPALIVE }
-    items [quorate_world::tls, quorate::tls, quorate_client::tls, quorate_node::tls, quorate::client::tls,
-        quorate_node::client::tls] { Acceptor Certificates Client Credential Files Names Negotiated Served Trust advice
-        authorities_in ca certificates connect constraints expiry explain issue key mesh mutual normalize provider }
+    items [quorate_world::limits, quorate_agent::limits, quorate_client::limits, quorate_cluster::limits,
+        quorate_node::limits, quorate::client::limits, quorate_node::client::limits] { LOCK_KILL_MARGIN LOCK_STOP
+        LOCK_TICK MAX_CONFIG_FILES MAX_DATAGRAM ORPHAN_SWEEP PEM_FILE RESOLVE_WAIT ROOT_LEEWAY TCP_KEEPALIVE }
+    items [quorate_world::tls, quorate_client::tls, quorate_node::tls, quorate::client::tls, quorate_node::client::tls]
+        { Acceptor Certificates Client Credential Files Names Negotiated Served Trust advice authorities_in ca
+        certificates cluster_ca connect constraints expiry explain issue key mesh mutual normalize provider }
     members [quorate_world::tls::Acceptor] { accept accept_named negotiate new replace }
     fields [quorate_world::tls::Certificates] { authorities credential }
     fields [quorate_world::tls::Client] { name shows trust }
     members [quorate_world::tls::Credential] { certificate of_chain of_pem of_secret }
     fields [quorate_world::tls::Files] { ca_file ca_path cert_file key_file }
     members [quorate_world::tls::Files] { read }
+    unchecked_members [quorate_world::tls::Files] { hash_content }
     fields [quorate_world::tls::Names] { common distinguished }
     fields [quorate_world::tls::Negotiated] { common_name is_http2 stream }
     fields [quorate_world::tls::Served] { clients credential newest }
     items [quorate_world::tls::Trust] { Anybody Authorities These }
-    items [quorate_world::tls::ca, quorate::tls::ca, quorate_client::tls::ca, quorate_node::tls::ca,
-        quorate::client::tls::ca, quorate_node::client::tls::ca] { Description RootKey Signer colons }
+    items [quorate_world::tls::ca, quorate_client::tls::ca, quorate_node::tls::ca, quorate::client::tls::ca,
+        quorate_node::client::tls::ca] { Description RootKey Signer colons }
     fields [quorate_world::tls::ca::Description] { fingerprint key_bits key_id not_after not_before serial }
     members [quorate_world::tls::ca::Description] { of }
     members [quorate_world::tls::ca::RootKey] { fits from_pem generate pem self_signed }
     members [quorate_world::tls::ca::Signer] { check cross_sign leaf new }
-    items [quorate_world::tls::constraints, quorate::tls::constraints, quorate_client::tls::constraints,
-        quorate_node::tls::constraints, quorate::client::tls::constraints, quorate_node::client::tls::constraints] {
-        check_authority without_uris }
-    items [quorate_world::tls::expiry, quorate::tls::expiry, quorate_client::tls::expiry, quorate_node::tls::expiry,
+    items [quorate_world::tls::cluster_ca, quorate_client::tls::cluster_ca, quorate_node::tls::cluster_ca,
+        quorate::client::tls::cluster_ca, quorate_node::client::tls::cluster_ca] { Fingerprint connect create
+        fingerprint is_dns_name sign }
+    items [quorate_world::tls::constraints, quorate_client::tls::constraints, quorate_node::tls::constraints,
+        quorate::client::tls::constraints, quorate_node::client::tls::constraints] { check_authority without_uris }
+    items [quorate_world::tls::expiry, quorate_client::tls::expiry, quorate_node::tls::expiry,
         quorate::client::tls::expiry, quorate_node::client::tls::expiry] { Expiries ExpiryMonitor Role }
     members [quorate_world::tls::expiry::Expiries] { read remaining }
     members [quorate_world::tls::expiry::ExpiryMonitor] { expiries watch }
     items [quorate_world::tls::expiry::Role] { Authority Certificate }
-    items [quorate_world::tls::issue, quorate::tls::issue, quorate_client::tls::issue, quorate_node::tls::issue,
-        quorate::client::tls::issue, quorate_node::client::tls::issue] { Issued KeyPair Signer Wanted authority
-        certificate parse }
+    items [quorate_world::tls::issue, quorate_client::tls::issue, quorate_node::tls::issue, quorate::client::tls::issue,
+        quorate_node::client::tls::issue] { Issued KeyPair Signer Wanted authority certificate parse }
     fields [quorate_world::tls::issue::Issued] { certificate key }
     fields [quorate_world::tls::issue::KeyPair] { private public }
     members [quorate_world::tls::issue::KeyPair] { new }
     members [quorate_world::tls::issue::Signer] { new }
     fields [quorate_world::tls::issue::Wanted] { addresses life name names uri }
-    items [quorate_world::tls::mesh, quorate::tls::mesh, quorate_client::tls::mesh, quorate_node::tls::mesh,
-        quorate::client::tls::mesh, quorate_node::client::tls::mesh] { Holder MeshTls ServiceId }
+    items [quorate_world::tls::mesh, quorate_client::tls::mesh, quorate_node::tls::mesh, quorate::client::tls::mesh,
+        quorate_node::client::tls::mesh] { Holder MeshTls ServiceId }
     items [quorate_world::tls::mesh::Holder] { Agent Other Service }
     members [quorate_world::tls::mesh::Holder] { of }
     members [quorate_world::tls::mesh::MeshTls] { accept connect new }
     fields [quorate_world::tls::mesh::ServiceId] { datacenter name trust_domain }
     members [quorate_world::tls::mesh::ServiceId] { is_name parse }
-    items [quorate_world::tls::mutual, quorate::tls::mutual, quorate_client::tls::mutual, quorate_node::tls::mutual,
+    items [quorate_world::tls::mutual, quorate_client::tls::mutual, quorate_node::tls::mutual,
         quorate::client::tls::mutual, quorate_node::client::tls::mutual] { Name Side client client_of is_among
         is_issued_by is_named server }
     items [quorate_world::tls::mutual::Name] { AnyDatacenter Exact }
     members [quorate_world::tls::mutual::Name] { parse verify }
     fields [quorate_world::tls::mutual::Side] { believes shows }
-    items [quorate_world::tls::normalize, quorate::tls::normalize, quorate_client::tls::normalize,
-        quorate_node::tls::normalize, quorate::client::tls::normalize, quorate_node::client::tls::normalize] { Place
-        normalized with_chain }
+    items [quorate_world::tls::normalize, quorate_client::tls::normalize, quorate_node::tls::normalize,
+        quorate::client::tls::normalize, quorate_node::client::tls::normalize] { Place normalized with_chain }
     items [quorate_world::tls::normalize::Place] { Authority Leaf }
     items [quorate_world::world, quorate::world, quorate_client::world, quorate_node::world, quorate::client::world,
         quorate_node::client::world] { Abort BoxListener BoxStream BoxTask CallFault Clock Connection Control Disk
-        Entropy File FileType Given Instant Interface Link Listener Lock Machine MemoryDisk Network OpenMode Pool
-        Program Requester Sleep Socket SocketOwner Space Spawn Stream Task TaskLost Usage WallTime World real }
+        Entropy FaultPoint File FileType Given InjectedFault Instant Interface Link Listener Lock Machine MemoryDisk
+        Network OpenMode Pool Problem ProblemKind Problems Program Requester Severity Sleep Socket SocketOwner Space
+        Spawn Stream Task TaskLost Usage WallTime World real }
     unchecked_members [quorate_world::world::Abort] { abort }
     items [quorate_world::world::CallFault] { RequestLost ResponseDelayed ResponseLost }
     unchecked_members [quorate_world::world::Clock] { now sleep sleep_until wall }
     fields [quorate_world::world::Connection] { control stream }
     unchecked_members [quorate_world::world::Control] { has_failed poll_sent set_reset_on_close }
-    unchecked_members [quorate_world::world::Disk] { canonicalize create_dir_all create_shared create_shared_dir_all
-        created file_type hard_link list lock make_private open open_files read_all read_link remove remove_dir rename
-        symlink sync_dir }
-    unchecked_members [quorate_world::world::Entropy] { below call_fault fill portion timeout u64 uuid }
+    unchecked_members [quorate_world::world::Disk] { available_bytes canonicalize create_dir_all create_shared
+        create_shared_dir_all created file_type hard_link list lock make_executable make_private mode open open_files
+        read_all read_link remove remove_dir rename symlink sync_dir }
+    unchecked_members [quorate_world::world::Entropy] { below call_fault computation_time fault_at fill portion timeout
+        u64 uuid }
+    items [quorate_world::world::FaultPoint] { AuthorizedWrite CacheRefresh DnsResponse EtcdLockWait ForwardedResponse
+        HeavyEntry LeaderProposal LeaderProposalResult LeaderResponse LeafCertificate LockWait Proposal ProposalResult
+        PushPart QueryRegistration QueryWait ReadRound Renewal ReplicaBatch ReplicaResult SharedList SharedQuery
+        SnapshotInstall SnapshotResult StreamWait Subscription SyncComparison SyncResult SyncWrite TokenResolution
+        ViewPoll ZooKeeperWatchWait }
+    members [quorate_world::world::FaultPoint] { ALL can_fail }
     unchecked_members [quorate_world::world::File] { read_at read_pipe size sync write_and_sync write_at }
     items [quorate_world::world::FileType] { Dir File Other }
     fields [quorate_world::world::Given] { input variables }
+    items [quorate_world::world::InjectedFault] { Failure Stall }
     fields [quorate_world::world::Instant] { 0 }
     members [quorate_world::world::Instant] { since }
     fields [quorate_world::world::Interface] { addr name }
@@ -84,17 +93,30 @@ released! {
         host_name interfaces links listen listen_path resolve resolve_for_check }
     items [quorate_world::world::OpenMode] { Create Read Write }
     items [quorate_world::world::Pool] { Background Workers }
+    fields [quorate_world::world::Problem] { age cause is_transient kind reports subject }
+    items [quorate_world::world::ProblemKind] { AwaitingRestore BackupFailed CertificateExpired CertificateExpiring
+        CertificateUnusable ClockSkew ConnectionClosed ConnectionRejected DataDiffers DiskLow DnsDenied HandshakeFailed
+        IdConflict JoinFailed LimitNear LimitReached MemberFailed MemberSilent MetricsFailed NoLeader NoServer
+        NotAdmitted PeerRefused RenewalFailed ReplicationFailed RolloutFailed ServerLags ServerUnreachable
+        SettingConflict SyncRefused UdpBlocked UnknownToken UnsafeSetting WriteFailed WrongPassword }
+    members [quorate_world::world::ProblemKind] { ALL cure name severity summary }
+    members [quorate_world::world::Problems] { list sweep }
+    unchecked_members [quorate_world::world::Problems] { observe replace report resolve }
     unchecked_members [quorate_world::world::Program] { end kill }
     fields [quorate_world::world::Requester] { address asked }
+    items [quorate_world::world::Severity] { Error Warning }
+    members [quorate_world::world::Severity] { name }
     unchecked_members [quorate_world::world::Socket] { ask local_addr poll_recv_from poll_request reply send_to }
     fields [quorate_world::world::SocketOwner] { group mode user }
     fields [quorate_world::world::Space] { available files files_free free total }
-    unchecked_members [quorate_world::world::Spawn] { blocking machine pool processors program spawn usage variable }
+    unchecked_members [quorate_world::world::Spawn] { blocking machine memory_limit pool problems processors program
+        spawn usage variable }
     unchecked_members [quorate_world::world::Task] { abort }
     fields [quorate_world::world::Usage] { anonymous cpu open_files resident threads }
     fields [quorate_world::world::WallTime] { 0 }
     fields [quorate_world::world::World] { clock disk entropy net spawn }
-    members [quorate_world::world::World] { addresses pool sleep }
+    members [quorate_world::world::World] { addresses fault_point pool problems sleep stall_point with_memory_limit
+        with_problems }
     unchecked_members [quorate_world::world::World] { blocking current enter run spawn timeout }
     items [quorate_world::world::real, quorate::world::real, quorate_client::world::real, quorate_node::world::real,
         quorate::client::world::real, quorate_node::client::world::real] { RealClock RealDisk RealEntropy RealNetwork
