@@ -1,23 +1,16 @@
 //! A program written against a release keeps compiling. These lists have the public names of all crates of commit
 //! 6f931a25, which include those of the releases before it.
 //!
-//! The compiler checks every item and variant, and the fields and methods that are not generic. The script `run` also
-//! checks the lines that begin with `unchecked`, and that `added.txt` has every other public name.
+//! `macros.rs` turns the lists into such a program, with a full `match` on each enum. The script `run` also checks the
+//! signatures, the lines that begin with `unchecked`, and the new names.
 //!
-//! Never remove a name. If its code moves, re-export it in `src/compat.rs`.
+//! Never remove a name. If its code moves, re-export it in `src/compat.rs`. If a `match` or a pattern of these lists no
+//! longer compiles, an exhaustive type has grown: undo that, and put the addition into a new type.
 
 #![allow(unused_imports, deprecated, reason = "a name only has to exist")]
 
-/// A module can have several paths.
-macro_rules! released {
-    ($($kind:ident [$($($segment:ident)::+),+] $names:tt)*) => { $($(released!(@$kind [$($segment)::+] $names);)+)* };
-    (@items [$($path:tt)+] {$($name:ident)*}) => { use $($path)+::{$($name as _),*}; };
-    (@fields [$type:ty] {$($name:tt)*}) => { const _: fn(&$type) = |value| { $(let _ = &value.$name;)* }; };
-    (@members [$type:ty] {$($name:ident)*}) => { const _: fn() = || { $(let _ = <$type>::$name;)* }; };
-    (@unchecked_items $path:tt $names:tt) => {};
-    (@unchecked_fields $path:tt $names:tt) => {};
-    (@unchecked_members $path:tt $names:tt) => {};
-}
+#[macro_use]
+mod macros;
 
 mod adapters;
 mod agent;

@@ -8,10 +8,10 @@ released! {
     members [quorate_node::compat::dns::Server] { addrs configure shutdown }
     items [quorate_node::compat::http] { Carried HttpConfig Served Server serve }
     members [quorate_node::compat::http::Carried] { answer rights }
-    fields [quorate_node::compat::http::HttpConfig] { cached closed connections_per_client coordinates data_dir
+    all_fields [quorate_node::compat::http::HttpConfig] { cached closed connections_per_client coordinates data_dir
         default_acl_policy discovery_max_stale dns_port domain handshake headers listen max_body max_value pretty rates
         secure sessions_per_client tokens ui writers }
-    fields [quorate_node::compat::http::Served] { access agent asks audit data dns gossip identity tokens world }
+    all_fields [quorate_node::compat::http::Served] { access agent asks audit data dns gossip identity tokens world }
     members [quorate_node::compat::http::Server] { addrs rename secure_addrs shutdown }
     items [quorate_node::dns] { CALL }
     items [quorate_node::etcd] { client messages }
@@ -27,78 +27,80 @@ released! {
         MemberListResponse MoveLeaderRequest ProclaimRequest PutRequest PutResponse RangeRequest RangeResponse RequestOp
         ResignRequest ResponseHeader ResponseOp SnapshotResponse StatusResponse TxnRequest TxnResponse UnlockRequest
         WatchCancelRequest WatchCreateRequest WatchRequest WatchResponse }
-    fields [quorate_node::etcd::messages::AlarmMember] { alarm member_id }
-    fields [quorate_node::etcd::messages::AlarmRequest] { action }
-    fields [quorate_node::etcd::messages::AlarmResponse] { alarms header }
-    fields [quorate_node::etcd::messages::AuthStatusResponse] { auth_revision enabled header }
-    fields [quorate_node::etcd::messages::AuthenticateRequest] { name password }
-    fields [quorate_node::etcd::messages::AuthenticateResponse] { header token }
-    fields [quorate_node::etcd::messages::CampaignRequest] { lease name value }
-    fields [quorate_node::etcd::messages::CampaignResponse] { header leader }
-    fields [quorate_node::etcd::messages::CompactionRequest] { revision }
-    fields [quorate_node::etcd::messages::Compare] { create_revision key lease mod_revision range_end result target
+    all_fields [quorate_node::etcd::messages::AlarmMember] { alarm member_id }
+    all_fields [quorate_node::etcd::messages::AlarmRequest] { action }
+    all_fields [quorate_node::etcd::messages::AlarmResponse] { alarms header }
+    all_fields [quorate_node::etcd::messages::AuthStatusResponse] { auth_revision enabled header }
+    all_fields [quorate_node::etcd::messages::AuthenticateRequest] { name password }
+    all_fields [quorate_node::etcd::messages::AuthenticateResponse] { header token }
+    all_fields [quorate_node::etcd::messages::CampaignRequest] { lease name value }
+    all_fields [quorate_node::etcd::messages::CampaignResponse] { header leader }
+    all_fields [quorate_node::etcd::messages::CompactionRequest] { revision }
+    all_fields [quorate_node::etcd::messages::Compare] { create_revision key lease mod_revision range_end result target
         value version }
-    fields [quorate_node::etcd::messages::DeleteRangeRequest] { key prev_kv range_end }
-    fields [quorate_node::etcd::messages::DeleteRangeResponse] { deleted header prev_kvs }
-    fields [quorate_node::etcd::messages::Event] { kind kv prev_kv }
-    fields [quorate_node::etcd::messages::HashRequest] { revision }
-    fields [quorate_node::etcd::messages::HashResponse] { compact_revision hash hash_revision header }
-    fields [quorate_node::etcd::messages::HeaderOnly] { header }
-    fields [quorate_node::etcd::messages::HealthCheckRequest] { service }
-    fields [quorate_node::etcd::messages::HealthCheckResponse] { status }
-    fields [quorate_node::etcd::messages::KeyValue] { create_revision key lease mod_revision value version }
-    fields [quorate_node::etcd::messages::LeaderKey] { key lease name rev }
-    fields [quorate_node::etcd::messages::LeaderRequest] { name }
-    fields [quorate_node::etcd::messages::LeaderResponse] { header kv }
-    fields [quorate_node::etcd::messages::LeaseGrantRequest] { id ttl }
-    fields [quorate_node::etcd::messages::LeaseId] { id }
-    fields [quorate_node::etcd::messages::LeaseLeasesResponse] { header leases }
-    fields [quorate_node::etcd::messages::LeaseResponse] { header id ttl }
-    fields [quorate_node::etcd::messages::LeaseTimeToLiveRequest] { id keys }
-    fields [quorate_node::etcd::messages::LeaseTimeToLiveResponse] { granted_ttl header id keys ttl }
-    fields [quorate_node::etcd::messages::LockRequest] { lease name }
-    fields [quorate_node::etcd::messages::LockResponse] { header key }
-    fields [quorate_node::etcd::messages::Member] { client_urls id is_learner name peer_urls }
-    fields [quorate_node::etcd::messages::MemberListRequest] { linearizable }
-    fields [quorate_node::etcd::messages::MemberListResponse] { header members }
-    fields [quorate_node::etcd::messages::MoveLeaderRequest] { target_id }
-    fields [quorate_node::etcd::messages::ProclaimRequest] { leader value }
-    fields [quorate_node::etcd::messages::PutRequest] { ignore_lease ignore_value key lease prev_kv value }
-    fields [quorate_node::etcd::messages::PutResponse] { header prev_kv }
-    fields [quorate_node::etcd::messages::RangeRequest] { count_only key keys_only limit max_create_revision
+    all_fields [quorate_node::etcd::messages::DeleteRangeRequest] { key prev_kv range_end }
+    all_fields [quorate_node::etcd::messages::DeleteRangeResponse] { deleted header prev_kvs }
+    all_fields [quorate_node::etcd::messages::Empty] { }
+    all_fields [quorate_node::etcd::messages::Event] { kind kv prev_kv }
+    all_fields [quorate_node::etcd::messages::HashRequest] { revision }
+    all_fields [quorate_node::etcd::messages::HashResponse] { compact_revision hash hash_revision header }
+    all_fields [quorate_node::etcd::messages::HeaderOnly] { header }
+    all_fields [quorate_node::etcd::messages::HealthCheckRequest] { service }
+    all_fields [quorate_node::etcd::messages::HealthCheckResponse] { status }
+    all_fields [quorate_node::etcd::messages::KeyValue] { create_revision key lease mod_revision value version }
+    all_fields [quorate_node::etcd::messages::LeaderKey] { key lease name rev }
+    all_fields [quorate_node::etcd::messages::LeaderRequest] { name }
+    all_fields [quorate_node::etcd::messages::LeaderResponse] { header kv }
+    all_fields [quorate_node::etcd::messages::LeaseGrantRequest] { id ttl }
+    all_fields [quorate_node::etcd::messages::LeaseId] { id }
+    all_fields [quorate_node::etcd::messages::LeaseLeasesResponse] { header leases }
+    all_fields [quorate_node::etcd::messages::LeaseResponse] { header id ttl }
+    all_fields [quorate_node::etcd::messages::LeaseTimeToLiveRequest] { id keys }
+    all_fields [quorate_node::etcd::messages::LeaseTimeToLiveResponse] { granted_ttl header id keys ttl }
+    all_fields [quorate_node::etcd::messages::LockRequest] { lease name }
+    all_fields [quorate_node::etcd::messages::LockResponse] { header key }
+    all_fields [quorate_node::etcd::messages::Member] { client_urls id is_learner name peer_urls }
+    all_fields [quorate_node::etcd::messages::MemberListRequest] { linearizable }
+    all_fields [quorate_node::etcd::messages::MemberListResponse] { header members }
+    all_fields [quorate_node::etcd::messages::MoveLeaderRequest] { target_id }
+    all_fields [quorate_node::etcd::messages::ProclaimRequest] { leader value }
+    all_fields [quorate_node::etcd::messages::PutRequest] { ignore_lease ignore_value key lease prev_kv value }
+    all_fields [quorate_node::etcd::messages::PutResponse] { header prev_kv }
+    all_fields [quorate_node::etcd::messages::RangeRequest] { count_only key keys_only limit max_create_revision
         max_mod_revision min_create_revision min_mod_revision range_end revision serializable sort_order sort_target }
-    fields [quorate_node::etcd::messages::RangeResponse] { count header kvs more }
-    fields [quorate_node::etcd::messages::RequestOp] { request_delete_range request_put request_range request_txn }
-    fields [quorate_node::etcd::messages::ResignRequest] { leader }
-    fields [quorate_node::etcd::messages::ResponseHeader] { cluster_id member_id raft_term revision }
-    fields [quorate_node::etcd::messages::ResponseOp] { response_delete_range response_put response_range response_txn }
-    fields [quorate_node::etcd::messages::SnapshotResponse] { blob header remaining_bytes }
-    fields [quorate_node::etcd::messages::StatusResponse] { db_size db_size_in_use db_size_quota errors header
+    all_fields [quorate_node::etcd::messages::RangeResponse] { count header kvs more }
+    all_fields [quorate_node::etcd::messages::RequestOp] { request_delete_range request_put request_range request_txn }
+    all_fields [quorate_node::etcd::messages::ResignRequest] { leader }
+    all_fields [quorate_node::etcd::messages::ResponseHeader] { cluster_id member_id raft_term revision }
+    all_fields [quorate_node::etcd::messages::ResponseOp] { response_delete_range response_put response_range
+        response_txn }
+    all_fields [quorate_node::etcd::messages::SnapshotResponse] { blob header remaining_bytes }
+    all_fields [quorate_node::etcd::messages::StatusResponse] { db_size db_size_in_use db_size_quota errors header
         is_learner leader raft_applied_index raft_index raft_term version }
-    fields [quorate_node::etcd::messages::TxnRequest] { compare failure success }
-    fields [quorate_node::etcd::messages::TxnResponse] { header responses succeeded }
-    fields [quorate_node::etcd::messages::UnlockRequest] { key }
-    fields [quorate_node::etcd::messages::WatchCancelRequest] { watch_id }
-    fields [quorate_node::etcd::messages::WatchCreateRequest] { filters fragment key prev_kv progress_notify range_end
-        start_revision watch_id }
-    fields [quorate_node::etcd::messages::WatchRequest] { cancel_request create_request progress_request }
-    fields [quorate_node::etcd::messages::WatchResponse] { cancel_reason canceled compact_revision created events
+    all_fields [quorate_node::etcd::messages::TxnRequest] { compare failure success }
+    all_fields [quorate_node::etcd::messages::TxnResponse] { header responses succeeded }
+    all_fields [quorate_node::etcd::messages::UnlockRequest] { key }
+    all_fields [quorate_node::etcd::messages::WatchCancelRequest] { watch_id }
+    all_fields [quorate_node::etcd::messages::WatchCreateRequest] { filters fragment key prev_kv progress_notify
+        range_end start_revision watch_id }
+    all_fields [quorate_node::etcd::messages::WatchRequest] { cancel_request create_request progress_request }
+    all_fields [quorate_node::etcd::messages::WatchResponse] { cancel_reason canceled compact_revision created events
         fragment header watch_id }
     items [quorate_node::http] { Ask Rates Secure parameters routes ui }
-    items [quorate_node::http::Ask] { Leave Logs Reload }
-    fields [quorate_node::http::Rates] { permissive read write }
-    fields [quorate_node::http::Secure] { acceptor listen }
+    all_variants [quorate_node::http::Ask] { Leave Logs Reload }
+    all_fields [quorate_node::http::Rates] { permissive read write }
+    all_fields [quorate_node::http::Secure] { acceptor listen }
     items [quorate_node::http::parameters] { BELOW CACHED COMMON FAILING FILTER FORMAT FRESH IN_MESH Kind MAINTENANCE
         NEAR NODE_META NOTE PART Parameter SEGMENT SESSION TAG UNDER WAIT duration flag number text texts }
-    items [quorate_node::http::parameters::Kind] { Duration Flag Number Text Texts }
-    fields [quorate_node::http::parameters::Parameter] { docs kind name }
+    all_variants [quorate_node::http::parameters::Kind] { Duration Flag Number Text Texts }
+    all_fields [quorate_node::http::parameters::Parameter] { docs kind name }
     items [quorate_node::http::routes] { Access By Content Right Route all }
-    items [quorate_node::http::routes::By] { Leader Node Server }
-    items [quorate_node::http::routes::Content] { Bytes Json Nothing }
+    all_variants [quorate_node::http::routes::By] { Leader Node Server }
+    all_variants [quorate_node::http::routes::Content] { Bytes Json Nothing }
     fields [quorate_node::http::routes::Route] { body by docs method needs parameters path }
     members [quorate_node::http::routes::Route] { declares shown }
     items [quorate_node::http::ui] { File Ui }
-    fields [quorate_node::http::ui::File] { content kind }
+    all_fields [quorate_node::http::ui::File] { content kind }
     members [quorate_node::http::ui::Ui] { file new path }
     items [quorate_node::limits] { ACTIVITY_INTERVAL ACTIVITY_MOMENTS BODY_TIMEOUT CARRIED_BODY DNS_ALIASES
         DNS_ALIAS_RECORDS DNS_ALIAS_STEPS DNS_CONNECTIONS_PER_CLIENT DNS_DATAGRAM DNS_DATAGRAM_RECORDS DNS_FILES
@@ -107,7 +109,7 @@ released! {
         MAX_TXN_ANSWER PAGE_FILE RATED_CLIENTS REFUSAL_TIME RENDERED_BODIES RENDERED_BYTES SNAPSHOT_TURN SUMMARY_NAMES
         SUMMARY_OUTPUT SUMMARY_ROWS TOKEN_LIFE_MIN UPLOAD_RATE ZOOKEEPER_LISTED_NODES }
     items [quorate_node::node] { Ask Event Node Offline OpenCheckpoint check preflight start start_observed start_with }
-    items [quorate_node::node::Event] { Asked Failed }
+    all_variants [quorate_node::node::Event] { Asked Failed }
     members [quorate_node::node::Node] { dns_addrs etcd_addrs gossip_addr http_addrs https_addrs is_enrolling is_joining
         leave next node_id reload rpc_addr shutdown stopped store wan_addr zookeeper_addrs }
     fields [quorate_node::node::Offline] { id is_copy records survivor }
@@ -116,17 +118,18 @@ released! {
     items [quorate_node::zookeeper::client] { Client Reply sasl_response }
     members [quorate_node::zookeeper::client::Client] { connect flush receive }
     unchecked_members [quorate_node::zookeeper::client::Client] { queue }
-    fields [quorate_node::zookeeper::client::Reply] { body error xid zxid }
+    all_fields [quorate_node::zookeeper::client::Reply] { body error xid zxid }
     members [quorate_node::zookeeper::client::Reply] { fields }
     items [quorate_node::zookeeper::wire] { EVENT Frames Hello Malformed Reader Writer opcode }
     members [quorate_node::zookeeper::wire::Frames] { buffered head length take }
     unchecked_members [quorate_node::zookeeper::wire::Frames] { fill }
-    fields [quorate_node::zookeeper::wire::Hello] { has_read_only password session timeout }
+    all_fields [quorate_node::zookeeper::wire::Hello] { has_read_only password session timeout }
     members [quorate_node::zookeeper::wire::Hello] { read write }
-    fields [quorate_node::zookeeper::wire::Reader] { 0 }
+    all_fields [quorate_node::zookeeper::wire::Malformed] { }
+    all_fields [quorate_node::zookeeper::wire::Reader] { 0 }
     members [quorate_node::zookeeper::wire::Reader] { acl buffer data flag int long stat text unsigned }
     unchecked_members [quorate_node::zookeeper::wire::Reader] { list }
-    fields [quorate_node::zookeeper::wire::Writer] { 0 }
+    all_fields [quorate_node::zookeeper::wire::Writer] { 0 }
     members [quorate_node::zookeeper::wire::Writer] { acl count data flag int long stat unsigned }
     unchecked_members [quorate_node::zookeeper::wire::Writer] { bytes frame texts }
     items [quorate_node::zookeeper::wire::opcode] { ADD_WATCH AUTH CHECK CHECK_WATCHES CLOSE_SESSION COUNT_DESCENDANTS

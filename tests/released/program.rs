@@ -17,7 +17,7 @@ released! {
     items [quorate::cli] { agent main }
     items [quorate::cli::agent] { Agent flags run }
     items [quorate::cli::agent::flags] { AgentFlags format }
-    fields [quorate::cli::agent::flags::AgentFlags] { 0 }
+    all_fields [quorate::cli::agent::flags::AgentFlags] { 0 }
     items [quorate::codec] { CodecError Grown MAX_SEALED Stored decode_body decode_grown hex open seal version }
     items [quorate::config] { Acl Addresses AuditLog Autopilot Certificates CheckRules Checkpoints Config Dns Encrypt
         FlagValue Flags HttpRules Join Limits LogLevel Performance Ports Rates RecursorStrategy Secret Soa Tls Ui keys

@@ -12,6 +12,8 @@ Json = dict[str, Any]
 TYPES = ("struct", "enum", "union", "trait")
 # A signature can expose a type that has no public path. Its members are listed below this word and the name of the type.
 UNNAMED = "unnamed"
+# The module at the root of a crate that promises nothing.
+INTERNAL = "internal"
 
 
 class Name(NamedTuple):
@@ -29,10 +31,34 @@ class Item:
     inner: Any
     names: dict[Name, Export] = field(default_factory=dict)
     paths: list[str] = field(default_factory=list)
+    # The `impl` block around a member of a type.
+    block: Json | None = None
+
+    def has_path(self) -> bool:
+        """Whether a program can spell the name."""
+        return bool(self.paths) and not self.paths[0].startswith(f"{UNNAMED}::")
+
+    def is_non_exhaustive(self) -> bool:
+        return "non_exhaustive" in self.json["attrs"]
+
+    def is_hidden(self) -> bool:
+        return {"other": "#[doc(hidden)]"} in self.json["attrs"]
+
+    def is_required(self) -> bool:
+        """Whether this member of a trait has no default."""
+        return not self.inner[{"function": "has_body", "assoc_const": "value", "assoc_type": "type"}[self.kind]]
+
+    def generics(self) -> Json:
+        # The content of a macro is its text.
+        is_present = isinstance(self.inner, dict) and "generics" in self.inner
+        return self.inner["generics"] if is_present else {"params": [], "where_predicates": []}
 
     def is_generic(self) -> bool:
-        parameters = self.inner.get("generics", {}).get("params", [])
-        return any("lifetime" not in parameter["kind"] for parameter in parameters)
+        return any("lifetime" not in parameter["kind"] for parameter in self.generics()["params"])
+
+    def needs_arguments(self) -> bool:
+        kinds = [parameter["kind"] for parameter in self.generics()["params"]]
+        return any(details.get("default", "a lifetime") is None for kind in kinds for details in kind.values())
 
 
 @dataclass(eq=False)
@@ -42,6 +68,13 @@ class Export:
     scope: Item
     # A module and a function can share a name. An item of a library is left out.
     targets: list[Item] = field(default_factory=list)
+
+
+def descendants(scope: Item) -> Iterator[Export]:
+    for export in scope.names.values():
+        yield export
+        for target in export.targets:
+            yield from descendants(target)
 
 
 def mentioned_ids(value: Any) -> Iterator[int]:
@@ -56,7 +89,10 @@ def mentioned_ids(value: Any) -> Iterator[int]:
 
 
 class Api:
-    """All items that another crate can reach. rustdoc inlines no re-export in JSON, so this class follows them."""
+    """All items that another crate can reach without a module `internal`.
+
+    rustdoc inlines no re-export in JSON, so this class follows them.
+    """
 
     def __init__(self, directory: Path, crates: list[str]) -> None:
         self.documents = {crate: json.loads((directory / f"{crate}.json").read_bytes()) for crate in crates}
@@ -69,16 +105,40 @@ class Api:
         }
         self.by_path: dict[str, list[Item]] = {}
         self.reachable: list[Item] = []
-        for crate, document in self.documents.items():
-            self.visit(self.item(crate, document["root"]), crate)
+        roots = {crate: self.item(crate, document["root"]) for crate, document in self.documents.items()}
+        # First for all crates, because one crate can export the root of another.
+        self.internal = {crate: root.names.pop(Name("items", INTERNAL), Export(root)) for crate, root in roots.items()}
+        for crate, root in roots.items():
+            self.visit(root, crate)
         for item in self.reachable:
             item.paths.sort(key=lambda path: self.preference(item, path))
         # The list grows during this loop.
         for item in self.reachable:
-            for number in mentioned_ids(item.inner):
-                exposed = self.resolve(item.crate, number)
-                if exposed and not exposed.paths:
+            for exposed in self.mentions(item):
+                if not exposed.paths:
                     self.visit(exposed, f"{UNNAMED}::{exposed.json['name']}")
+
+    def mentions(self, item: Item) -> list[Item]:
+        """quorate's types and traits in the signature of an item."""
+        parts = [item.inner, item.block and item.block["generics"]]
+        if item.kind == "variant":
+            parts += [part.inner for part in self.fields(item)]
+        return [found for number in mentioned_ids(parts) if (found := self.resolve(item.crate, number))]
+
+    def fields(self, item: Item) -> list[Item]:
+        """All fields of a struct or variant, including the private ones."""
+        match item.inner["kind"]:
+            case {"tuple": numbers} | {"plain": {"fields": numbers}} | {"struct": {"fields": numbers}}:
+                return [self.item(item.crate, number) for number in numbers]
+        return []
+
+    def is_exhaustive(self, item: Item) -> bool:
+        """Whether a program can list all variants of this enum, or all fields of this struct or variant."""
+        if not item.has_path() or item.is_non_exhaustive():
+            return False
+        if item.kind == "struct":
+            return all(part.json["visibility"] == "public" for part in self.fields(item))
+        return item.kind in ("enum", "variant")
 
     def find(self, path: str) -> list[Item]:
         if path not in self.by_path and path.startswith(f"{UNNAMED}::"):
@@ -150,7 +210,9 @@ class Api:
             for number in scope.inner.get("impls", []):
                 block = index[str(number)]["inner"]["impl"]
                 if block["trait"] is None:
-                    yield from public("members", block["items"], inherited=False)
+                    for namespace, member in public("members", block["items"], inherited=False):
+                        member.block = block
+                        yield namespace, member
 
     def read_names(self, scope: Item) -> None:
         globs = []

@@ -9,19 +9,19 @@ released! {
         { Acceptor Certificates Client Credential Files Names Negotiated Served Trust advice authorities_in ca
         certificates cluster_ca connect constraints expiry explain issue key mesh mutual normalize provider }
     members [quorate_world::tls::Acceptor] { accept accept_named negotiate new replace }
-    fields [quorate_world::tls::Certificates] { authorities credential }
-    fields [quorate_world::tls::Client] { name shows trust }
+    all_fields [quorate_world::tls::Certificates] { authorities credential }
+    all_fields [quorate_world::tls::Client] { name shows trust }
     members [quorate_world::tls::Credential] { certificate of_chain of_pem of_secret }
-    fields [quorate_world::tls::Files] { ca_file ca_path cert_file key_file }
+    all_fields [quorate_world::tls::Files] { ca_file ca_path cert_file key_file }
     members [quorate_world::tls::Files] { read }
     unchecked_members [quorate_world::tls::Files] { hash_content }
     fields [quorate_world::tls::Names] { common distinguished }
-    fields [quorate_world::tls::Negotiated] { common_name is_http2 stream }
-    fields [quorate_world::tls::Served] { clients credential newest }
-    items [quorate_world::tls::Trust] { Anybody Authorities These }
+    all_fields [quorate_world::tls::Negotiated] { common_name is_http2 stream }
+    all_fields [quorate_world::tls::Served] { clients credential newest }
+    all_variants [quorate_world::tls::Trust] { Anybody Authorities These }
     items [quorate_world::tls::ca, quorate_client::tls::ca, quorate_node::tls::ca, quorate::client::tls::ca,
         quorate_node::client::tls::ca] { Description RootKey Signer colons }
-    fields [quorate_world::tls::ca::Description] { fingerprint key_bits key_id not_after not_before serial }
+    all_fields [quorate_world::tls::ca::Description] { fingerprint key_bits key_id not_after not_before serial }
     members [quorate_world::tls::ca::Description] { of }
     members [quorate_world::tls::ca::RootKey] { fits from_pem generate pem self_signed }
     members [quorate_world::tls::ca::Signer] { check cross_sign leaf new }
@@ -34,67 +34,68 @@ released! {
         quorate::client::tls::expiry, quorate_node::client::tls::expiry] { Expiries ExpiryMonitor Role }
     members [quorate_world::tls::expiry::Expiries] { read remaining }
     members [quorate_world::tls::expiry::ExpiryMonitor] { expiries watch }
-    items [quorate_world::tls::expiry::Role] { Authority Certificate }
+    all_variants [quorate_world::tls::expiry::Role] { Authority Certificate }
     items [quorate_world::tls::issue, quorate_client::tls::issue, quorate_node::tls::issue, quorate::client::tls::issue,
         quorate_node::client::tls::issue] { Issued KeyPair Signer Wanted authority certificate parse }
-    fields [quorate_world::tls::issue::Issued] { certificate key }
-    fields [quorate_world::tls::issue::KeyPair] { private public }
+    all_fields [quorate_world::tls::issue::Issued] { certificate key }
+    all_fields [quorate_world::tls::issue::KeyPair] { private public }
     members [quorate_world::tls::issue::KeyPair] { new }
     members [quorate_world::tls::issue::Signer] { new }
-    fields [quorate_world::tls::issue::Wanted] { addresses life name names uri }
+    all_fields [quorate_world::tls::issue::Wanted] { addresses life name names uri }
     items [quorate_world::tls::mesh, quorate_client::tls::mesh, quorate_node::tls::mesh, quorate::client::tls::mesh,
         quorate_node::client::tls::mesh] { Holder MeshTls ServiceId }
-    items [quorate_world::tls::mesh::Holder] { Agent Other Service }
+    all_variants [quorate_world::tls::mesh::Holder] { Agent Other Service }
     members [quorate_world::tls::mesh::Holder] { of }
     members [quorate_world::tls::mesh::MeshTls] { accept connect new }
-    fields [quorate_world::tls::mesh::ServiceId] { datacenter name trust_domain }
+    all_fields [quorate_world::tls::mesh::ServiceId] { datacenter name trust_domain }
     members [quorate_world::tls::mesh::ServiceId] { is_name parse }
     items [quorate_world::tls::mutual, quorate_client::tls::mutual, quorate_node::tls::mutual,
         quorate::client::tls::mutual, quorate_node::client::tls::mutual] { Name Side client client_of is_among
         is_issued_by is_named server }
-    items [quorate_world::tls::mutual::Name] { AnyDatacenter Exact }
+    all_variants [quorate_world::tls::mutual::Name] { AnyDatacenter Exact }
     members [quorate_world::tls::mutual::Name] { parse verify }
-    fields [quorate_world::tls::mutual::Side] { believes shows }
+    all_fields [quorate_world::tls::mutual::Side] { believes shows }
     items [quorate_world::tls::normalize, quorate_client::tls::normalize, quorate_node::tls::normalize,
         quorate::client::tls::normalize, quorate_node::client::tls::normalize] { Place normalized with_chain }
-    items [quorate_world::tls::normalize::Place] { Authority Leaf }
+    all_variants [quorate_world::tls::normalize::Place] { Authority Leaf }
     items [quorate_world::world, quorate::world, quorate_client::world, quorate_node::world, quorate::client::world,
         quorate_node::client::world] { Abort BoxListener BoxStream BoxTask CallFault Clock Connection Control Disk
         Entropy FaultPoint File FileType Given InjectedFault Instant Interface Link Listener Lock Machine MemoryDisk
         Network OpenMode Pool Problem ProblemKind Problems Program Requester Severity Sleep Socket SocketOwner Space
         Spawn Stream Task TaskLost Usage WallTime World real }
     unchecked_members [quorate_world::world::Abort] { abort }
-    items [quorate_world::world::CallFault] { RequestLost ResponseDelayed ResponseLost }
+    all_variants [quorate_world::world::CallFault] { RequestLost ResponseDelayed ResponseLost }
     unchecked_members [quorate_world::world::Clock] { now sleep sleep_until wall }
-    fields [quorate_world::world::Connection] { control stream }
+    all_fields [quorate_world::world::Connection] { control stream }
     unchecked_members [quorate_world::world::Control] { has_failed poll_sent set_reset_on_close }
     unchecked_members [quorate_world::world::Disk] { available_bytes canonicalize create_dir_all create_shared
         create_shared_dir_all created file_type hard_link list lock make_executable make_private mode open open_files
         read_all read_link remove remove_dir rename symlink sync_dir }
     unchecked_members [quorate_world::world::Entropy] { below call_fault computation_time fault_at fill portion timeout
         u64 uuid }
-    items [quorate_world::world::FaultPoint] { AuthorizedWrite CacheRefresh DnsResponse EtcdLockWait ForwardedResponse
-        HeavyEntry LeaderProposal LeaderProposalResult LeaderResponse LeafCertificate LockWait Proposal ProposalResult
-        PushPart QueryRegistration QueryWait ReadRound Renewal ReplicaBatch ReplicaResult SharedList SharedQuery
-        SnapshotInstall SnapshotResult StreamWait Subscription SyncComparison SyncResult SyncWrite TokenResolution
-        ViewPoll ZooKeeperWatchWait }
+    variants [quorate_world::world::FaultPoint] { AuthorizedWrite CacheRefresh DnsResponse EtcdLockWait
+        ForwardedResponse HeavyEntry LeaderProposal LeaderProposalResult LeaderResponse LeafCertificate LockWait
+        Proposal ProposalResult PushPart QueryRegistration QueryWait ReadRound Renewal ReplicaBatch ReplicaResult
+        SharedList SharedQuery SnapshotInstall SnapshotResult StreamWait Subscription SyncComparison SyncResult
+        SyncWrite TokenResolution ViewPoll ZooKeeperWatchWait }
     members [quorate_world::world::FaultPoint] { ALL can_fail }
     unchecked_members [quorate_world::world::File] { read_at read_pipe size sync write_and_sync write_at }
-    items [quorate_world::world::FileType] { Dir File Other }
-    fields [quorate_world::world::Given] { input variables }
-    items [quorate_world::world::InjectedFault] { Failure Stall }
-    fields [quorate_world::world::Instant] { 0 }
+    all_variants [quorate_world::world::FileType] { Dir File Other }
+    all_fields [quorate_world::world::Given] { input variables }
+    all_variants [quorate_world::world::InjectedFault] { Failure Stall }
+    all_fields [quorate_world::world::Instant] { 0 }
     members [quorate_world::world::Instant] { since }
-    fields [quorate_world::world::Interface] { addr name }
-    fields [quorate_world::world::Link] { addr is_default is_point_to_point is_up name prefix }
+    all_fields [quorate_world::world::Interface] { addr name }
+    all_fields [quorate_world::world::Link] { addr is_default is_point_to_point is_up name prefix }
     unchecked_members [quorate_world::world::Listener] { accept accept_with_control local_addr }
-    fields [quorate_world::world::Machine] { architecture disk kernel memory name processes processors system uptime }
+    all_fields [quorate_world::world::Machine] { architecture disk kernel memory name processes processors system uptime
+        }
     unchecked_members [quorate_world::world::Network] { authorities bind connect connect_path connect_with_control
         host_name interfaces links listen listen_path resolve resolve_for_check }
-    items [quorate_world::world::OpenMode] { Create Read Write }
-    items [quorate_world::world::Pool] { Background Workers }
+    all_variants [quorate_world::world::OpenMode] { Create Read Write }
+    all_variants [quorate_world::world::Pool] { Background Workers }
     fields [quorate_world::world::Problem] { age cause is_transient kind reports subject }
-    items [quorate_world::world::ProblemKind] { AwaitingRestore BackupFailed CertificateExpired CertificateExpiring
+    variants [quorate_world::world::ProblemKind] { AwaitingRestore BackupFailed CertificateExpired CertificateExpiring
         CertificateUnusable ClockSkew ConnectionClosed ConnectionRejected DataDiffers DiskLow DnsDenied HandshakeFailed
         IdConflict JoinFailed LimitNear LimitReached MemberFailed MemberSilent MetricsFailed NoLeader NoServer
         NotAdmitted PeerRefused RenewalFailed ReplicationFailed RolloutFailed ServerLags ServerUnreachable
@@ -103,26 +104,31 @@ released! {
     members [quorate_world::world::Problems] { list sweep }
     unchecked_members [quorate_world::world::Problems] { observe replace report resolve }
     unchecked_members [quorate_world::world::Program] { end kill }
-    fields [quorate_world::world::Requester] { address asked }
-    items [quorate_world::world::Severity] { Error Warning }
+    all_fields [quorate_world::world::Requester] { address asked }
+    all_variants [quorate_world::world::Severity] { Error Warning }
     members [quorate_world::world::Severity] { name }
     unchecked_members [quorate_world::world::Socket] { ask local_addr poll_recv_from poll_request reply send_to }
-    fields [quorate_world::world::SocketOwner] { group mode user }
-    fields [quorate_world::world::Space] { available files files_free free total }
+    all_fields [quorate_world::world::SocketOwner] { group mode user }
+    all_fields [quorate_world::world::Space] { available files files_free free total }
     unchecked_members [quorate_world::world::Spawn] { blocking machine memory_limit pool problems processors program
         spawn usage variable }
     unchecked_members [quorate_world::world::Task] { abort }
-    fields [quorate_world::world::Usage] { anonymous cpu open_files resident threads }
-    fields [quorate_world::world::WallTime] { 0 }
-    fields [quorate_world::world::World] { clock disk entropy net spawn }
+    all_fields [quorate_world::world::TaskLost] { }
+    all_fields [quorate_world::world::Usage] { anonymous cpu open_files resident threads }
+    all_fields [quorate_world::world::WallTime] { 0 }
+    all_fields [quorate_world::world::World] { clock disk entropy net spawn }
     members [quorate_world::world::World] { addresses fault_point pool problems sleep stall_point with_memory_limit
         with_problems }
     unchecked_members [quorate_world::world::World] { blocking current enter run spawn timeout }
     items [quorate_world::world::real, quorate::world::real, quorate_client::world::real, quorate_node::world::real,
         quorate::client::world::real, quorate_node::client::world::real] { RealClock RealDisk RealEntropy RealNetwork
         RealSpawn Signal Signals block_on child is_file_name owner process shell supervise sync_dir world }
+    all_fields [quorate_world::world::real::RealClock] { }
     members [quorate_world::world::real::RealDisk] { new }
-    items [quorate_world::world::real::Signal] { Hangup Interrupt Terminate }
+    all_fields [quorate_world::world::real::RealEntropy] { }
+    all_fields [quorate_world::world::real::RealNetwork] { }
+    all_fields [quorate_world::world::real::RealSpawn] { }
+    all_variants [quorate_world::world::real::Signal] { Hangup Interrupt Terminate }
     members [quorate_world::world::real::Signals] { new next next_stop }
     items [quorate_world::world::real::child, quorate::world::real::child, quorate_client::world::real::child,
         quorate_node::world::real::child, quorate::client::world::real::child, quorate_node::client::world::real::child]
@@ -144,10 +150,10 @@ released! {
         quorate_client::world::real::supervise, quorate_node::world::real::supervise,
         quorate::client::world::real::supervise, quorate_node::client::world::real::supervise] { CANNOT_RUN CAVEAT Event
         Exit Job Margins Supervised hidden start }
-    items [quorate_world::world::real::supervise::Event] { Ended Failed Gone Started Stopping }
-    items [quorate_world::world::real::supervise::Exit] { Code Signal }
-    fields [quorate_world::world::real::supervise::Job] { margins pass_stdin shell vars words }
-    fields [quorate_world::world::real::supervise::Margins] { kill term }
+    all_variants [quorate_world::world::real::supervise::Event] { Ended Failed Gone Started Stopping }
+    all_variants [quorate_world::world::real::supervise::Exit] { Code Signal }
+    all_fields [quorate_world::world::real::supervise::Job] { margins pass_stdin shell vars words }
+    all_fields [quorate_world::world::real::supervise::Margins] { kill term }
     members [quorate_world::world::real::supervise::Margins] { of }
     members [quorate_world::world::real::supervise::Supervised] { extend group_lives kill_all kill_group next stop }
 }
