@@ -31,11 +31,26 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("crates/world", &["limits", "world", "tls"]),
-    ("crates/api", &["limits", "text", "pattern", "hcl", "api", "filter", "validate"]),
-    ("crates/state", &["limits", "state", "archive", "convert", "prepared_query", "acl", "import", "compat"]),
+    ("crates/api", &["limits", "text", "pattern", "hcl", "api", "filter", "validate", "internal", "compat"]),
+    (
+        "crates/state",
+        &["limits", "state", "archive", "convert", "prepared_query", "acl", "import", "internal", "compat"],
+    ),
     (
         "crates/cluster",
-        &["limits", "budget", "storage", "rpc", "gossip", "raft", "leader", "validation", "store", "compat"],
+        &[
+            "limits",
+            "budget",
+            "storage",
+            "rpc",
+            "gossip",
+            "raft",
+            "leader",
+            "validation",
+            "store",
+            "internal",
+            "compat",
+        ],
     ),
     (
         "crates/agent",
@@ -268,6 +283,27 @@ fn the_binary_codec_is_named_in_one_file() {
         .map(|(file, _)| file)
         .collect();
     assert_eq!(named, ["crates/base/src/codec.rs"]);
+}
+
+/// A function that replaces a released one gets a name of its own, and not the old name with a suffix.
+#[test]
+fn only_adapters_end_in_typed_or_guarded() {
+    let mut wrong = Vec::new();
+    for (file, text) in product_files() {
+        if module(&file) == Some("compat") || file.contains("/tests") {
+            continue;
+        }
+        let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or("");
+        for (number, line) in product.lines().enumerate() {
+            let code = line.split("//").next().unwrap_or("");
+            for name in code.split(|c: char| !c.is_alphanumeric() && c != '_') {
+                if (name.ends_with("_typed") || name.ends_with("_guarded")) && !name.starts_with("is_") {
+                    wrong.push(format!("{file}:{}: {name}", number + 1));
+                }
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "use a plain name, private or in `internal`:\n{}", wrong.join("\n"));
 }
 
 /// The libraries that cargo builds for these kinds of dependencies, each with its features.

@@ -3,8 +3,11 @@
 //! Servers and clients share these types. Nothing here does I/O.
 
 pub mod api;
+mod compat;
 pub mod filter;
 pub mod hcl;
+#[doc(hidden)]
+pub mod internal;
 pub mod limits;
 pub mod pattern;
 pub mod text;

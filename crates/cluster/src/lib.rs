@@ -6,6 +6,8 @@
 pub mod budget;
 mod compat;
 pub mod gossip;
+#[doc(hidden)]
+pub mod internal;
 pub mod leader;
 pub mod limits;
 pub mod raft;

@@ -1,15 +1,17 @@
 //! Released functions whose signatures the product no longer uses.
 
+use crate::internal::StateExt;
 use crate::limits::TOUCHED_KEYS;
-use crate::state::{Entry, Response, State, Subject, Touched};
+use crate::state::refusal::TypedResponse;
+use crate::state::{Entry, Guard, Response, State, Subject, Touched};
 
 impl State {
-    /// [`State::apply_typed`] with the sentence of a refusal, at every cluster version, and with each key of a
+    /// [`StateExt::apply_entry`] with the sentence of a refusal, at every cluster version, and with each key of a
     /// deleted tree in `touched`.
     pub fn apply(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> Response {
         let before = (self.work(entry, TOUCHED_KEYS) == TOUCHED_KEYS).then(|| self.kv().clone());
         let start = touched.len();
-        let response = self.apply_typed(term, entry, touched).into();
+        let response = self.apply_entry(term, entry, None, touched).into();
         let Some(before) = before else { return response };
         for change in touched.split_off(start) {
             if change.subject == Subject::KvTree {
@@ -20,5 +22,21 @@ impl State {
             }
         }
         response
+    }
+
+    #[doc(hidden)]
+    pub fn apply_typed(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> TypedResponse {
+        self.apply_entry(term, entry, None, touched)
+    }
+
+    #[doc(hidden)]
+    pub fn apply_guarded(
+        &mut self,
+        term: u64,
+        entry: &Entry,
+        guard: Option<Guard>,
+        touched: &mut Vec<Touched>,
+    ) -> TypedResponse {
+        self.apply_entry(term, entry, guard, touched)
     }
 }

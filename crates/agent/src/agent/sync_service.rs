@@ -14,6 +14,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::select;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_cluster::internal::AuthorizedStoreExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::calls::{Cursor, NodePage, ReadNode, ReadNodeRequest, Response, Sender};
@@ -161,7 +162,7 @@ impl SyncService {
             }
             // Consul answers 500 to an invalid registration.
             let command = validated(request.command, caller.datacenter()).map_err(|why| Failure::refused(500, why))?;
-            match self.store.sync_typed(&caller, request.id.map(Into::into), command).await {
+            match self.store.writer(&caller).with_request(request.id.map(Into::into)).sync(command).await {
                 Err(WriteError::Refused(refusal)) => Err(Failure::refused(500, refusal.to_string())),
                 Err(error) => Err(error.untyped().into()),
                 Ok(Reply::Forgotten) => Err(Error::Unknown("the request id is too old to be remembered".into()).into()),

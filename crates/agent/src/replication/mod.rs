@@ -16,6 +16,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_cluster::internal::StoreExt;
+
 use crate::acl::{AccessControl, Purpose};
 use crate::config::{self, Config};
 use crate::error::{Error, Result};
@@ -152,7 +154,7 @@ impl Node {
     async fn change(&self, dataset: &Dataset, change: ReplicaChange) -> Result<bool> {
         match self
             .store
-            .write_typed(None, Command::Replica { dataset: dataset.clone(), change: change.into() })
+            .submit(None, Command::Replica { dataset: dataset.clone(), change: change.into() })
             .await?
             .reply?
         {

@@ -176,10 +176,11 @@ pub enum InvalidName {
 /// # Errors
 /// What is wrong with one of them.
 pub fn complete(sources: &mut [Source], destination: &str) -> Result<(), String> {
-    complete_typed(sources, destination).map_err(|invalid| invalid.to_string())
+    normalize(sources, destination).map_err(|invalid| invalid.to_string())
 }
 
-pub(super) fn complete_typed(sources: &mut [Source], destination: &str) -> Result<(), InvalidSources> {
+/// [`complete`] with an error that the state can store.
+pub(super) fn normalize(sources: &mut [Source], destination: &str) -> Result<(), InvalidSources> {
     check_name(destination).map_err(InvalidSources::Destination)?;
     let mut seen = std::collections::BTreeSet::new();
     for (number, source) in sources.iter_mut().enumerate() {

@@ -71,7 +71,10 @@ pub(crate) async fn send<R: Request>(raft: &Raft, guard: Option<Guard>, request:
 }
 
 impl Inner {
-    pub(super) async fn execute_guarded(&self, GuardedQuestion { guard, question }: GuardedQuestion) -> Result<Bytes> {
+    pub(super) async fn execute_unless_revoked(
+        &self,
+        GuardedQuestion { guard, question }: GuardedQuestion,
+    ) -> Result<Bytes> {
         let Some(Guard { token, rights }) = guard else { return self.execute(question).await };
         let refusal = || {
             let state = &self.raft.view().state;

@@ -69,7 +69,7 @@ stored!(Noted, "note of the leader", version 1);
 impl Duties for Inner {
     async fn answer(&self, question: Bytes) -> Result<Bytes> {
         let unknown = |error| Error::Request(format!("this server does not know the question: {error}"));
-        self.execute_guarded(codec::open(&question).map_err(unknown)?).await
+        self.execute_unless_revoked(codec::open(&question).map_err(unknown)?).await
     }
 }
 

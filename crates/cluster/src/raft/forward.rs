@@ -177,7 +177,7 @@ impl Raft {
         }
     }
 
-    /// [`Raft::propose`] with a request id on the leader, too. So it learns the outcome of a write that an election meets.
+    /// [`Raft::submit`] with a request id on the leader, too. So it learns the outcome of a write that an election meets.
     pub(crate) async fn propose_repeatable(&self, origin: GuardedOrigin, command: &Command) -> Result<TypedResponse> {
         self.require_version(command.first_version()).await?;
         self.propose_anywhere(origin, command, true)

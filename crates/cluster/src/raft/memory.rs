@@ -38,7 +38,7 @@ impl Raft {
         let others = join_all(servers.iter().filter(|server| server.id != self.inner.joining.id).map(request)).await;
         let smallest = others.into_iter().flatten().chain(own).min();
         if let Some(bytes) = smallest.filter(|_| smallest != stored) {
-            self.propose_typed(None, Command::Cluster(ClusterChange::ServerMemory(bytes))).await?;
+            self.submit(None, Command::Cluster(ClusterChange::ServerMemory(bytes))).await?;
             tracing::info!(bytes, "stored the smallest limits.memory among the servers");
         }
         Ok(smallest)

@@ -1,6 +1,6 @@
 //! Consensus: all servers have the same log, in the same order. This module hides openraft behind [`Raft`].
 //!
-//! **A write.** [`Raft::propose`] sends a command to the leader (`forward.rs`). There the command waits in a bounded
+//! **A write.** `Raft::submit` sends a command to the leader (`forward.rs`). There the command waits in a bounded
 //! queue until the node is a ready leader. The leader adds log time and encodes the entry once. openraft combines
 //! queued entries into batches, and our log syncs each batch. When a majority has the entry, the state machine applies
 //! it and publishes the new state, and the writer gets its answer.
@@ -310,7 +310,7 @@ impl Raft {
     /// [`Error::Retry`], [`Error::Busy`] or [`Error::Operator`] if the command was certainly not applied: there is no
     /// leader, too many commands are waiting, or the disk is full. [`Error::Unknown`] if it may have been applied (R3).
     /// [`Error::TooLarge`] if it does not fit into a log entry. [`Error::Request`] if not all servers support it.
-    pub(crate) async fn propose_typed(
+    pub(crate) async fn submit(
         &self,
         origin: impl Into<GuardedOrigin>,
         command: impl Borrow<Command>,
@@ -322,7 +322,7 @@ impl Raft {
             .inspect_err(|_| self.inner.diagnostics.count_failed_proposal())
     }
 
-    /// [`Raft::propose`] on the leader.
+    /// [`Raft::submit`] on the leader.
     async fn propose_here(&self, origin: GuardedOrigin, command: &Command) -> Result<TypedResponse> {
         let inner = &*self.inner;
         self.accepts_writes()?;

@@ -12,6 +12,7 @@ use std::{io, mem};
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use quorate_state::internal::StateExt;
 
 use super::checkpointer::Checkpointer;
 use super::integrity::digests::Digests;
@@ -122,7 +123,7 @@ impl StateMachine {
         let response = match payload {
             Payload::Command(GuardedEntry { entry, guard }) => {
                 let (term, state) = (log_id.committed_leader_id().term, &mut self.view.state);
-                state.apply_guarded(term, &entry, guard, touched).inspect_untyped(|response| {
+                state.apply_entry(term, &entry, guard, touched).inspect_untyped(|response| {
                     self.published.observers().iter().for_each(|own| own.applied(term, &entry, response, state));
                 })
             }

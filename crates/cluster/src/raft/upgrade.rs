@@ -68,7 +68,7 @@ impl Raft {
         let version = self.linearizable().await?.state.cluster_version().max(self.inner.links.cluster.first_version());
         if version >= FACTS_VERSION {
             let change = ClusterChange::PrepareRestore { id, time: self.time().0, cluster };
-            self.propose_typed(None, Command::Cluster(change)).await?;
+            self.submit(None, Command::Cluster(change)).await?;
         }
         Ok(())
     }

@@ -23,6 +23,8 @@ pub struct View {
 impl View {
     #[cfg(test)]
     pub(crate) fn at(revision: u64) -> View {
+        use quorate_state::internal::StateExt;
+
         let mut state = State::default();
         while state.revision() < revision {
             let command = crate::state::Command::KvSet {
@@ -32,7 +34,7 @@ impl View {
                 cas: None,
             };
             let entry = crate::state::Entry { time: state.log_time(), request: None, command, rights: None };
-            state.apply_typed(1, &entry, &mut Vec::new());
+            state.apply_entry(1, &entry, None, &mut Vec::new());
         }
         View { state, ..View::default() }
     }

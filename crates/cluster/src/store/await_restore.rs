@@ -5,6 +5,7 @@
 //! happened. So the wait never begins again, and a request that has passed [`Store::require_data`] needs no second check.
 
 use super::Store;
+use super::ext::StoreExt;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::restore::Stage;
@@ -52,14 +53,14 @@ impl Store {
     /// clients have from the former cluster. It does nothing if the cluster does not wait.
     ///
     /// # Errors
-    /// As [`Store::write_typed`].
+    /// As [`Store::write`].
     pub async fn skip_restore(&self) -> Result<()> {
         let raft = &self.inner.raft;
         raft.linearizable().await?;
         if self.awaits_restore() {
             let id = self.world().entropy.uuid();
             raft.prepare_restore(id, None).await?;
-            self.write_typed(None, Command::Restore { id, stage: Stage::Again }).await?.reply?;
+            self.submit(None, Command::Restore { id, stage: Stage::Again }).await?.reply?;
             tracing::warn!("an operator has ended the wait for a restore: the cluster begins empty");
         }
         Ok(())

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
+use super::ext::StoreExt;
 use super::watch::Scope;
 use super::{Store, WriteError};
 use crate::error::{Error, Result};
@@ -27,8 +28,8 @@ impl Store {
     /// stays in the queue.
     ///
     /// # Errors
-    /// As [`Store::write`]. It is refused if the session does not exist.
-    pub(crate) async fn lock_typed(
+    /// As [`StoreExt::submit`]. It is refused if the session does not exist.
+    pub(crate) async fn acquire_lock(
         &self,
         origin: impl Into<GuardedOrigin>,
         lock: Key,
@@ -80,7 +81,7 @@ impl Store {
         session: Uuid,
         wait: Duration,
     ) -> Result<Asked, WriteError<Error>> {
-        let asked = self.write_typed(origin, Command::LockQueue { lock: lock.clone(), session, wait }).await?;
+        let asked = self.submit(origin, Command::LockQueue { lock: lock.clone(), session, wait }).await?;
         match asked.reply.map_err(WriteError::Refused)? {
             Reply::Granted { fence } => Ok(Asked::Held(fence)),
             Reply::Done(_) => Ok(Asked::Refused),
@@ -148,7 +149,7 @@ impl Drop for InLine {
         let store = self.store.clone();
         self.store.inner.world.spawn(async move {
             // If this fails, the place ends with its time.
-            if let Err(error) = store.write_typed(None, command).await {
+            if let Err(error) = store.submit(None, command).await {
                 tracing::debug!(%error, "a wait for a lock was not called off");
             }
         });

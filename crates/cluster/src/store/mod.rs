@@ -6,10 +6,11 @@
 //! Start with [`Store`]. Then read `query.rs` for reads that wait, and `watch.rs` for what wakes them. [`Store`]
 //! checks no rights: the request of a client goes through [`AuthorizedStore`].
 
-mod authorized;
+pub(crate) mod authorized;
 mod await_restore;
 mod cluster;
 pub mod etcd;
+pub(crate) mod ext;
 mod lock;
 mod members;
 mod query;
@@ -21,7 +22,6 @@ mod watch;
 mod write_error;
 pub mod zookeeper;
 
-use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,9 +35,8 @@ use crate::leader::{Leader, Noted, requests};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::raft::{self, Raft};
+use crate::state::State;
 use crate::state::catalog::Counts;
-use crate::state::refusal::TypedResponse;
-use crate::state::{Command, GuardedOrigin, State};
 use crate::world::World;
 
 pub use crate::leader::Condition;
@@ -114,18 +113,6 @@ impl Store {
     ) -> Store {
         watch.starting_at(&raft.view());
         Store { inner: Opaque::new(Inner { world: world.clone(), identity, settings, raft, leader, watch }) }
-    }
-
-    /// Writes a command to the log, and returns its result.
-    ///
-    /// # Errors
-    /// As [`Raft::propose`]: `Retry` if the command was certainly not applied, `Unknown` if it may have been (R3).
-    pub async fn write_typed(
-        &self,
-        origin: impl Into<GuardedOrigin>,
-        command: impl Borrow<Command>,
-    ) -> Result<TypedResponse> {
-        self.inner.raft.propose_typed(origin, command).await
     }
 
     /// Tells the leader the coordinate of a node. If the node is registered, it is stored within a few seconds.

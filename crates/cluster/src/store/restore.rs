@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use uuid::Uuid;
 
+use super::ext::StoreExt;
 use super::query::{Answer, ReadOptions};
 use super::{Found, Store};
 use crate::archive::{Archive, Capacity, Origin};
@@ -98,7 +99,7 @@ impl Store {
     async fn stage(&self, id: Uuid, plan: RestorePlan, mut chunks: Vec<Bytes>) -> Result<()> {
         let parts = u32::try_from(chunks.len()).map_err(|_| Error::TooLarge("too many parts".into()))?;
         if self.here(State::cluster_version) >= FOOTPRINT_VERSION {
-            settled(self.write_typed(None, Command::Cluster(ClusterChange::PlanRestore(plan))).await?)?;
+            settled(self.submit(None, Command::Cluster(ClusterChange::PlanRestore(plan))).await?)?;
             chunks.reverse();
         }
         // With its headroom, the revision must not rise faster than a rebuild from a backup assumes (G2).
@@ -118,7 +119,7 @@ impl Store {
         let world = &self.inner.world;
         let deadline = world.clock.now() + limits::RESTORE_PATIENCE;
         loop {
-            match self.write_typed(None, Command::Restore { id, stage: stage.clone() }).await {
+            match self.submit(None, Command::Restore { id, stage: stage.clone() }).await {
                 Err(Error::Retry(_) | Error::Busy(_)) if world.clock.now() < deadline => {
                     world.sleep(limits::RESTORE_RETRY).await;
                 }
@@ -129,7 +130,7 @@ impl Store {
 
     /// Executes a step once.
     async fn step(&self, id: Uuid, stage: Stage) -> Result<u64> {
-        settled(self.write_typed(None, Command::Restore { id, stage }).await?)
+        settled(self.submit(None, Command::Restore { id, stage }).await?)
     }
 }
 

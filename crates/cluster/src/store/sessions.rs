@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
+use super::ext::StoreExt;
 use super::{Store, WriteError};
 use crate::api::phrase::INVALID_SESSION_TTL;
 use crate::api::session::NewSession;
@@ -35,7 +36,7 @@ impl Store {
     ///
     /// # Errors
     /// [`Error::Request`] if the session is invalid. [`Error::Unknown`] if it may have been created (R3).
-    pub(crate) async fn create_session_typed(
+    pub(crate) async fn open_session(
         &self,
         origin: GuardedOrigin,
         new: NewSession,
@@ -64,7 +65,7 @@ impl Store {
             None => Command::SessionCreate { id, session },
             Some(quota) => Command::SessionCreateWithin { id, session: session.into(), quota },
         };
-        let response = self.write_typed(origin, command).await?;
+        let response = self.submit(origin, command).await?;
         // Take the id from the answer: a repeated request gets the session of the first one.
         let id = match response.reply.map_err(WriteError::Refused)? {
             Reply::Session(id) => id,

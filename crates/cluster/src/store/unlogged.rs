@@ -3,7 +3,10 @@
 //! The state machine itself runs it, on a copy that is then dropped. So the response is the one that the log would give,
 //! also to the repeat of a write that the state remembers (R3).
 
+use quorate_state::internal::StateExt;
+
 use super::Store;
+use super::ext::StoreExt;
 use crate::error::{Error, Result};
 use crate::state::refusal::TypedResponse;
 use crate::state::{Command, Entry, GuardedOrigin, State};
@@ -11,7 +14,7 @@ use crate::state::{Command, Entry, GuardedOrigin, State};
 /// The response that a command would get as the next entry.
 pub(super) fn simulate(state: &State, origin: GuardedOrigin, command: Command) -> TypedResponse {
     let GuardedOrigin { request, rights, guard } = origin;
-    state.clone().apply_guarded(0, &Entry { time: state.log_time(), request, command, rights }, guard, &mut Vec::new())
+    state.clone().apply_entry(0, &Entry { time: state.log_time(), request, command, rights }, guard, &mut Vec::new())
 }
 
 /// The same for a command that must change nothing. `state` must come from a linearizable read.
@@ -27,10 +30,10 @@ impl Store {
     /// Writes a command that anybody may send, such as a bootstrap. It gets an entry only if it would change the state.
     ///
     /// # Errors
-    /// As [`Store::write_typed`].
+    /// As [`Store::write`].
     pub async fn write_if_effective(&self, origin: GuardedOrigin, command: Command) -> Result<TypedResponse> {
         let view = self.inner.raft.linearizable().await?;
         let predicted = simulate(&view.state, origin, command.clone());
-        if predicted.revision > view.state.revision() { self.write_typed(origin, command).await } else { Ok(predicted) }
+        if predicted.revision > view.state.revision() { self.submit(origin, command).await } else { Ok(predicted) }
     }
 }

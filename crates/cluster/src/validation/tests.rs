@@ -1,6 +1,7 @@
 //! Tests of each format, as editors and spreadsheets save it.
 
 use proptest::prelude::*;
+use quorate_state::internal::StateExt;
 use serde_json::{Value, json};
 
 use super::*;
@@ -98,7 +99,7 @@ fn a_rule_of_an_earlier_release_checks_no_further_endings() {
         let upgrade = Command::Cluster(ClusterChange::Upgrade { version, new: false });
         for command in [upgrade, FolderChange::SetRule { prefix: prefix.into(), rule }.into()] {
             let entry = Entry { time: state.log_time(), request: None, command, rights: None };
-            assert!(state.apply_typed(1, &entry, &mut Vec::new()).reply.is_ok());
+            assert!(state.apply_entry(1, &entry, None, &mut Vec::new()).reply.is_ok());
         }
     }
     let accepts = |key: &str| check(state.rules(), &[(key.into(), Bytes::from("{} // a"))]).is_ok();

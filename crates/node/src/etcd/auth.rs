@@ -209,6 +209,6 @@ async fn read(call: &Call) -> Result<Users, Status> {
 }
 
 async fn write(call: &Call, change: Change) -> Result<HeaderOnly, Status> {
-    Box::pin(call.service.keys.change_users(&call.caller, change)).await?;
+    Box::pin(call.writer().change_users(change)).await?;
     Ok(HeaderOnly { header: call.service.current_header() })
 }

@@ -31,13 +31,13 @@ pub(super) async fn proclaim(
     let LeaderKey { key, rev, .. } = leader.ok_or(status::NO_LEADER_KEY)?;
     // A slice would keep the whole request in memory.
     let value = Some(Bytes::copy_from_slice(&value));
-    let revision = call.service.keys.update_typed(&call.caller, &key[..].into(), rev.cast_unsigned(), value).await?;
+    let revision = call.writer().update(&key[..].into(), rev.cast_unsigned(), value).await?;
     Ok(HeaderOnly { header: call.service.header(revision.ok_or(status::NOT_ELECTED)?) })
 }
 
 pub(super) async fn resign(call: &Call, ResignRequest { leader }: ResignRequest) -> Result<HeaderOnly, Status> {
     let LeaderKey { key, rev, .. } = leader.ok_or(status::NO_LEADER_KEY)?;
-    let revision = call.service.keys.resign_typed(&call.caller, &key[..].into(), rev).await?;
+    let revision = call.writer().resign(&key[..].into(), rev).await?;
     Ok(HeaderOnly { header: call.service.header(revision) })
 }
 

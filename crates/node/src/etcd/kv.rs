@@ -90,7 +90,7 @@ async fn transact(call: &Call, request: &TxnRequest) -> Result<Answer<TxnRespons
     let has_values = !request.success.iter().chain(&request.failure).all(is_keys_only);
     let size = |results: &[OpResult]| answer_size(results, has_values);
     let (Transacted { revision, results }, permit) =
-        call.service.keys.transact_charged_typed((&call.caller, &call.account), txn, consistency, &size).await?;
+        call.writer().transact_charged(&call.account, txn, consistency, &size).await?;
     let mut results = results.into_iter();
     let done =
         results.next().and_then(|own| response(&RequestOp::default(), Some(request), own, &mut results).response_txn);
@@ -125,7 +125,7 @@ pub(super) fn value_size(row: &KeyRow) -> usize {
 
 pub(super) async fn compact(call: &Call, request: CompactionRequest) -> Result<HeaderOnly, Status> {
     let revision = u64::try_from(request.revision).map_err(|_| status::COMPACTED)?;
-    let done = call.service.keys.write_typed(&call.caller, Change::Compact(revision)).await?;
+    let done = call.writer().write(Change::Compact(revision)).await?;
     Ok(HeaderOnly { header: call.service.header(done.revision) })
 }
 

@@ -28,12 +28,12 @@ pub(super) async fn grant(
     if ttl > limits::MAX_ETCD_TTL {
         return Err(status::TTL_TOO_LARGE);
     }
-    let (id, ttl, revision) = call.service.keys.grant_typed(&call.caller, id, ttl).await?;
+    let (id, ttl, revision) = call.writer().grant(id, ttl).await?;
     Ok(LeaseResponse { header: call.service.header(revision), id, ttl: ttl.cast_signed() })
 }
 
 pub(super) async fn revoke(call: &Call, LeaseId { id }: LeaseId) -> Result<HeaderOnly, Status> {
-    let done = call.service.keys.write_typed(&call.caller, Change::Revoke(id)).await?;
+    let done = call.writer().write(Change::Revoke(id)).await?;
     Ok(HeaderOnly { header: call.service.header(done.revision) })
 }
 

@@ -59,11 +59,12 @@ async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> 
             Ok(enqueued) => enqueued,
             Err(status) => return drop(answer.send(Err(status))),
         };
+        let writer = call.writer();
         let turn = loop {
             let turn = tokio::select! {
                 biased;
                 () = answer.closed() => break Ok(None),
-                turn = Box::pin(call.service.keys.wait_for_turn_typed(&call.caller, &candidate)) => turn,
+                turn = Box::pin(writer.wait_for_turn(&candidate)) => turn,
                 status = call.interrupted() => break Err(status),
             };
             let again = match turn {
@@ -93,8 +94,7 @@ async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> 
 
 /// As in etcd, a call without a lease gets one that nobody renews.
 async fn begin(call: &Call, name: &[u8], lease: i64, value: &Option<Bytes>) -> Result<(Candidate, i64), Status> {
-    let Call { service, caller, .. } = call;
-    let lease = if lease == 0 { service.keys.grant_typed(caller, 0, limits::ETCD_LOCK_TTL).await?.0 } else { lease };
+    let lease = if lease == 0 { call.writer().grant(0, limits::ETCD_LOCK_TTL).await?.0 } else { lease };
     Ok((enqueue(call, name, lease, value).await?, lease))
 }
 
@@ -105,7 +105,7 @@ async fn enqueue(
     value: &Option<Bytes>,
 ) -> Result<Candidate, WriteError<EtcdError>> {
     let _copies = call.account.charge(Resource::Decoded, value.as_ref().map_or(0, Bytes::len) * limits::REQUEST_COPIES);
-    call.service.keys.enqueue_typed(&call.caller, name, lease, value.clone()).await
+    call.writer().enqueue(name, lease, value.clone()).await
 }
 
 async fn withdraw(service: &Service, candidate: &Candidate) {

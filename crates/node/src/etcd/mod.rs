@@ -32,6 +32,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
+use quorate_cluster::internal::{EtcdStoreExt, EtcdWriter};
 use tokio::sync::Semaphore;
 use tokio::sync::watch as channel;
 use uuid::Uuid;
@@ -216,6 +217,11 @@ impl Protocol for Server {
 }
 
 impl Call {
+    /// Writes as the client.
+    fn writer(&self) -> EtcdWriter<'_> {
+        self.service.keys.writer(&self.caller)
+    }
+
     /// Lets a stream go on with the token that a new call of its client would have.
     async fn refresh_token(&mut self) -> Result<()> {
         let Service { context, certificate_tokens, keys, .. } = &*self.service;

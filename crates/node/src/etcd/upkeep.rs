@@ -1,5 +1,6 @@
 //! What a server does for etcd's API between calls: it notices a lost leader, and keeps its settings in the state.
 
+use quorate_cluster::internal::StoreExt;
 use tokio::sync::watch;
 
 use super::{Health, Service};
@@ -66,7 +67,7 @@ async fn publish(service: &Service, settings: Option<&Settings>) {
         service.world.sleep(if settings.is_some() { limits::ETCD_UPKEEP } else { limits::ETCD_WITHDRAW }).await;
         for change in store.here(missing) {
             if let Some(change) = change.filter(|_| store.knows_leader())
-                && let Err(error) = Box::pin(store.write_typed(None, Command::Etcd(change.into()))).await
+                && let Err(error) = Box::pin(store.submit(None, Command::Etcd(change.into()))).await
             {
                 tracing::debug!(%error, "cannot store the settings of etcd's API; trying again");
             }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::select_all;
 use http::HeaderMap;
+use quorate_cluster::internal::{AuthorizedStoreExt, Writer};
 
 use super::lists::{self, ListQuery, Part, Table};
 use super::server::rendered::{Question, Rendered};
@@ -91,15 +92,19 @@ impl ServerCall {
         Ok(reply::json(&self.head.headers, headers, body))
     }
 
-    /// See [`AuthorizedStore::write_typed`]. An invalid request gets 400.
+    /// Writes as the client, with the id of its request. A handler reads its body first.
+    pub(super) fn writer(&self) -> Result<Writer<'_>, Failure> {
+        Ok(self.store.writer(&self.caller).with_request(self.request_id()?))
+    }
+
+    /// See [`Writer::write`]. An invalid request gets 400.
     pub(super) async fn write(&self, command: Command) -> Result<Reply, Failure> {
         self.write_or(command, Failure::bad_request).await
     }
 
     /// The same for an endpoint with another failure for an invalid request: see [`Failure::refused`].
     pub(super) async fn write_or(&self, command: Command, invalid: fn(String) -> Failure) -> Result<Reply, Failure> {
-        let written =
-            self.store.write_with_typed(&self.caller, self.request_id()?, command, &self.write_options()?).await;
+        let written = self.writer()?.with_options(&self.write_options()?).write(command).await;
         written.map_err(|error| Failure::of_write(error, invalid))
     }
 

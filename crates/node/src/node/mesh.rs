@@ -4,6 +4,7 @@
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use quorate_cluster::internal::StoreExt;
 
 use crate::api::config_entry::{ConfigEntry, SERVICE_INTENTIONS};
 use crate::api::intention::DENY;
@@ -45,7 +46,7 @@ async fn write_missing(store: &Store, mesh: &Mesh) -> Result<()> {
     for entry in entries {
         let create =
             |entry: &ConfigEntry| Command::Config(ConfigChange::Set { entry: entry.into(), cas: Some(0) }.into());
-        let Err(why) = store.write_typed(None, create(entry)).await?.reply else { continue };
+        let Err(why) = store.submit(None, create(entry)).await?.reply else { continue };
         tracing::error!(kind = entry.kind, name = entry.name, %why, "an entry of config_entries.bootstrap is refused");
         // Its denials must hold all the same, and permissions deny.
         let (mut plain, mut sources) = (entry.clone(), entry.sources());
@@ -53,7 +54,7 @@ async fn write_missing(store: &Store, mesh: &Mesh) -> Result<()> {
             (source.action, source.permissions) = (DENY.into(), Vec::new());
         }
         if plain.set_sources(sources).is_ok() {
-            store.write_typed(None, create(&plain)).await?;
+            store.submit(None, create(&plain)).await?;
         }
     }
     let current =
@@ -61,7 +62,7 @@ async fn write_missing(store: &Store, mesh: &Mesh) -> Result<()> {
     let Some(wanted) = mesh.authority.as_ref().filter(|_| current.row().indexes.1 == 0) else { return Ok(()) };
     match authority::configure(&store.raft().world_with_cluster_time(), &current, wanted) {
         Err(Error::Request(why)) => tracing::error!(why, "connect.ca_config is refused"),
-        command => drop(store.write_typed(None, command?).await?),
+        command => drop(store.submit(None, command?).await?),
     }
     Ok(())
 }

@@ -7,6 +7,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use quorate_cluster::internal::StoreExt;
+
 use crate::acl::{AccessControl, ClusterView, Purpose};
 use crate::api::duration::GoDuration;
 use crate::config::Config;
@@ -161,9 +163,9 @@ async fn raise_acl(store: &Store, configured: AclMode, founded: Option<&Change>)
             && !store.figures().raft.leads
     };
     if mode < configured {
-        store.write_typed(None, Command::Cluster(ClusterChange::RaiseAcl(configured))).await?;
+        store.submit(None, Command::Cluster(ClusterChange::RaiseAcl(configured))).await?;
     } else if let Some(founded) = founded.filter(is_due) {
-        store.write_typed(None, Command::Acl(founded.clone().into())).await?;
+        store.submit(None, Command::Acl(founded.clone().into())).await?;
     }
     Ok(())
 }

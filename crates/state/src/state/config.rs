@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use quorate_api::internal::ConfigEntryExt;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::node_key;
@@ -319,7 +320,7 @@ impl ConfigTable {
         if sources.is_empty() {
             self.remove(SERVICE_INTENTIONS, destination, step);
         } else {
-            entry.set_sources_typed(sources).map_err(|why| Refusal::InvalidIntentions { why })?;
+            entry.replace_sources(sources).map_err(|why| Refusal::InvalidIntentions { why })?;
             self.put(&(&entry).into(), step)?;
         }
         Ok(true)

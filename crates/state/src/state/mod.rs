@@ -1,6 +1,6 @@
 //! The replicated state machine.
 //!
-//! [`State::apply_guarded`] takes one log entry and changes the state. It gives the same result on every node: it never reads a
+//! `State::apply_entry` takes one log entry and changes the state. It gives the same result on every node: it never reads a
 //! clock, draws a random number, iterates over a hash map, does I/O, or knows its node. Time, ids and secrets come with
 //! the entry. Cloning a [`State`] copies a pointer, so a consistent snapshot costs nothing.
 //!
@@ -25,6 +25,7 @@ mod digest;
 #[doc(hidden)]
 pub mod enrollment;
 pub mod etcd;
+pub(crate) mod ext;
 mod facts;
 pub mod folder;
 mod footprint;
@@ -95,6 +96,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use delays::Delays;
+use ext::StateExt;
 use refusal::{Refusal, Result, TypedResponse};
 use requests::{Admission, Place, Requests};
 use subject::Indexes;
@@ -223,18 +225,8 @@ impl<'a> Step<'a> {
     }
 }
 
-impl State {
-    /// [`State::apply_guarded`] for an entry without a guard.
-    pub fn apply_typed(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> TypedResponse {
-        self.apply_guarded(term, entry, None, touched)
-    }
-
-    /// Applies one log entry and appends the changed rows to `touched`. The same entries give the same state and the
-    /// same answers on every node.
-    ///
-    /// The work does not grow with the state. Only commands that delete a tree, a node or a session take as long as
-    /// these are large, which [`State::work`] estimates.
-    pub fn apply_guarded(
+impl StateExt for State {
+    fn apply_entry(
         &mut self,
         term: u64,
         entry: &Entry,
@@ -272,7 +264,9 @@ impl State {
         };
         TypedResponse { revision: self.revision, reply }
     }
+}
 
+impl State {
     /// Executes a command. All its changes get the next revision. A command that changes nothing takes no revision.
     fn execute(&mut self, term: u64, command: &Command, touched: &mut Vec<Touched>) -> TypedResponse {
         // An empty store answers index 1, because 0 means "do not wait" to clients. So the first change has index 2,

@@ -3,14 +3,16 @@
 //! An entry is checked alone when it is read. What it needs of other entries is a list of [`Requirement`]s, which the
 //! state checks. Start with [`ConfigEntry::read`].
 
+pub(crate) mod ext;
 pub(super) mod schema;
 #[cfg(test)]
 mod tests;
 
 use serde_json::{Map, Value};
 
+use self::ext::ConfigEntryExt;
 use super::decode::same_name;
-use super::intention::{self, Source};
+use super::intention::Source;
 
 pub const SERVICE_DEFAULTS: &str = "service-defaults";
 pub const PROXY_DEFAULTS: &str = "proxy-defaults";
@@ -173,20 +175,9 @@ impl ConfigEntry {
     /// Replaces the intentions.
     ///
     /// # Errors
-    /// Those of [`intention::complete`], or there is none.
+    /// Those of [`intention::complete`](super::intention::complete), or there is none.
     pub fn set_sources(&mut self, sources: Vec<Source>) -> Result<(), String> {
-        self.set_sources_typed(sources).map_err(|invalid| invalid.to_string())
-    }
-
-    /// The same with an error that the state can store.
-    #[doc(hidden)]
-    pub fn set_sources_typed(&mut self, mut sources: Vec<Source>) -> Result<(), intention::InvalidSources> {
-        if sources.is_empty() {
-            return Err(intention::InvalidSources::Empty);
-        }
-        intention::complete_typed(&mut sources, &self.name)?;
-        self.fields.insert("Sources".into(), serde_json::json!(sources));
-        Ok(())
+        self.replace_sources(sources).map_err(|invalid| invalid.to_string())
     }
 
     /// The protocol that defaults set.

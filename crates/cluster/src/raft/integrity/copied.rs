@@ -54,7 +54,7 @@ impl Raft {
         let id = self.inner.world.entropy.uuid();
         self.prepare_restore(id, None).await?;
         let again = Command::Restore { id, stage: Stage::Again };
-        let response = self.propose_typed(None, again).await?;
+        let response = self.submit(None, again).await?;
         if let Err(refusal) = response.reply {
             return Err(Error::Operator(refusal.to_string()));
         }

@@ -14,6 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use openraft::EntryPayload;
+use quorate_state::internal::StateExt;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
@@ -66,7 +67,7 @@ impl Survivor {
                 EntryPayload::Normal(proposal) => {
                     let GuardedEntry { entry, guard } =
                         codec::open(&proposal.0).map_err(|error| unreadable(error.to_string()))?;
-                    view.state.apply_guarded(term, &entry, guard, &mut Vec::new());
+                    view.state.apply_entry(term, &entry, guard, &mut Vec::new());
                     view.state.check_version()?;
                 }
             }

@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use twox_hash::XxHash3_128;
 
-use super::{AccessError, AuthorizedStore, Caller};
+use super::{AccessError, AuthorizedStore, Caller, Writer};
 use crate::acl::{self, Access, Authorizer, Bearer, Denied, Resource, Rights, Rules};
 use crate::coordinate::Coordinate;
 use crate::error::Error;
 use crate::limits;
-use crate::state::{Command, IdempotencyKey, Reply, State};
+use crate::state::{Command, Reply, State};
 use crate::store::{ReadOptions, WriteError};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
@@ -31,51 +31,43 @@ impl Warnings {
     }
 }
 
-impl AuthorizedStore {
-    /// Writes a registration or a deregistration of an agent. Like [`AuthorizedStore::write`], it does not validate the
+impl Writer<'_> {
+    /// Writes a registration or a deregistration of an agent. Like [`Writer::write`], it does not validate the
     /// fields of the command.
     ///
     /// # Errors
-    /// As [`AuthorizedStore::write`]. [`Error::Request`] for any other command.
-    pub async fn sync_typed(
-        &self,
-        caller: &Caller,
-        request: Option<IdempotencyKey>,
-        command: Command,
-    ) -> Result<Reply, WriteError> {
+    /// As [`Writer::write`]. [`Error::Request`] for any other command.
+    pub async fn sync(&self, command: Command) -> Result<Reply, WriteError> {
         if !matches!(command, Command::Register(_) | Command::Deregister { .. }) {
             return Err(Error::Request("an agent changes nothing but the catalog".into()).into());
         }
-        self.wait_for_token(caller).await?;
-        self.write_catalog_typed(caller, request, command).await
+        self.store.wait_for_token(self.caller).await?;
+        self.write_catalog(command).await
     }
 
     /// Writes a registration or a deregistration of a client or an agent.
     ///
     /// # Errors
-    /// As [`AuthorizedStore::write`].
-    pub async fn write_catalog_typed(
-        &self,
-        caller: &Caller,
-        request: Option<IdempotencyKey>,
-        mut command: Command,
-    ) -> Result<Reply, WriteError> {
+    /// As [`Writer::write`].
+    pub async fn write_catalog(&self, mut command: Command) -> Result<Reply, WriteError> {
         if let Command::Register(registration) = &mut command
             && registration.skip_node
         {
             // `SkipNodeUpdate` does not change an existing node, but creates a missing one.
-            let newest = self.0.store.look(&ReadOptions::default()).await?;
+            let newest = self.store.unchecked().look(&ReadOptions::default()).await?;
             registration.skip_node = newest.view.state.catalog().node(&registration.node.name).is_some();
         }
         if let Command::Register(registration) = &command {
-            self.0.store.here(|state| state.check_work(registration))?;
+            self.store.unchecked().here(|state| state.check_work(registration))?;
         }
-        match self.narrow(caller, command).await? {
-            Some(command) => self.write_typed(caller, request, command).await,
+        match self.store.narrow(self.caller, command).await? {
+            Some(command) => self.write(command).await,
             None => Ok(Reply::Done(true)),
         }
     }
+}
 
+impl AuthorizedStore {
     /// Tells the leader the coordinate of a node.
     ///
     /// # Errors

@@ -1,60 +1,55 @@
 //! Changes of a whole folder, which can take several entries (C2).
 
+use quorate_state::internal::StateExt;
 use uuid::Uuid;
 
-use super::{AccessError, AuthorizedStore, Caller, WriteOptions};
+use super::{AccessError, AuthorizedStoreExt, Writer};
 use crate::error::Error;
 use crate::limits;
 use crate::state::folder::{Commit, Edit, FolderChange, Outcome};
-use crate::state::{Command, Entry, IdempotencyKey, Reply};
+use crate::state::{Command, Entry, Reply};
+use crate::store::ext::StoreExt;
 use crate::store::{ReadOptions, WriteError};
 use crate::world::FaultPoint;
 
-impl AuthorizedStore {
+impl Writer<'_> {
     /// Writes a change of any size as one revision, or stores it as a draft.
     ///
     /// # Errors
-    /// As [`AuthorizedStore::write`].
-    pub async fn commit_typed(
-        &self,
-        caller: &Caller,
-        request: Option<IdempotencyKey>,
-        commit: Commit,
-        options: &WriteOptions,
-    ) -> Result<Reply, WriteError> {
-        self.write_staged(caller, request, commit, &FolderChange::Commit, options).await
+    /// As [`Writer::write`].
+    pub async fn commit(&self, commit: Commit) -> Result<Reply, WriteError> {
+        self.write_staged(commit, &FolderChange::Commit).await
     }
 
     /// Stages the edits that do not fit into one entry, and writes the `change` with the rest.
     ///
     /// # Errors
-    /// As [`AuthorizedStore::write`].
+    /// As [`Writer::write`].
     pub async fn write_staged(
         &self,
-        caller: &Caller,
-        request: Option<IdempotencyKey>,
         mut commit: Commit,
         change: &(dyn Fn(Commit) -> FolderChange + Sync),
-        options: &WriteOptions,
     ) -> Result<Reply, WriteError> {
-        let world = self.0.store.world();
+        let world = self.store.unchecked().world();
         let mut parts = parts(std::mem::take(&mut commit.edits), world.entropy.portion(limits::PUSH_PART));
         commit.edits = parts.pop().unwrap_or_default();
         if parts.is_empty() {
-            return self.write_with_typed(caller, request, change(commit).into(), options).await;
+            return self.write(change(commit).into()).await;
         }
         let upload = Uuid::from_u64_pair(world.entropy.below(u64::MAX), world.entropy.below(u64::MAX));
         commit.upload = Some((upload, u32::try_from(parts.len()).unwrap_or(u32::MAX)));
         let mut has_staged = false;
         let written = async {
+            // The request id and the options belong to the last entry.
+            let staging = self.store.writer(self.caller);
             for (part, edits) in (0..).zip(parts) {
-                match self.write_typed(caller, None, FolderChange::Stage { upload, part, edits }.into()).await? {
+                match staging.write(FolderChange::Stage { upload, part, edits }.into()).await? {
                     Reply::Done(true) => has_staged = true,
                     other => return Ok(other),
                 }
                 world.stall_point(FaultPoint::PushPart).await;
             }
-            self.write_with_typed(caller, request, change(commit).into(), options).await
+            self.write(change(commit).into()).await
         };
         let written = written.await;
         // After any other failure, the log may be out of reach. The parts end by themselves.
@@ -70,32 +65,32 @@ impl AuthorizedStore {
             }
             Err(WriteError::RightsChanged(_)) => true,
             // A repeated request gets the first result, and leaves its own parts.
-            Ok(_) => request.is_some(),
+            Ok(_) => self.request.is_some(),
         };
         if has_parts_left && has_staged {
-            let _ = self.0.store.write_typed(None, Command::from(FolderChange::Abandon { upload })).await;
+            let _ = self.store.unchecked().submit(None, Command::from(FolderChange::Abandon { upload })).await;
         }
         written
     }
 
-    /// What [`AuthorizedStore::commit`] would answer now, with the revision that the folder has. It writes nothing.
+    /// What [`Writer::commit`] would answer now, with the revision that the folder has. It writes nothing.
     ///
     /// # Errors
     /// The same.
-    pub async fn dry_run_typed(&self, caller: &Caller, commit: Commit) -> Result<Reply, WriteError> {
+    pub async fn dry_run(&self, commit: Commit) -> Result<Reply, WriteError> {
         let (prefix, command) = (commit.prefix.clone(), Command::from(FolderChange::Commit(commit)));
-        self.permit(caller, &command, true).await?;
-        let mut state = self.0.store.look(&ReadOptions::default()).await?.view.state.clone();
-        self.validate_only(caller, &command).await?;
+        self.store.permit(self.caller, &command, true).await?;
+        let mut state = self.store.unchecked().look(&ReadOptions::default()).await?.view.state.clone();
+        self.store.validate_only(self.caller, &command).await?;
         let simulate = move || {
             let revision = state.folder_revision(prefix.as_bytes());
             let entry = Entry { time: state.log_time(), request: None, command, rights: None };
-            match state.apply_typed(0, &entry, &mut Vec::new()).reply {
+            match state.apply_entry(0, &entry, None, &mut Vec::new()).reply {
                 Ok(Reply::Folder(Outcome::Written(_))) => Ok(Reply::Folder(Outcome::Written(revision))),
                 refused => refused,
             }
         };
-        self.parse(caller, simulate).await?.map_err(WriteError::Refused)
+        self.store.parse(self.caller, simulate).await?.map_err(WriteError::Refused)
     }
 }
 

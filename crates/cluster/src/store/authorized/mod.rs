@@ -4,7 +4,7 @@
 //! again. A write carries the index of the rights that allowed it, and the state refuses it if they have changed since.
 //! So a right that was taken away before a request came never counts for it.
 //!
-//! This module knows no protocol. Start with [`AuthorizedStore::read`] and [`AuthorizedStore::write`]. This file finds
+//! This module knows no protocol. Start with [`AuthorizedStore::read`] and [`Writer::write`]. This file finds
 //! the rights of a caller, and decides in which state they count.
 
 mod anti_entropy;
@@ -42,6 +42,7 @@ pub use group::CallerGroup;
 pub use stream::AuthorizedStream;
 pub use validate::WriteOptions;
 pub(super) use write::attempts_exhausted;
+pub use write::{AuthorizedStoreExt, Writer};
 
 /// Why the request of a caller has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

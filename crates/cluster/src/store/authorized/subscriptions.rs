@@ -131,6 +131,8 @@ impl AuthorizedStore {
 
 #[cfg(test)]
 mod tests {
+    use quorate_state::internal::StateExt;
+
     use super::*;
     use crate::secret::Secret;
     use crate::state::acl::{self, Change, Grants, MANAGEMENT, READ_ONLY};
@@ -147,7 +149,7 @@ mod tests {
             Change::SetToken { accessor: reader, new: true, token, life: None },
         ] {
             let entry = Entry { time: LogTime(0), request: None, command: Command::Acl(change.into()), rights: None };
-            state.apply_typed(1, &entry, &mut Vec::new()).reply.unwrap();
+            state.apply_entry(1, &entry, None, &mut Vec::new()).reply.unwrap();
         }
         for (changed, woken) in [
             (&other.as_bytes()[..], [false, false, true]),

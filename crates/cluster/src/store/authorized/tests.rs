@@ -243,7 +243,7 @@ fn released_functions_give_the_sentence_of_a_refusal() {
 
         let quota = ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota: Some(1) };
         server.apply(Command::Cluster(quota)).await;
-        let typed = store.write_typed(&caller, None, set("app/b")).await;
+        let typed = store.writer(&caller).write(set("app/b")).await;
         assert!(matches!(typed, Err(WriteError::Refused(Refusal::QuotaExceeded { quota: 1, .. }))), "{typed:?}");
         let released = store.write(&caller, None, set("app/b")).await;
         assert!(matches!(released, Err(AccessError::Failed(Error::Operator(why))) if why.starts_with(QUOTA_EXCEEDED)));

@@ -15,6 +15,7 @@ use crate::limits;
 use crate::state::folder::{Commit, FolderChange};
 use crate::state::txn::{self, Operation};
 use crate::state::{Command, GuardedOrigin, IdempotencyKey, Key, Quota, Reply, Session, State, Subject, etcd};
+use crate::store::ext::StoreExt;
 use crate::store::{Alive, ReadOptions, WriteError, unlogged};
 use crate::world::FaultPoint;
 
@@ -47,31 +48,46 @@ struct Attempt {
     unlogged: Option<Box<State>>,
 }
 
-impl AuthorizedStore {
+/// The writes of one caller. [`AuthorizedStoreExt::writer`] returns one.
+#[must_use]
+pub struct Writer<'a> {
+    pub(super) store: &'a AuthorizedStore,
+    pub(super) caller: &'a Caller,
+    pub(super) request: Option<IdempotencyKey>,
+    options: &'a WriteOptions,
+}
+
+/// The methods of [`AuthorizedStore`] that only quorate's own crates call.
+pub trait AuthorizedStoreExt {
+    /// Writes with the rights of this caller, without a request id and without options.
+    fn writer<'a>(&'a self, caller: &'a Caller) -> Writer<'a>;
+}
+
+impl AuthorizedStoreExt for AuthorizedStore {
+    fn writer<'a>(&'a self, caller: &'a Caller) -> Writer<'a> {
+        static NO_OPTIONS: WriteOptions = WriteOptions { message: String::new(), expire: None };
+        Writer { store: self, caller, request: None, options: &NO_OPTIONS }
+    }
+}
+
+impl<'a> Writer<'a> {
+    /// Sets the id with which the client can repeat its request (R3). The id stands for one write, so a second write of
+    /// this writer would get the response of the first.
+    pub fn with_request(self, request: Option<IdempotencyKey>) -> Self {
+        Writer { request, ..self }
+    }
+
+    /// Sets the message and the expiry.
+    pub fn with_options(self, options: &'a WriteOptions) -> Self {
+        Writer { options, ..self }
+    }
+
     /// Writes a command, if the caller has the right to.
     ///
     /// # Errors
-    /// The state refuses it, a right is missing, or as [`Store::write`](crate::store::Store::write).
-    pub async fn write_typed(
-        &self,
-        caller: &Caller,
-        request: Option<IdempotencyKey>,
-        command: Command,
-    ) -> Result<Reply, WriteError> {
-        self.write_with_typed(caller, request, command, &WriteOptions::default()).await
-    }
-
-    /// [`AuthorizedStore::write`] with a message or an expiry.
-    ///
-    /// # Errors
-    /// The same. [`Error::Request`] if a value breaks the rule of its folder.
-    pub async fn write_with_typed(
-        &self,
-        caller: &Caller,
-        request: Option<IdempotencyKey>,
-        command: Command,
-        options: &WriteOptions,
-    ) -> Result<Reply, WriteError> {
+    /// The state refuses it, a right is missing, or as [`StoreExt::submit`]. [`Error::Request`] if a value breaks the
+    /// rule of its folder.
+    pub async fn write(&self, command: Command) -> Result<Reply, WriteError> {
         // The rights and the values of a stored draft are checked here, so this server must have it.
         let newest = matches!(
             command.folder_change(),
@@ -87,16 +103,80 @@ impl AuthorizedStore {
             let command = rewritten.as_ref().unwrap_or(command);
             let response = match unlogged {
                 Some(state) => unlogged::respond(&state, origin, command.clone())?,
-                None => self.0.store.write_typed(origin, command).await?,
+                None => self.store.unchecked().submit(origin, command).await?,
             };
             match response.reply.map_err(WriteError::Refused)? {
                 Reply::RightsChanged => Err(WriteError::RightsChanged(response.revision)),
                 reply => Ok(reply),
             }
         };
-        self.authorized((caller, request), (command, options), newest, write).await
+        self.authorize_and_submit(command, newest, write).await
     }
 
+    /// `Store::acquire_lock`, if the caller may write the key. If the server stops, the session stays in the queue.
+    ///
+    /// # Errors
+    /// The right is missing, or as that function.
+    pub async fn lock(&self, lock: Key, session: Uuid, wait: Option<Duration>) -> Result<Option<u64>, WriteError> {
+        let command = Command::LockQueue { lock: lock.clone(), session, wait: Duration::ZERO };
+        let (store, stopping) = (self.store.unchecked(), &self.store.0.stopping);
+        let queue =
+            |Attempt { origin, .. }| store.acquire_lock(origin, lock.clone(), session, wait, stopped(stopping.clone()));
+        self.authorize_and_submit(&command, false, queue).await
+    }
+
+    /// `Store::open_session`, if the caller may. A session without a node belongs to the caller's agent.
+    ///
+    /// # Errors
+    /// The right is missing, or as that function.
+    pub async fn create_session(&self, mut new: NewSession, quota: Option<Quota>) -> Result<Option<Alive>, WriteError> {
+        if new.node.is_empty() {
+            new.node = self.caller.agent().into();
+        }
+        let session = Session { node: new.node.clone(), ..Session::default() };
+        let command = Command::SessionCreate { id: Uuid::nil(), session };
+        let create = |Attempt { origin, .. }| self.store.unchecked().open_session(origin, new.clone(), quota.clone());
+        self.authorize_and_submit(&command, false, create).await
+    }
+
+    /// Authorizes and validates a command, and has `submit` write it. All three steps are repeated
+    /// if the caller's permissions, or the rules of its keys, have changed in between.
+    async fn authorize_and_submit<T, F: Future<Output = Result<T, WriteError<Error>>>>(
+        &self,
+        command: &Command,
+        newest: bool,
+        submit: impl Fn(Attempt) -> F,
+    ) -> Result<T, WriteError> {
+        let Writer { store, caller, options, .. } = *self;
+        for _ in store.attempts() {
+            let Permitted { token, rights, restricted, mut unlogged } = store.permit(caller, command, newest).await?;
+            let command = restricted.as_deref().unwrap_or(command);
+            let Validated { annotated, index } = match store.validate(caller, command, options, newest).await {
+                Ok(validated) => validated,
+                // A retry gets the first response, also if a newer rule would refuse its values (R3).
+                Err(invalid) => {
+                    let is_retry = |state: &State| self.request.is_some_and(|key| state.remembers(&key.id));
+                    unlogged = Some(
+                        store.unchecked().here(|state| is_retry(state).then(|| state.clone().into())).ok_or(invalid)?,
+                    );
+                    Validated { annotated: None, index: None }
+                }
+            };
+            let rewritten = annotated.or(restricted.map(|command| *command));
+            let rights = rights.into_iter().chain(index).min();
+            let origin = GuardedOrigin::new(self.request, token, rights);
+            store.unchecked().world().stall_point(FaultPoint::AuthorizedWrite).await;
+            let revision = match submit(Attempt { origin, rewritten, unlogged }).await {
+                Err(WriteError::RightsChanged(revision)) => revision,
+                done => return done.map_err(WriteError::widen),
+            };
+            Box::pin(store.unchecked().raft().reach(revision)).await?;
+        }
+        Err(attempts_exhausted().into())
+    }
+}
+
+impl AuthorizedStore {
     /// The attempts of a write whose permissions or rules change while it is on its way.
     pub(in crate::store) fn attempts(&self) -> impl Iterator<Item = usize> {
         let clock = &self.0.store.world().clock;
@@ -191,82 +271,6 @@ impl AuthorizedStore {
             true if self.decide(caller, false, &refused).await?.is_empty() => Ok(Vec::new()),
             true => self.decide(caller, true, &refused).await,
         }
-    }
-
-    /// [`Store::lock`](crate::store::Store::lock), if the caller may write the key. If the server stops, the session
-    /// stays in the queue.
-    ///
-    /// # Errors
-    /// The right is missing, or as that function.
-    pub async fn lock_typed(
-        &self,
-        caller: &Caller,
-        request: Option<IdempotencyKey>,
-        lock: Key,
-        session: Uuid,
-        wait: Option<Duration>,
-    ) -> Result<Option<u64>, WriteError> {
-        let command = Command::LockQueue { lock: lock.clone(), session, wait: Duration::ZERO };
-        let queue = |Attempt { origin, .. }| {
-            self.0.store.lock_typed(origin, lock.clone(), session, wait, stopped(self.0.stopping.clone()))
-        };
-        self.authorized((caller, request), (&command, &WriteOptions::default()), false, queue).await
-    }
-
-    /// Authorizes and validates a command, and has `propose` write it. All three steps are repeated
-    /// if the caller's permissions, or the rules of its keys, have changed in between.
-    async fn authorized<T, F: Future<Output = Result<T, WriteError<Error>>>>(
-        &self,
-        (caller, request): (&Caller, Option<IdempotencyKey>),
-        (command, options): (&Command, &WriteOptions),
-        newest: bool,
-        propose: impl Fn(Attempt) -> F,
-    ) -> Result<T, WriteError> {
-        for _ in self.attempts() {
-            let Permitted { token, rights, restricted, mut unlogged } = self.permit(caller, command, newest).await?;
-            let command = restricted.as_deref().unwrap_or(command);
-            let Validated { annotated, index } = match self.validate(caller, command, options, newest).await {
-                Ok(validated) => validated,
-                // A retry gets the first response, also if a newer rule would refuse its values (R3).
-                Err(invalid) => {
-                    let is_retry = |state: &State| request.is_some_and(|key| state.remembers(&key.id));
-                    unlogged =
-                        Some(self.0.store.here(|state| is_retry(state).then(|| state.clone().into())).ok_or(invalid)?);
-                    Validated { annotated: None, index: None }
-                }
-            };
-            let rewritten = annotated.or(restricted.map(|command| *command));
-            let rights = rights.into_iter().chain(index).min();
-            let origin = GuardedOrigin::new(request, token, rights);
-            self.0.store.world().stall_point(FaultPoint::AuthorizedWrite).await;
-            let revision = match propose(Attempt { origin, rewritten, unlogged }).await {
-                Err(WriteError::RightsChanged(revision)) => revision,
-                done => return done.map_err(WriteError::widen),
-            };
-            Box::pin(self.0.store.raft().reach(revision)).await?;
-        }
-        Err(attempts_exhausted().into())
-    }
-
-    /// [`Store::create_session`](crate::store::Store::create_session), if the caller may. A session without a node
-    /// belongs to the caller's agent.
-    ///
-    /// # Errors
-    /// The right is missing, or as that function.
-    pub async fn create_session_typed(
-        &self,
-        caller: &Caller,
-        request: Option<IdempotencyKey>,
-        mut new: NewSession,
-        quota: Option<Quota>,
-    ) -> Result<Option<Alive>, WriteError> {
-        if new.node.is_empty() {
-            new.node = caller.agent().into();
-        }
-        let session = Session { node: new.node.clone(), ..Session::default() };
-        let command = Command::SessionCreate { id: Uuid::nil(), session };
-        let create = |Attempt { origin, .. }| self.0.store.create_session_typed(origin, new.clone(), quota.clone());
-        self.authorized((caller, request), (&command, &WriteOptions::default()), false, create).await
     }
 
     /// [`Store::renew_session`](crate::store::Store::renew_session), if the caller may destroy the session.

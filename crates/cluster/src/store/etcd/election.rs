@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 
 use super::lock::{deletion, first_of, first_rows, queue_of, single};
+use super::writer::{EtcdStoreExt, EtcdWriter};
 use super::{Batch, EtcdError, EtcdStore, Transacted};
 use crate::limits;
 use crate::state::Key;
@@ -37,6 +38,16 @@ impl Observer {
         let before = self.leader.take();
         (self.revision, self.leader) = (revision, leader.as_ref().map(|(key, row)| (key.clone(), row.mod_revision)));
         leader.filter(|_| self.leader != before).map(|(key, row)| Leader { key, row, revision })
+    }
+}
+
+impl EtcdWriter<'_> {
+    /// Deletes a key if it has this create revision. Returns the revision afterwards.
+    ///
+    /// # Errors
+    /// As [`EtcdWriter::transact`].
+    pub async fn resign(&self, key: &Key, created: i64) -> Result<u64, WriteError<EtcdError>> {
+        Ok(self.transact(deletion(key, Target::Created(created)), Consistency::Default).await?.revision)
     }
 }
 
@@ -78,14 +89,6 @@ impl EtcdStore {
         }
     }
 
-    /// Deletes a key if it has this create revision. Returns the revision afterwards.
-    ///
-    /// # Errors
-    /// As [`EtcdStore::transact`].
-    pub async fn resign_typed(&self, caller: &Caller, key: &Key, created: i64) -> Result<u64, WriteError<EtcdError>> {
-        Ok(self.transact_typed(caller, deletion(key, Target::Created(created)), Consistency::Default).await?.revision)
-    }
-
     /// Moves an observer to a revision, or else to the newest one.
     async fn read_leader(
         &self,
@@ -96,7 +99,7 @@ impl EtcdStore {
     ) -> Result<Option<Leader>, EtcdError> {
         let txn = Txn::of(Op::Range(Query { revision: at, ..first_of(&observer.queue) }));
         let Transacted { revision, results } =
-            Box::pin(self.transact_typed(caller, txn, consistency)).await.map_err(WriteError::untyped)?;
+            Box::pin(self.writer(caller).transact(txn, consistency)).await.map_err(WriteError::untyped)?;
         Ok(observer.move_to(at.unwrap_or(revision), first_rows(results).next().flatten()))
     }
 

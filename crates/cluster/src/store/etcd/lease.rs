@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::writer::EtcdWriter;
 use super::{EtcdError, EtcdStore};
 use crate::acl::{self, Access, Resource};
 use crate::leader::{Left, Renewed, guarded, requests};
@@ -21,22 +22,19 @@ pub struct LeaseStatus {
     pub keys: Vec<Key>,
 }
 
-impl EtcdStore {
+impl EtcdWriter<'_> {
     /// Creates a lease, and returns its id, its TTL and the revision. For the id 0 it draws a positive one.
     ///
     /// # Errors
-    /// As [`EtcdStore::write`].
-    pub async fn grant_typed(
-        &self,
-        caller: &Caller,
-        id: i64,
-        ttl: u64,
-    ) -> Result<(i64, u64, u64), WriteError<EtcdError>> {
-        let drawn = || (self.store().world().entropy.u64() >> 1).max(1).cast_signed();
+    /// As [`EtcdWriter::write`].
+    pub async fn grant(&self, id: i64, ttl: u64) -> Result<(i64, u64, u64), WriteError<EtcdError>> {
+        let drawn = || (self.keys.store().world().entropy.u64() >> 1).max(1).cast_signed();
         let (lease, ttl) = (if id == 0 { drawn() } else { id }, ttl.max(limits::MIN_ETCD_TTL));
-        self.write_typed(caller, Change::Grant { lease, ttl }).await.map(|done| (lease, ttl, done.revision))
+        self.write(Change::Grant { lease, ttl }).await.map(|done| (lease, ttl, done.revision))
     }
+}
 
+impl EtcdStore {
     /// Gives a lease its whole TTL again. `None` if it does not exist.
     ///
     /// # Errors

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::select;
 
+use super::writer::EtcdWriter;
 use super::{EtcdError, EtcdStore, Transacted};
 use crate::acl::{Access, Resource, Rights};
 use crate::error::Error;
@@ -23,7 +24,8 @@ use crate::state::etcd::{
 };
 use crate::state::{Command, Key, State, Subject};
 use crate::store::WriteError;
-use crate::store::{Caller, Consistency, Scope};
+use crate::store::ext::StoreExt;
+use crate::store::{Consistency, Scope};
 use crate::world::FaultPoint;
 
 /// One call's position in the queue of a lock or an election.
@@ -84,14 +86,13 @@ pub(super) fn first_rows(results: Vec<OpResult>) -> impl Iterator<Item = Option<
     })
 }
 
-impl EtcdStore {
+impl EtcdWriter<'_> {
     /// Puts the key of a lease into the queue of a name, unless it is there.
     ///
     /// # Errors
-    /// As [`EtcdStore::transact`]. The caller must be allowed to write that key, and to read the queue.
-    pub async fn enqueue_typed(
+    /// As [`EtcdWriter::transact`]. The caller must be allowed to write that key, and to read the queue.
+    pub async fn enqueue(
         &self,
-        caller: &Caller,
         name: &[u8],
         lease: i64,
         value: Option<Bytes>,
@@ -99,13 +100,13 @@ impl EtcdStore {
         // As Go prints it.
         let suffix = format!("/{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs());
         let (key, queue) = (Key::from(&[name, suffix.as_bytes()].concat()[..]), queue_of(name));
-        let epoch = self.store().here(State::epoch);
+        let epoch = self.keys.store().here(State::epoch);
         let first_value = Some(value.clone().unwrap_or_default());
         let put = Op::Put(Put { key: key.clone(), value: first_value, lease: Some(lease), returns_old: false });
         // A new key is the last, so the length of the queue tells whether it is the first.
         let count = Op::Range(Query { count_only: true, ..Query::all(queue.clone()) });
         let txn = provided(&key, Target::Created(0), vec![put, count], vec![Op::Range(Query::all(single(&key)))]);
-        let Transacted { revision, results } = self.transact_typed(caller, txn, Consistency::Default).await?;
+        let Transacted { revision, results } = self.transact(txn, Consistency::Default).await?;
         let Some(OpResult::Range { page, .. }) = results.last() else {
             return Err(Error::Bug("a transaction has a result for each operation".into()).into());
         };
@@ -119,25 +120,17 @@ impl EtcdStore {
     ///
     /// # Errors
     /// The caller has lost a right, there is no leader, or too many reads are waiting.
-    pub async fn wait_for_turn_typed(
-        &self,
-        caller: &Caller,
-        candidate: &Candidate,
-    ) -> Result<Turn, WriteError<EtcdError>> {
-        Ok(match self.wait_until_first(caller, candidate).await {
+    pub async fn wait_for_turn(&self, candidate: &Candidate) -> Result<Turn, WriteError<EtcdError>> {
+        Ok(match self.wait_until_first(candidate).await {
             Ok(Some(revision)) => Turn::Granted(revision),
-            Ok(None) if self.store().here(State::epoch) == candidate.epoch => Turn::Deleted,
+            Ok(None) if self.keys.store().here(State::epoch) == candidate.epoch => Turn::Deleted,
             Ok(None) | Err(WriteError::Failed(EtcdError::Refused(Refusal::LeaseNotFound))) => Turn::Lost,
             Err(error) => return Err(error),
         })
     }
 
     /// Returns a revision at which the candidate's key was the first. `None` if it is gone.
-    async fn wait_until_first(
-        &self,
-        caller: &Caller,
-        candidate: &Candidate,
-    ) -> Result<Option<u64>, WriteError<EtcdError>> {
+    async fn wait_until_first(&self, candidate: &Candidate) -> Result<Option<u64>, WriteError<EtcdError>> {
         let Candidate { key, created, queue, lease, value, is_shared, was_first, .. } = candidate;
         if *was_first {
             return Ok(Some(*created));
@@ -148,17 +141,16 @@ impl EtcdStore {
         let txn = Txn(vec![Block { success: reads.map(Op::Range).collect(), ..Block::default() }]);
         loop {
             // One linearizable read has the own key and those before it. A server that lags must not grant the lock.
-            let Transacted { revision, results } =
-                self.transact_typed(caller, txn.clone(), Consistency::Default).await?;
+            let Transacted { revision, results } = self.transact(txn.clone(), Consistency::Default).await?;
             let mut rows = first_rows(results);
             if rows.next().flatten().is_none_or(|(_, row)| row.create_revision != *created) {
                 return Ok(None);
             }
             match rows.flatten().find(|(other, _)| other != key).map(|(other, row)| (other, row.create_revision)) {
-                Some(ahead) => self.wait_for_deletion(caller, candidate, ahead).await?,
+                Some(ahead) => self.wait_for_deletion(candidate, ahead).await?,
                 None if *is_shared => {
                     let put = Put { key: key.clone(), value: value.clone(), lease: Some(*lease), returns_old: false };
-                    return self.put_again(caller, put, *created).await;
+                    return self.put_again(put, *created).await;
                 }
                 None => return Ok(Some(revision)),
             }
@@ -168,11 +160,10 @@ impl EtcdStore {
     /// Waits until the candidate's key or the one ahead of it is gone from this server.
     async fn wait_for_deletion(
         &self,
-        caller: &Caller,
         Candidate { key, created, queue, .. }: &Candidate,
         ahead: (Key, u64),
     ) -> Result<(), EtcdError> {
-        let store = self.store();
+        let store = self.keys.store();
         store.world().stall_point(FaultPoint::EtcdLockWait).await;
         let wait = |key: &Key| store.inner.watch.wait(Scope::Key(Subject::Etcd, key.clone()));
         let (own, other) = (wait(key)?, wait(&ahead.0)?);
@@ -182,7 +173,7 @@ impl EtcdStore {
         };
         let both_exist = |state: &State| {
             let exists = |key, created| state.etcd().get(key).is_some_and(|row| row.create_revision == created);
-            self.permit(caller, state, may).map(|()| exists(key, *created) && exists(&ahead.0, ahead.1))
+            self.keys.permit(self.caller, state, may).map(|()| exists(key, *created) && exists(&ahead.0, ahead.1))
         };
         while store.here(both_exist)? {
             store.world().timeout(limits::ETCD_RIGHTS_CHECK, select(pin!(own.changed()), pin!(other.changed()))).await;
@@ -194,25 +185,26 @@ impl EtcdStore {
     /// lease, and without a value its own.
     ///
     /// # Errors
-    /// As [`EtcdStore::transact`].
-    pub async fn update_typed(
+    /// As [`EtcdWriter::transact`].
+    pub async fn update(
         &self,
-        caller: &Caller,
         key: &Key,
         created: u64,
         value: Option<Bytes>,
     ) -> Result<Option<u64>, WriteError<EtcdError>> {
-        self.put_again(caller, Put { key: key.clone(), value, lease: None, returns_old: false }, created).await
+        self.put_again(Put { key: key.clone(), value, lease: None, returns_old: false }, created).await
     }
 
-    async fn put_again(&self, caller: &Caller, put: Put, created: u64) -> Result<Option<u64>, WriteError<EtcdError>> {
+    async fn put_again(&self, put: Put, created: u64) -> Result<Option<u64>, WriteError<EtcdError>> {
         // 0 would match a key that does not exist.
         let created = i64::try_from(created).ok().filter(|created| *created > 0).unwrap_or(-1);
         let txn = provided(&put.key.clone(), Target::Created(created), vec![Op::Put(put)], Vec::new());
-        let Transacted { revision, results } = self.transact_typed(caller, txn, Consistency::Default).await?;
+        let Transacted { revision, results } = self.transact(txn, Consistency::Default).await?;
         Ok((results.first() == Some(&OpResult::Txn { succeeded: true })).then_some(revision))
     }
+}
 
+impl EtcdStore {
     /// Takes a candidate out of its queue whose client was not granted the lock. It needs no right, because the client
     /// may just have lost its own. It can be repeated.
     ///
@@ -223,6 +215,6 @@ impl EtcdStore {
             return Ok(());
         }
         let txn = deletion(&candidate.key, Target::Modified(candidate.created.cast_signed()));
-        self.store().write_typed(None, Command::Etcd(Change::Txn(txn).into())).await.map(drop)
+        self.store().submit(None, Command::Etcd(Change::Txn(txn).into())).await.map(drop)
     }
 }

@@ -1,12 +1,13 @@
 //! etcd's key space as a client may use it: transactions, leases, watches and locks, with the caller's rights (E1 to E5).
 //!
-//! It knows neither gRPC nor JSON. Start with [`EtcdStore::transact`].
+//! It knows neither gRPC nor JSON. Start with `EtcdWriter::transact` in `writer.rs`.
 
 mod election;
 mod lease;
 mod lock;
 mod snapshots;
 mod watch;
+pub(crate) mod writer;
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -16,14 +17,11 @@ use tokio::sync::Semaphore;
 use self::snapshots::Snapshots;
 use super::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
 use crate::acl::{self, Access, Denied};
-use crate::budget::{Account, Permit, Resource};
 use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::{
-    Change, End, Executed, Invalid, KeyRange, KeySpace, Op, OpResult, Query, Refusal, Scan, Snapshot, Txn,
+    End, Executed, Invalid, KeyRange, KeySpace, Op, OpResult, Query, Refusal, Scan, Snapshot, Txn,
 };
-use crate::state::{Command, Reply, users};
-use crate::store::WriteError;
 
 pub use election::{Leader, Observer};
 pub use lease::LeaseStatus;
@@ -98,47 +96,6 @@ impl EtcdStore {
         self.snapshots.evict();
     }
 
-    /// Executes a transaction. One that only reads needs no entry in the log, and has this consistency.
-    ///
-    /// # Errors
-    /// It is invalid or refused, a right is missing, or as [`Store::write`].
-    pub(crate) async fn transact_typed(
-        &self,
-        caller: &Caller,
-        txn: Txn,
-        consistency: Consistency,
-    ) -> Result<Transacted, WriteError<EtcdError>> {
-        self.check(caller, &txn)?;
-        let mut executed = self.commit(caller, &txn).await?;
-        Ok(self.results(caller, &txn, consistency, executed.as_mut()).await?)
-    }
-
-    /// [`EtcdStore::transact`] that charges the answer to an account. `size` is the memory that the answer will take.
-    /// Results without room are dropped, and made again when there is. So waiting answers use no memory.
-    ///
-    /// # Errors
-    /// The same, or as [`Account::acquire`].
-    pub async fn transact_charged_typed(
-        &self,
-        (caller, account): (&Caller, &Account),
-        txn: Txn,
-        consistency: Consistency,
-        size: &(dyn Fn(&[OpResult]) -> usize + Sync),
-    ) -> Result<(Transacted, Permit), WriteError<EtcdError>> {
-        self.check(caller, &txn)?;
-        let (mut executed, mut reserved) = (self.commit(caller, &txn).await?, None);
-        loop {
-            let done = self.results(caller, &txn, consistency, executed.as_mut()).await?;
-            let size = size(&done.results);
-            if let Some(permit) = reserved.or_else(|| account.try_acquire(Resource::Answers, size)) {
-                return Ok((done, permit));
-            }
-            drop(done);
-            let acquired = account.acquire(Resource::Answers, size).await;
-            reserved = Some(acquired.map_err(|busy| if executed.is_some() { answer_lost() } else { busy })?);
-        }
-    }
-
     /// Refuses a transaction that is invalid, or whose comparisons would delay every server.
     fn check(&self, caller: &Caller, txn: &Txn) -> Result<(), EtcdError> {
         txn.check_within(self.max_operations).map_err(EtcdError::Invalid)?;
@@ -150,11 +107,6 @@ impl EtcdStore {
             self.permit(caller, state, |rights| acl::etcd::permit_txn(state.etcd(), rights, txn))?;
             Err(Error::Request(COMPARES_TOO_MUCH.into()).into())
         })
-    }
-
-    /// Writes a transaction to the log, unless it only reads.
-    async fn commit(&self, caller: &Caller, txn: &Txn) -> Result<Option<Executed>, WriteError<EtcdError>> {
-        if txn.only_reads() { Ok(None) } else { self.write_typed(caller, Change::Txn(txn.clone())).await.map(Some) }
     }
 
     /// Reads, or takes the results out of what the log has executed. If it has none, they come from the history.
@@ -171,34 +123,6 @@ impl EtcdStore {
             None => Box::pin(self.evaluate(txn.clone(), executed.clone())).await.ok_or_else(answer_lost)?,
         };
         Ok(Transacted { revision: executed.revision, results })
-    }
-
-    /// Writes a change to the log.
-    ///
-    /// # Errors
-    /// It is refused, a right is missing, or as [`Store::write`].
-    pub async fn write_typed(&self, caller: &Caller, change: Change) -> Result<Executed, WriteError<EtcdError>> {
-        match self
-            .authorized
-            .write_typed(caller, None, Command::Etcd(change.into()))
-            .await
-            .map_err(WriteError::widen::<EtcdError>)?
-        {
-            Reply::Etcd(outcome) => Ok(outcome.map_err(EtcdError::Refused)?),
-            other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}")).into()),
-        }
-    }
-
-    /// Changes the users or the roles.
-    ///
-    /// # Errors
-    /// As [`EtcdStore::write_typed`].
-    pub async fn change_users(&self, caller: &Caller, change: users::Change) -> Result<(), WriteError<EtcdError>> {
-        let written = self.authorized.write_typed(caller, None, Command::Users(change.into())).await;
-        match written.map_err(WriteError::widen::<EtcdError>)? {
-            Reply::Done(true) => Ok(()),
-            other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}")).into()),
-        }
     }
 
     /// Hashes the keys of this server at a revision, or else at its newest one. It asks no other server.

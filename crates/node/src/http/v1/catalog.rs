@@ -289,8 +289,7 @@ async fn read(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
 }
 
 async fn write(call: &ServerCall, command: Command) -> Outcome {
-    let request = call.request_id()?;
-    let written = call.store.write_catalog_typed(&call.caller, request, command).await;
+    let written = call.writer()?.write_catalog(command).await;
     // Consul answers 500 to an invalid registration.
     super::kv::done(written.map_err(|error| Failure::of_write(error, Failure::internal))?)
 }

@@ -2,6 +2,7 @@
 
 use axum::body::Body;
 use http::{HeaderMap, Method, StatusCode};
+use quorate_cluster::internal::AuthorizedStoreExt;
 
 use crate::acl::Authorizer;
 use crate::api::decode::Unknown;
@@ -19,7 +20,7 @@ use crate::limits;
 use crate::secret::Secret;
 use crate::state::enrollment::{Change, HostRow, JoinTokenRow, SecretHash};
 use crate::state::{Command, Reply, State};
-use crate::store::{ReadOptions, WriteOptions};
+use crate::store::ReadOptions;
 use crate::tls::cluster_ca;
 
 const READ: &[Right] = &[Right::Acl(Access::Read)];
@@ -107,7 +108,7 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
     let created = JoinTokenInfo { token: Some(text), ..describe(&row) };
     // Without the request id: no server could repeat the first secret, so a retry creates another join token.
     let command = Command::Enrollment(Change::CreateToken { token: row, now }.into());
-    let written = call.store.write_with_typed(&call.caller, None, command, &WriteOptions::default()).await;
+    let written = call.store.writer(&call.caller).write(command).await;
     written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&created, call.style())))
 }

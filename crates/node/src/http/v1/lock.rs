@@ -83,8 +83,7 @@ pub async fn put(call: ServerCall) -> Outcome {
     let key = named(&call)?;
     let session = session(query)?;
     let wait = wait(query)?;
-    let request = call.request_id()?;
-    let fence = call.store.lock_typed(&call.caller, request, key.clone(), session, wait).await.map_err(not_granted)?;
+    let fence = call.writer()?.lock(key.clone(), session, wait).await.map_err(not_granted)?;
     let headers = http::HeaderMap::new();
     if let Some(fence) = fence {
         let granted = json::to_vec(&Granted { fence, index: fence }, style);

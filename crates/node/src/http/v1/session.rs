@@ -107,8 +107,7 @@ pub async fn create(call: ServerCall, body: Body) -> Outcome {
         new.node_checks.get_or_insert_default();
         quota = Some(Quota::remote(call.caller.datacenter(), quota));
     }
-    let request = call.request_id()?;
-    let alive = call.store.create_session_typed(&call.caller, request, new, quota).await.map_err(not_created)?;
+    let alive = call.writer()?.create_session(new, quota).await.map_err(not_created)?;
     let alive = alive.ok_or_else(|| {
         let text = "Too many sessions of this client (limits.sessions_per_client): destroy one, or wait until one ends";
         Failure::new(StatusCode::TOO_MANY_REQUESTS, text)

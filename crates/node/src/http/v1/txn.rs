@@ -85,18 +85,15 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     // The answer is owed once the transaction is done, so its room comes first.
     let _reserved = call.account.acquire(Resource::Answers, size.min(limits::MAX_TXN_RESULTS)).await?;
     let command = Command::Txn(operations.clone());
-    let reply =
-        match call.store.write_with_typed(&call.caller, call.request_id()?, command, &call.write_options()?).await {
-            // The write has seen a newer state, in which a right is gone.
-            Err(WriteError::Failed(denied @ (AccessError::Denied(_) | AccessError::UnknownToken(_)))) => {
-                let refused = Box::pin(call.store.refused_parts(&call.caller, &options, &operations)).await?;
-                if refused.is_empty() { Err(denied)? } else { Reply::RolledBack(refused) }
-            }
-            Err(WriteError::Refused(Refusal::RolledBack(failed))) => {
-                Reply::RolledBack(failed.iter().map(worded).collect())
-            }
-            reply => reply?,
-        };
+    let reply = match call.writer()?.with_options(&call.write_options()?).write(command).await {
+        // The write has seen a newer state, in which a right is gone.
+        Err(WriteError::Failed(denied @ (AccessError::Denied(_) | AccessError::UnknownToken(_)))) => {
+            let refused = Box::pin(call.store.refused_parts(&call.caller, &options, &operations)).await?;
+            if refused.is_empty() { Err(denied)? } else { Reply::RolledBack(refused) }
+        }
+        Err(WriteError::Refused(Refusal::RolledBack(failed))) => Reply::RolledBack(failed.iter().map(worded).collect()),
+        reply => reply?,
+    };
     match reply {
         // The transaction is done. An error because other clients read slowly would be wrong.
         Reply::Committed(mut given) => {

@@ -6,6 +6,8 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
+use quorate_cluster::internal::StoreExt;
+
 use super::credentials::Credentials;
 use super::{Host, messages, write};
 use crate::archive::Purpose;
@@ -139,7 +141,7 @@ async fn commit(store: &Store, command: Command) -> Result<()> {
     let attempts = async {
         loop {
             if store.here(State::cluster_version) >= command.first_version() {
-                match store.write_typed(None, &command).await {
+                match store.submit(None, &command).await {
                     Ok(response) => return response.reply.map(drop).map_err(|why| Error::Bug(why.to_string())),
                     Err(error) if !error.may_pass() => return Err(error),
                     Err(error) => tracing::debug!(%error, "cannot create the cluster yet"),

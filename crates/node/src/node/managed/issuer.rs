@@ -4,6 +4,7 @@
 
 use std::net::IpAddr;
 
+use quorate_cluster::internal::StoreExt;
 use tokio::sync::watch;
 
 use super::messages::{self, EnrollError, EnrollRequest, EnrollResponse, Grant};
@@ -94,7 +95,7 @@ impl Issuer {
         };
         let decision = self.store.glance(&ReadOptions::default(), decide).await?.value;
         if let Some(join) = decision.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))?? {
-            self.store.write_typed(None, Command::Enrollment(join.into())).await?.reply?;
+            self.store.submit(None, Command::Enrollment(join.into())).await?.reply?;
             tracing::info!(node = %host.row.name, server = host.row.server, %source, "enrolled a host");
         }
         Ok(())

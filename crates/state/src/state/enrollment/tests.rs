@@ -1,6 +1,7 @@
 //! Tests the entries that race with each other, which no single server's check can decide, and pins the formats.
 
 use super::*;
+use crate::state::ext::StateExt;
 use crate::state::refusal::TypedResponse;
 use crate::state::{Command, Entry, LogTime};
 
@@ -38,7 +39,7 @@ pub(in crate::state) fn commands(mark: &str) -> [(u8, Command); 3] {
 
 fn apply(state: &mut State, change: Change) -> Result<Reply> {
     let entry = Entry { time: LogTime(0), request: None, command: Command::Enrollment(change.into()), rights: None };
-    state.apply_typed(1, &entry, &mut Vec::new()).reply
+    state.apply_entry(1, &entry, None, &mut Vec::new()).reply
 }
 
 #[test]

@@ -4,6 +4,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
+use crate::state::ext::StateExt;
 use crate::state::restore::Stage;
 use crate::state::{
     ClusterChange, Command, Entry, ISOLATION_VERSION, LogTime, Reply, SETTINGS_VERSION, Standing, State,
@@ -281,7 +282,7 @@ fn claim(state: &State, key: &str, lease: i64, second: u64) -> Result<bool> {
         command: Command::Etcd(Change::Txn(txn).into()),
         rights: None,
     };
-    state.clone().apply_typed(1, &entry, &mut Vec::new()).reply.map(|reply| matches!(reply, Reply::Etcd(Ok(_))))
+    state.clone().apply_entry(1, &entry, None, &mut Vec::new()).reply.map(|reply| matches!(reply, Reply::Etcd(Ok(_))))
 }
 
 const DELAYED: Result<bool> = Err(refusal::Refusal::EtcdClaimDelayed);
@@ -422,7 +423,7 @@ fn no_lock_of_consul_has_the_key_of_a_delay_of_claims() {
         Command::LockQueue { lock: key, session, wait: Default::default() },
     ] {
         let entry = Entry { time: LogTime(0), request: None, command, rights: None };
-        let response = state.apply_typed(1, &entry, &mut Vec::new());
+        let response = state.apply_entry(1, &entry, None, &mut Vec::new());
         assert_eq!(response.reply, Err(crate::state::refusal::Refusal::ReservedLock));
         assert_eq!(crate::codec::seal(&response.encode(state.cluster_version())).unwrap().last(), Some(&179));
     }

@@ -3,6 +3,7 @@
 use super::*;
 use crate::codec;
 use crate::state::etcd::{self, KeyRow};
+use crate::state::ext::StateExt;
 use crate::state::refusal::TypedResponse;
 use crate::state::restore::Stage;
 use crate::state::{Command, Entry, STATE_FORMAT, Standing};
@@ -35,7 +36,7 @@ fn put(key: &str, lease: i64) -> Command {
 /// Whether it was done.
 fn run(state: &mut State, command: Command) -> Result<bool> {
     let entry = Entry { time: state.log_time, request: None, command, rights: None };
-    state.apply_typed(1, &entry, &mut Vec::new()).reply.map(|reply| reply != Reply::Done(false))
+    state.apply_entry(1, &entry, None, &mut Vec::new()).reply.map(|reply| reply != Reply::Done(false))
 }
 
 fn following() -> State {

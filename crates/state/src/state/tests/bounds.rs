@@ -14,7 +14,7 @@ const A: Uuid = Uuid::from_u128(0xa);
 const B: Uuid = Uuid::from_u128(0xb);
 
 fn apply(state: &mut State, command: Command) -> Result<Reply, Refusal> {
-    state.apply_typed(1, &entry(command), &mut Vec::new()).reply
+    state.apply_entry(1, &entry(command), None, &mut Vec::new()).reply
 }
 
 fn session(id: Uuid) -> Command {

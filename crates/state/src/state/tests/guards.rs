@@ -39,7 +39,7 @@ fn rule(prefix: &str, exists: bool) -> Command {
 
 fn apply_all(state: &mut State, commands: impl IntoIterator<Item = Command>) {
     for command in commands {
-        state.apply_typed(1, &entry(command), &mut Vec::new()).reply.unwrap();
+        state.apply_entry(1, &entry(command), None, &mut Vec::new()).reply.unwrap();
     }
 }
 
@@ -57,7 +57,7 @@ fn cluster(version: u8) -> State {
 fn is_outdated(mut state: State, write: Command, overtaking: impl IntoIterator<Item = Command>) -> bool {
     let write = Entry { rights: Some(state.index_of(Subject::Revoked)), ..entry(write) };
     apply_all(&mut state, overtaking);
-    load(rows(&state)).unwrap().apply_guarded(1, &write, Some(GUARD), &mut Vec::new()).reply == Ok(Reply::RightsChanged)
+    load(rows(&state)).unwrap().apply_entry(1, &write, Some(GUARD), &mut Vec::new()).reply == Ok(Reply::RightsChanged)
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn a_rule_drops_only_the_uploads_with_its_keys() {
         let edits = vec![Edit { key: "a/k".into(), value: None }];
         apply_all(&mut state, [FolderChange::Stage { upload: OTHER, part: 0, edits }.into(), rule(prefix, true)]);
         let commit = Commit { prefix: "".into(), base: None, upload: Some((OTHER, 1)), edits: Vec::new(), draft: None };
-        let reply = state.apply_typed(1, &entry(FolderChange::Commit(commit).into()), &mut Vec::new()).reply;
+        let reply = state.apply_entry(1, &entry(FolderChange::Commit(commit).into()), None, &mut Vec::new()).reply;
         assert_eq!(reply.err(), is_lost.then_some(Refusal::UploadLost), "{version} {prefix}");
     }
 }
@@ -130,7 +130,7 @@ fn a_rule_drops_only_the_uploads_with_its_keys() {
 fn a_request_id_belongs_to_one_request_and_one_token() {
     let request = Some(RequestId { incarnation: OTHER, born: 0, sequence: 1, acknowledged_below: 1 });
     let mut state = cluster(STATE_FORMAT);
-    let first = state.apply_guarded(1, &Entry { request, ..entry(set("a", "")) }, Some(GUARD), &mut Vec::new());
+    let first = state.apply_entry(1, &Entry { request, ..entry(set("a", "")) }, Some(GUARD), &mut Vec::new());
     let mut state = load(rows(&state)).unwrap();
     for (guard, reply) in [
         (Some(Guard { fingerprint: Some(2), ..GUARD }), Err(Refusal::RequestIdReused)),
@@ -139,7 +139,7 @@ fn a_request_id_belongs_to_one_request_and_one_token() {
         (Some(GUARD), first.reply.clone()),
         (None, first.reply.clone()),
     ] {
-        let second = state.apply_guarded(1, &Entry { request, ..entry(set("b", "")) }, guard, &mut Vec::new());
+        let second = state.apply_entry(1, &Entry { request, ..entry(set("b", "")) }, guard, &mut Vec::new());
         assert_eq!(second, TypedResponse { revision: first.revision, reply }, "{guard:?}");
     }
     assert!(state.kv().get(b"b").is_none());

@@ -10,7 +10,7 @@ const SESSION: Uuid = Uuid::from_u128(1);
 
 fn apply(state: &mut State, command: Command) -> Vec<Touched> {
     let mut touched = Vec::new();
-    state.apply_typed(1, &entry(command), &mut touched).reply.unwrap();
+    state.apply_entry(1, &entry(command), None, &mut touched).reply.unwrap();
     touched
 }
 

@@ -50,7 +50,7 @@ fn small_keys() -> State {
 
 fn first_refusal(state: &mut State, commands: Vec<Command>) -> Option<Refusal> {
     let mut commands = commands.into_iter().chain([step(Stage::Switch)]);
-    commands.find_map(|command| state.apply_typed(1, &entry(command), &mut Vec::new()).reply.err())
+    commands.find_map(|command| state.apply_entry(1, &entry(command), None, &mut Vec::new()).reply.err())
 }
 
 #[test]

@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::body::Body;
 use futures_util::future::try_join_all;
 use http::{Method, StatusCode};
+use quorate_cluster::internal::StoreExt;
 use uuid::Uuid;
 
 use super::{
@@ -180,7 +181,7 @@ async fn logout(call: ServerCall) -> Outcome {
 /// The credential or the token itself is the right. A repeated login must not return another client's token, so there is
 /// no request id.
 async fn write_unchecked(call: &ServerCall, change: Change) -> Outcome {
-    let response = call.store.unchecked().write_typed(None, Command::Acl(Box::new(change))).await?;
+    let response = call.store.unchecked().submit(None, Command::Acl(Box::new(change))).await?;
     match response.reply.map_err(|refusal| Failure::refused(&refusal, Failure::internal))? {
         Reply::Done(false) => Err(no_token()),
         reply => kv::done(reply),

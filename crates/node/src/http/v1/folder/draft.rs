@@ -173,7 +173,7 @@ pub(super) async fn publish(call: &ServerCall, prefix: Key, name: &str, revision
     let merged = Commit { prefix, base: Some(state.revision()), upload: None, edits, draft: None };
     let change = |merged| FolderChange::Merge { name: name.into(), revision, merged };
     let options = call.write_options()?;
-    written(call, call.store.write_staged(&call.caller, call.request_id()?, merged, &change, &options).await?, name)
+    written(call, call.writer()?.with_options(&options).write_staged(merged, &change).await?, name)
 }
 
 /// `PUT /v1/folder/amend/:prefix`

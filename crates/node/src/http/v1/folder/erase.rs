@@ -6,6 +6,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use memchr::memmem::Finder;
+use quorate_cluster::internal::AuthorizedStoreExt;
 
 use super::prefix;
 use crate::acl::{self, Authorizer};
@@ -53,7 +54,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     // The copies come first, because the repetition of a failed request finds only what is still here.
     let copies = keys.chain(bases).filter(|_| has_copies).map(Command::from);
     for command in Vec::from_iter(copies.chain(versions.chain(drafts).chain(history).map(command))) {
-        match call.store.write_typed(&call.caller, None, command).await? {
+        match call.store.writer(&call.caller).write(command).await? {
             Reply::Done(true) => {}
             refused => return kv::done(refused),
         }

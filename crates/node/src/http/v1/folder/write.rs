@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use axum::body::Body;
 use http::{HeaderMap, StatusCode};
+use quorate_cluster::internal::AuthorizedStoreExt;
 
 use super::{no_draft, prefix, rollout};
 use crate::api::decode::Unknown;
@@ -80,8 +81,8 @@ pub(super) async fn submit(call: &ServerCall, (commit, message, is_dry): (Commit
         options = WriteOptions { message, ..options };
     }
     let reply = match is_dry {
-        true => call.store.dry_run_typed(&call.caller, commit).await?,
-        false => call.store.commit_typed(&call.caller, call.request_id()?, commit, &options).await?,
+        true => call.store.writer(&call.caller).dry_run(commit).await?,
+        false => call.writer()?.with_options(&options).commit(commit).await?,
     };
     written(call, reply, "")
 }

@@ -63,7 +63,7 @@ fn names(refusal: &Refusal) -> String {
 #[test]
 fn from_format_10_on_each_refusal_has_pinned_bytes() {
     let line = |Case { state, entry }: &Case| {
-        let response = state.clone().apply_typed(1, entry, &mut Vec::new());
+        let response = state.clone().apply_entry(1, entry, None, &mut Vec::new());
         let bytes = codec::seal(&response.clone().encode(CODES_VERSION)).unwrap();
         assert_eq!(codec::version(&bytes), CODES_VERSION, "{response:?}");
         format!("{} {}", codec::hex(&bytes), names(&response.reply.unwrap_err()))
@@ -101,11 +101,11 @@ fn from_format_10_on_each_refusal_has_pinned_bytes() {
 #[test]
 fn from_format_10_on_the_row_has_the_code_and_a_repeat_gets_the_same_refusal() {
     for (mut state, entry) in upgraded() {
-        let first = state.apply_typed(1, entry, &mut Vec::new());
+        let first = state.apply_entry(1, entry, None, &mut Vec::new());
         for (_, row) in state.requests.answers.rows.prefix(b"", None) {
             assert_eq!(**row, first.clone().encode(CODES_VERSION));
         }
-        let repeat = state.apply_typed(1, entry, &mut Vec::new());
+        let repeat = state.apply_entry(1, entry, None, &mut Vec::new());
         assert_eq!(forwarded(&first, CODES_VERSION), repeat);
         match &first.reply {
             Err(refusal @ (Refusal::UnreadableBackup { .. } | Refusal::UnreadableCommand { .. })) => {
@@ -120,11 +120,11 @@ fn from_format_10_on_the_row_has_the_code_and_a_repeat_gets_the_same_refusal() {
 fn a_sentence_is_sent_as_by_the_release_and_survives_the_upgrade() {
     for Case { state, entry } in released() {
         let mut state = state.clone();
-        let first = state.apply_typed(1, entry, &mut Vec::new());
+        let first = state.apply_entry(1, entry, None, &mut Vec::new());
         let released = Response::from(first.clone());
         assert_eq!(codec::seal(&first.encode(FACTS_VERSION)), codec::seal(&released));
         state.upgrade(CODES_VERSION, false);
-        let repeat = state.apply_typed(1, entry, &mut Vec::new());
+        let repeat = state.apply_entry(1, entry, None, &mut Vec::new());
         assert!(repeat.reply.is_err(), "{repeat:?}");
         assert_eq!(Response::from(forwarded(&repeat, CODES_VERSION)), released);
     }
@@ -158,8 +158,8 @@ fn a_code_that_is_too_large_for_a_row_is_forgotten() {
         let entry = Entry { request, ..entry(Command::Txn(vec![get])) };
         let mut state = State::default();
         state.upgrade(CODES_VERSION, false);
-        assert!(state.apply_typed(1, &entry, &mut Vec::new()).reply.is_err());
-        assert!(state.apply_typed(1, &entry, &mut Vec::new()).reply == Ok(Reply::Forgotten));
+        assert!(state.apply_entry(1, &entry, None, &mut Vec::new()).reply.is_err());
+        assert!(state.apply_entry(1, &entry, None, &mut Vec::new()).reply == Ok(Reply::Forgotten));
     }
 }
 

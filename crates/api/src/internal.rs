@@ -1,0 +1,5 @@
+//! What only quorate's own crates need. This module promises nothing: any release can change or remove its items.
+//!
+//! A method of a public type would be public too, so such methods are in traits here.
+
+pub use crate::api::config_entry::ext::ConfigEntryExt;

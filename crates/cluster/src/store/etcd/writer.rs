@@ -1,0 +1,95 @@
+//! Transactions and other changes of a caller. The files of leases, locks and elections add theirs to [`EtcdWriter`].
+
+use super::{EtcdError, EtcdStore, Transacted, answer_lost};
+use crate::budget::{Account, Permit, Resource};
+use crate::error::Error;
+use crate::state::etcd::{Change, Executed, OpResult, Txn};
+use crate::state::{Command, Reply, users};
+use crate::store::authorized::AuthorizedStoreExt;
+use crate::store::{Caller, Consistency, WriteError};
+
+/// The calls of one caller that can write. etcd's protocol has neither request ids nor options.
+#[must_use]
+pub struct EtcdWriter<'a> {
+    pub(super) keys: &'a EtcdStore,
+    pub(super) caller: &'a Caller,
+}
+
+/// The methods of [`EtcdStore`] that only quorate's own crates call.
+pub trait EtcdStoreExt {
+    /// Writes with the rights of this caller.
+    fn writer<'a>(&'a self, caller: &'a Caller) -> EtcdWriter<'a>;
+}
+
+impl EtcdStoreExt for EtcdStore {
+    fn writer<'a>(&'a self, caller: &'a Caller) -> EtcdWriter<'a> {
+        EtcdWriter { keys: self, caller }
+    }
+}
+
+impl EtcdWriter<'_> {
+    /// Executes a transaction. One that only reads needs no entry in the log, and has this consistency.
+    ///
+    /// # Errors
+    /// It is invalid, or as [`EtcdWriter::write`].
+    pub async fn transact(&self, txn: Txn, consistency: Consistency) -> Result<Transacted, WriteError<EtcdError>> {
+        self.keys.check(self.caller, &txn)?;
+        let mut executed = self.commit(&txn).await?;
+        Ok(self.keys.results(self.caller, &txn, consistency, executed.as_mut()).await?)
+    }
+
+    /// [`EtcdWriter::transact`] that charges the answer to an account. `size` is the memory that the answer will take.
+    /// Results without room are dropped, and made again when there is. So waiting answers use no memory.
+    ///
+    /// # Errors
+    /// The same, or as [`Account::acquire`].
+    pub async fn transact_charged(
+        &self,
+        account: &Account,
+        txn: Txn,
+        consistency: Consistency,
+        size: &(dyn Fn(&[OpResult]) -> usize + Sync),
+    ) -> Result<(Transacted, Permit), WriteError<EtcdError>> {
+        self.keys.check(self.caller, &txn)?;
+        let (mut executed, mut reserved) = (self.commit(&txn).await?, None);
+        loop {
+            let done = self.keys.results(self.caller, &txn, consistency, executed.as_mut()).await?;
+            let size = size(&done.results);
+            if let Some(permit) = reserved.or_else(|| account.try_acquire(Resource::Answers, size)) {
+                return Ok((done, permit));
+            }
+            drop(done);
+            let acquired = account.acquire(Resource::Answers, size).await;
+            reserved = Some(acquired.map_err(|busy| if executed.is_some() { answer_lost() } else { busy })?);
+        }
+    }
+
+    /// Writes a transaction to the log, unless it only reads.
+    async fn commit(&self, txn: &Txn) -> Result<Option<Executed>, WriteError<EtcdError>> {
+        if txn.only_reads() { Ok(None) } else { self.write(Change::Txn(txn.clone())).await.map(Some) }
+    }
+
+    /// Writes a change to the log.
+    ///
+    /// # Errors
+    /// As [`Writer::write`](crate::store::authorized::Writer::write).
+    pub async fn write(&self, change: Change) -> Result<Executed, WriteError<EtcdError>> {
+        let written = self.keys.authorized.writer(self.caller).write(Command::Etcd(change.into())).await;
+        match written.map_err(WriteError::widen::<EtcdError>)? {
+            Reply::Etcd(outcome) => Ok(outcome.map_err(EtcdError::Refused)?),
+            other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}")).into()),
+        }
+    }
+
+    /// Changes the users or the roles.
+    ///
+    /// # Errors
+    /// As [`EtcdWriter::write`].
+    pub async fn change_users(&self, change: users::Change) -> Result<(), WriteError<EtcdError>> {
+        let written = self.keys.authorized.writer(self.caller).write(Command::Users(change.into())).await;
+        match written.map_err(WriteError::widen::<EtcdError>)? {
+            Reply::Done(true) => Ok(()),
+            other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}")).into()),
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! The methods of [`Store`] that only quorate's own crates call.
+
+use std::borrow::Borrow;
+
+use super::Store;
+use crate::error::Result;
+use crate::state::refusal::TypedResponse;
+use crate::state::{Command, GuardedOrigin};
+
+pub trait StoreExt {
+    /// Writes a command to the log, and returns its result. It checks no rights: the command of a client goes through a
+    /// [`Writer`](super::authorized::Writer).
+    ///
+    /// # Errors
+    /// As `Raft::submit`: `Retry` if the command was certainly not applied, `Unknown` if it may have been (R3).
+    fn submit(
+        &self,
+        origin: impl Into<GuardedOrigin>,
+        command: impl Borrow<Command>,
+    ) -> impl Future<Output = Result<TypedResponse>>;
+}
+
+impl StoreExt for Store {
+    // Not an `async fn`, which would hold the arguments twice.
+    fn submit(
+        &self,
+        origin: impl Into<GuardedOrigin>,
+        command: impl Borrow<Command>,
+    ) -> impl Future<Output = Result<TypedResponse>> {
+        self.inner.raft.submit(origin, command)
+    }
+}

@@ -1,0 +1,19 @@
+//! The methods of [`State`](super::State) that only quorate's own crates call. `mod.rs` implements them.
+
+use super::refusal::TypedResponse;
+use super::{Entry, Guard, Touched};
+
+pub trait StateExt {
+    /// Applies one log entry and appends the changed rows to `touched`. The same entries give the same state and the
+    /// same answers on every node.
+    ///
+    /// The work does not grow with the state. Only commands that delete a tree, a node or a session take as long as
+    /// these are large, which [`State::work`](super::State::work) estimates.
+    fn apply_entry(
+        &mut self,
+        term: u64,
+        entry: &Entry,
+        guard: Option<Guard>,
+        touched: &mut Vec<Touched>,
+    ) -> TypedResponse;
+}
