@@ -5,39 +5,21 @@ It also sends writes with request ids, and prints each with its response as a li
 Arguments: the port for HTTP, the port for ZooKeeper, and a prefix for all names.
 """
 
-import base64
-import http.client
 import json
-import socket
 import struct
 import sys
 import uuid
 
-HTTP_PORT = int(sys.argv[1])
+from clients import DAY_IN_MILLISECONDS, Http, compact, entry, zookeeper
+
+send = Http(int(sys.argv[1])).send
 ZOOKEEPER_PORT = int(sys.argv[2])
 PREFIX = sys.argv[3]
-DAY_IN_MILLISECONDS = 86_400_000
-
-
-def send(method: str, path: str, body: object = None, request_id: str = "", status: int = 200) -> str:
-    headers = {"X-Quorate-Request-Id": request_id} if request_id else {}
-    connection = http.client.HTTPConnection("127.0.0.1", HTTP_PORT, timeout=60)
-    connection.request(method, f"/v1/{path}", None if body is None else json.dumps(body), headers)
-    response = connection.getresponse()
-    text = response.read().decode()
-    connection.close()
-    if response.status != status:
-        sys.exit(f"{method} {path}: expected {status}, got {response.status} {text}")
-    return text
 
 
 def new_request_id() -> str:
     """With `born` 0, a server that has forgotten the id says so."""
     return f"{uuid.uuid4()}/1/1/0"
-
-
-def entry(key: str, value: object) -> dict[str, str]:
-    return {"Key": key, "Value": base64.b64encode(json.dumps(value).encode()).decode()}
 
 
 def write_folders() -> None:
@@ -53,7 +35,7 @@ def write_folders() -> None:
     send("PUT", f"folder/report/{folder}", {"Host": "web", "Revision": revision, "Error": "the disk is full"})
     send("PUT", f"kv/{PREFIX}/expiring?expire=24h", 1)
 
-    # A large push is staged in parts. Its repeat commits nothing, so the parts of the repeat stay in their table.
+    # A large push is staged in parts. Its repeat commits nothing, so the server abandons the parts of the repeat.
     large = f"{PREFIX}-large/"
     request_id = new_request_id()
     for _ in range(2):
@@ -65,7 +47,7 @@ def write_with_request_ids() -> None:
     def record(path: str, body: object, status: int) -> None:
         request_id = new_request_id()
         response = send("PUT", path, body, request_id, status)
-        print(json.dumps({"path": path, "body": body, "id": request_id, "status": status, "response": response}))
+        print(compact({"path": path, "body": body, "id": request_id, "status": status, "response": response}))
 
     late = f"{PREFIX}-late"
     service = {"Node": late, "Service": {"ID": "late", "Service": "late"}}
@@ -80,38 +62,18 @@ def write_with_request_ids() -> None:
     send("PUT", f"kv/{late}", 1)
 
 
-def with_length(data: bytes) -> bytes:
-    return struct.pack(">i", len(data)) + data
-
-
 def write_znodes() -> None:
-    """The session stays open, because the connection ends without closing it."""
-    with socket.create_connection(("127.0.0.1", ZOOKEEPER_PORT), timeout=60) as connection, connection.makefile("rb") as reader:
-
-        def exchange(frame: bytes) -> bytes:
-            connection.sendall(with_length(frame))
-            return reader.read(struct.unpack(">i", reader.read(4))[0])
-
-        def call(opcode: int, name: str, data: bytes, rest: bytes) -> None:
-            reply = exchange(struct.pack(">ii", 1, opcode) + with_length(f"/{PREFIX}{name}".encode()) + with_length(data) + rest)
-            if error := struct.unpack_from(">iqi", reply)[2]:
-                sys.exit(f"ZooKeeper's call {opcode} for /{PREFIX}{name}: error {error}")
-
-        def create(name: str, mode: int, opcode: int = 1, identity: bytes = b"world:anyone", ttl: bytes = b"") -> None:
-            all_permissions = struct.pack(">ii", 1, 31) + b"".join(map(with_length, identity.split(b":", 1)))
-            call(opcode, name, b"first", all_permissions + struct.pack(">i", mode) + ttl)
-
-        exchange(struct.pack(">iqiq", 0, 0, DAY_IN_MILLISECONDS, 0) + with_length(bytes(16)))
-        create("", mode=0)
-        create("/private", mode=0, identity=b"digest:user:hash")
-        create("/ephemeral", mode=1)
-        create("/sequential-", mode=2)
-        create("/container", mode=4, opcode=19)
-        create("/ttl", mode=5, opcode=21, ttl=struct.pack(">q", DAY_IN_MILLISECONDS))
+    with zookeeper(ZOOKEEPER_PORT, f"/{PREFIX}") as session:
+        session.create("", mode=0)
+        session.create("/private", mode=0, identity=b"digest:user:hash")
+        session.create("/ephemeral", mode=1)
+        session.create("/sequential-", mode=2)
+        session.create("/container", mode=4, opcode=19)
+        session.create("/ttl", mode=5, opcode=21, ttl=struct.pack(">q", DAY_IN_MILLISECONDS))
         # A node with a child outlives its TTL.
-        create("/ttl/child", mode=0)
+        session.create("/ttl/child", mode=0)
         set_data = 5
-        call(set_data, "", b"second", struct.pack(">i", -1))
+        session.call(set_data, "", b"second", struct.pack(">i", -1))
 
 
 write_folders()
