@@ -1,27 +1,36 @@
 //! This version reads the data of earlier versions: the data directory of a killed server, and a backup.
-//! `tests/upgrade/make` has created them.
+//! `tests/upgrade/make` has created them. All keys, tokens and passwords in them are test keys.
 
-use std::collections::BTreeSet;
+mod checkpoints;
+mod managed;
+
 use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use quorate::state::{STATE_FORMAT, State, StoredRow};
-use quorate::storage::checkpoint::{CheckpointRow, CheckpointStore, FjallCheckpoint};
-use quorate::world::real;
-use serde_json::Value;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use quorate::state::STATE_FORMAT;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::{Agent, free_port, request, stderr, stdout, wait_until};
+use crate::support::{Agent, free_port, request, stderr, stdout, value_of, wait_until};
 
 /// The releases, each with the format of its state.
-const VERSIONS: &[(&str, u8)] = &[("d675fcd", 6), ("6d5a829", 7), ("58f2a5b", 8), ("1e0523f", 9)];
+const VERSIONS: &[(&str, u8)] = &[("d675fcd", 6), ("6d5a829", 7), ("58f2a5b", 8), ("1e0523f", 9), ("6f931a25", 10)];
 
 /// Access control as in `tests/upgrade/make`.
 const ACL: &str = r#"-hcl=acl { enabled = true, tokens {
     initial_management = "00000000-0000-4000-8000-00000000000a", default = "00000000-0000-4000-8000-00000000000a" } }"#;
 
 const ROOTS: &str = "agent/connect/ca/roots";
+
+/// Its place in a data directory.
+const CHECKPOINT: &str = "raft/checkpoint";
+
+fn versions_from(first_format: u8) -> impl Iterator<Item = &'static (&'static str, u8)> {
+    VERSIONS.iter().filter(move |(_, format)| *format >= first_format)
+}
 
 /// The certificates of the retired roots have expired since the data was made, so the leader removes these roots.
 fn keep_active_root(answer: &mut Value) {
@@ -52,11 +61,29 @@ fn kept(version: &str, ending: &str) -> PathBuf {
     Path::new("tests/upgrade").join(format!("{version}.{ending}"))
 }
 
-fn data_directory(version: &str) -> TempDir {
+fn unpack(version: &str, ending: &str) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
-    let unpacked = flate2::read::GzDecoder::new(File::open(kept(version, "tar.gz")).unwrap());
+    let unpacked = flate2::read::GzDecoder::new(File::open(kept(version, ending)).unwrap());
     tar::Archive::new(unpacked).unpack(dir.path()).unwrap();
     dir
+}
+
+/// An upgrade keeps the directory in place. With its mark the server would notice the copy, and raise all indexes.
+fn keep_in_place(dir: &Path) {
+    let mark = quorate::storage::original::file(&dir.join("raft/wal"));
+    if mark.exists() {
+        fs::remove_file(mark).unwrap();
+    }
+}
+
+/// A user of etcd logs in with its second password, and may read only what its role allows.
+fn check_user(agent: &Agent, etcd: SocketAddr, name: &str) {
+    let login = call(agent, etcd, &format!(r#"/v3/auth/authenticate {{"name": "{name}", "password": "second"}}"#));
+    let headers = [("Authorization", login["token"].as_str().unwrap())];
+    for (key, status) in [("readable", 200), ("other", 403)] {
+        let range = json!({"key": STANDARD.encode(key)}).to_string();
+        assert_eq!(request(etcd, "POST", "/v3/kv/range", &headers, range.as_bytes()).unwrap().status, status, "{key}");
+    }
 }
 
 /// Repeats the writes that had request ids, and expects their first responses. The state forgets an id by log time, which
@@ -100,65 +127,75 @@ fn still_says(now: &Value, then: &Value) -> bool {
     }
 }
 
-#[test]
-fn a_data_directory_of_an_earlier_version_is_read_whole() {
-    for &(version, format) in VERSIONS {
-        let dir = data_directory(version);
-        // An upgrade keeps the directory in place. With this mark the server would notice the copy, and raise all indexes.
-        let mark = quorate::storage::original::file(&dir.path().join("raft/wal"));
-        if mark.exists() {
-            fs::remove_file(mark).unwrap();
+fn check_data_directory(dir: &Path, version: &str, format: u8) {
+    keep_in_place(dir);
+    if format >= 8 {
+        // The source of its replica is gone, and anybody may have that port.
+        fs::remove_file(dir.join("gossip-wan")).unwrap();
+    }
+    let (agent, etcd) = start(&["-server", "-bootstrap", "-node=old", "-data-dir", dir.to_str().unwrap()]);
+    for (path, mut then) in answers(version) {
+        let mut now = call(&agent, etcd, &path);
+        if format < 8 && path == ROOTS {
+            // The leader adds a root as soon as it has raised the cluster version.
+            let old = &then["Roots"][0]["RootCert"];
+            assert!(now["Roots"].as_array().unwrap().iter().any(|root| root["RootCert"] == *old), "{now:#}");
+            then.as_object_mut().unwrap().retain(|name, _| name == "TrustDomain");
         }
-        if format >= 8 {
-            // The source of its replica is gone, and anybody may have that port.
-            fs::remove_file(dir.path().join("gossip-wan")).unwrap();
+        if format >= 8 && path == ROOTS {
+            keep_active_root(&mut now);
+            keep_active_root(&mut then);
         }
-        let (agent, etcd) = start(&["-server", "-bootstrap", "-node=old", "-data-dir", dir.path().to_str().unwrap()]);
-        for (path, mut then) in answers(version) {
-            let mut now = call(&agent, etcd, &path);
-            if format < 8 && path == ROOTS {
-                // The leader adds a root as soon as it has raised the cluster version.
-                let old = &then["Roots"][0]["RootCert"];
-                assert!(now["Roots"].as_array().unwrap().iter().any(|root| root["RootCert"] == *old), "{now:#}");
-                then.as_object_mut().unwrap().retain(|name, _| name == "TrustDomain");
-            }
-            if format >= 8 && path == ROOTS {
-                keep_active_root(&mut now);
-                keep_active_root(&mut then);
-            }
-            assert!(still_says(&now, &then), "{version} {path}\nthen {then:#}\nnow {now:#}");
-        }
-        assert_eq!(agent.put("/v1/kv/new", "x").text().trim(), "true");
-        wait_until("the upgrade, with the old defaults", || {
-            settings(&agent) == (STATE_FORMAT.into(), (format >= 8).into())
-        });
-        if format >= 8 {
-            assert_eq!(agent.get("/v1/operator/cluster").json()["QuotaBytes"], 3_000_000_000u64);
-            assert_eq!(agent.put("/v1/kv/replica/log", "x").status, 400, "it is still a replica");
-        }
-        if format >= 9 {
-            repeat_writes(&agent, version);
-        }
+        assert!(still_says(&now, &then), "{version} {path}\nthen {then:#}\nnow {now:#}");
+    }
+    assert_eq!(agent.put("/v1/kv/new", "x").text().trim(), "true");
+    wait_until("the upgrade, with the old defaults", || {
+        settings(&agent) == (STATE_FORMAT.into(), (format >= 8).into())
+    });
+    if format >= 8 {
+        assert_eq!(agent.get("/v1/operator/cluster").json()["QuotaBytes"], 3_000_000_000u64);
+        assert_eq!(agent.put("/v1/kv/replica/log", "x").status, 400, "it is still a replica");
+    }
+    if format >= 9 {
+        repeat_writes(&agent, version);
+    }
+    if format >= 10 {
+        check_user(&agent, etcd, "log");
     }
 }
 
-/// No route shows some of these tables, such as the expiries of keys and the parts of a push.
 #[test]
-fn a_checkpoint_of_format_9_is_loaded_with_all_tables_that_the_format_added() {
-    let dir = data_directory("1e0523f");
-    let (sender, rows) = std::sync::mpsc::channel();
-    real::block_on(async |world| {
-        let checkpoint = FjallCheckpoint::open(&world, &dir.path().join("raft/checkpoint")).await.unwrap();
-        checkpoint.load(Box::new(move |row| sender.send(row).unwrap())).await.unwrap();
-    })
-    .unwrap();
-    let mut loader = State::loader();
-    for CheckpointRow { table, key, row } in rows.try_iter() {
-        loader.row(StoredRow { table, key, row }).unwrap();
+fn a_data_directory_of_an_earlier_version_is_read_whole() {
+    for &(version, format) in VERSIONS {
+        check_data_directory(unpack(version, "tar.gz").path(), version, format);
     }
-    let state = loader.finish().unwrap();
-    let tables = BTreeSet::from_iter(state.rows_after(None).map(|row| row.table));
-    assert!((34..=46).all(|table| tables.contains(&table)), "{tables:?}");
+}
+
+/// Some commands occur only at a cluster's first start, so they precede the checkpoint.
+#[test]
+fn the_whole_log_of_an_earlier_version_is_replayed() {
+    for &(version, format) in versions_from(10) {
+        let dir = unpack(version, "tar.gz");
+        fs::remove_dir_all(dir.path().join(CHECKPOINT)).unwrap();
+        check_data_directory(dir.path(), version, format);
+    }
+}
+
+#[test]
+fn an_interrupted_restore_of_an_earlier_version_changes_nothing() {
+    for &(version, _) in versions_from(10) {
+        for replays_all in [false, true] {
+            let unpacked = unpack(version, "restoring.tar.gz");
+            let dir = unpacked.path().join("restoring");
+            keep_in_place(&dir);
+            if replays_all {
+                fs::remove_dir_all(dir.join(CHECKPOINT)).unwrap();
+            }
+            let agent = Agent::start(&["-server", "-bootstrap", "-node=restoring", "-data-dir", dir.to_str().unwrap()]);
+            assert_eq!(agent.put("/v1/kv/new", "x").text().trim(), "true");
+            assert_eq!(agent.get("/v1/kv/?keys").json(), json!(["before", "new"]));
+        }
+    }
 }
 
 #[test]
@@ -195,7 +232,20 @@ fn a_backup_of_an_earlier_version_is_restored() {
             assert!(log.as_array().unwrap().iter().any(|revision| revision["Message"] == "first"), "{log:#}");
             let znode = agent.get("/v1/zookeeper/nodes?path=/checkpoint").json();
             let persistent = ["container", "private", "sequential-0000000002", "ttl"];
-            assert_eq!(znode["Children"], serde_json::json!(persistent));
+            assert_eq!(znode["Children"], json!(persistent));
+        }
+        if format >= 10 {
+            check_user(&agent, etcd, "checkpoint");
+            assert_eq!(call(&agent, etcd, "/v3/auth/status {}")["enabled"], true);
+            let draft = call(&agent, etcd, "folder/draft/checkpoint-merged/?name=open");
+            assert_eq!(value_of(&draft["Keys"][0]["After"]), b"A\nb\nC\nd\nE\n", "the merge needs the draft's base");
+            let rule = &call(&agent, etcd, "folder/rules?extended")[1];
+            assert!(still_says(rule, &answers(version)["folder/rules?extended"][1]), "{rule:#}");
+            assert_eq!(call(&agent, etcd, "folder/secrecy")["replica/checkpoint-secret/"], true);
+            for imports in ["etcd/imports", "zookeeper/imports"] {
+                let scope = &call(&agent, etcd, imports)["Imports"][0]["Scope"];
+                assert!(still_says(scope, &answers(version)[imports]["Imports"][0]["Scope"]), "{scope:#}");
+            }
         }
     }
 }
