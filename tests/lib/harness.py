@@ -11,7 +11,7 @@ import time
 import urllib.error
 import urllib.request
 
-# Set by `tests/programs/run quick`. A test then leaves out its slow parts, and those that need a quiet machine.
+# Set by `tests/run programs quick`. A test then leaves out its slow parts, and those that need a quiet machine.
 QUICK = bool(os.environ.get("QUICK"))
 
 # No proxy of the environment applies to the addresses of a test.

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Installs what a test names in its header, for tests/programs/run and tests/deploy/run:
+# Installs what a test names in its header, for the suites of tests/system:
 #
 #   Packages: NAME…                  packages of Debian or Ubuntu
 #   Conda: [PROGRAM:]NAME=VERSION…   packages of conda-forge; without micromamba, the program on the PATH will do
@@ -13,12 +13,6 @@ cache="${XDG_CACHE_HOME:-$HOME/.cache}/quorate-ci/programs"
 cannot() {
   echo "Cannot $*" >&2
   exit 2
-}
-
-need_root() {
-  if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
-    cannot "install packages with apt-get and make namespaces: run these tests as root, on Debian or Ubuntu."
-  fi
 }
 
 # header NAME SCRIPT…

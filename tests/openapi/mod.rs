@@ -140,7 +140,7 @@ fn every_route_describes_its_request_and_its_success() {
     let operations = &crate::api::DOCUMENT.operations;
     let generated = include_bytes!("../../crates/node/src/http/v1/openapi/bodies.json");
     let generated: Value = serde_json::from_slice(generated).unwrap();
-    let cure = "correct tests/openapi/operations.toml, and run tests/openapi/run";
+    let cure = "correct tests/system/openapi/operations.toml, and run tests/run openapi";
     for (name, operation) in operations {
         assert!(operation["responses"]["200"]["description"].is_string(), "{name} has no response: {cure}");
         let is_described = generated["operations"][name]["requestBody"].is_object();

@@ -1,4 +1,4 @@
-//! How the commands tell of problems. `tests/doctor/run` makes the mistakes that take time, or a firewall.
+//! How the commands tell of problems. `tests/run doctor` makes the mistakes that take time, or a firewall.
 
 use quorate::world::ProblemKind;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! etcd's API on a real agent, through its JSON gateway. `tests/programs/run etcd` compares it with a real etcd.
+//! etcd's API on a real agent, through its JSON gateway. `tests/run programs etcd` compares it with a real etcd.
 
 mod grpc;
 mod imports;

@@ -1,4 +1,4 @@
-//! The settings that `init` and `join_token` imply or refuse. `tests/readme/run` runs a cluster with them.
+//! The settings that `init` and `join_token` imply or refuse. `tests/run readme` runs a cluster with them.
 
 use quorate::config::{Config, Flags};
 use quorate::world::real;

@@ -1,4 +1,4 @@
-//! Starting on a data directory of Consul. `tests/programs/migrate.py` has a real Consul.
+//! Starting on a data directory of Consul. `tests/system/programs/migrate.py` has a real Consul.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Login with OIDC at a provider of the test's own. `tests/page/login.js` has a real one.
+//! Login with OIDC at a provider of the test's own. `tests/system/page/login.js` has a real one.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};

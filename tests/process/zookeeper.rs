@@ -1,4 +1,4 @@
-//! ZooKeeper's protocol on a real agent. `tests/programs/run zookeeper` compares it with a real ZooKeeper.
+//! ZooKeeper's protocol on a real agent. `tests/run programs zookeeper` compares it with a real ZooKeeper.
 
 mod imports;
 mod monitoring;

@@ -1,4 +1,4 @@
-//! `quorate etcd import` between two agents. `tests/programs/run imports` has a real etcd, and kills both sides.
+//! `quorate etcd import` between two agents. `tests/run programs imports` has a real etcd, and kills both sides.
 
 use super::*;
 use crate::support::importer::Importer;

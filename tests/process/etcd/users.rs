@@ -1,4 +1,4 @@
-//! Users and roles beside tokens. `tests/programs/run logins` compares the rest with a real etcd.
+//! Users and roles beside tokens. `tests/run programs logins` compares the rest with a real etcd.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,4 +1,4 @@
-//! `quorate zookeeper import` between two agents. `tests/programs/run imports` has a real ZooKeeper, and kills both sides.
+//! `quorate zookeeper import` between two agents. `tests/run programs imports` has a real ZooKeeper, and kills both sides.
 
 use super::*;
 use crate::support::importer::Importer;

@@ -1,4 +1,4 @@
-//! `zookeeper.users`. `tests/programs/run logins` tries SASL and TLS with Java's client.
+//! `zookeeper.users`. `tests/run programs logins` tries SASL and TLS with Java's client.
 
 use quorate::state::zookeeper::{Acl, Code, Grant, Identity};
 use quorate_node::zookeeper::wire::opcode;

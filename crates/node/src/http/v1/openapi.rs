@@ -23,7 +23,7 @@ pub static ROUTES: &[Route] = &[Route {
     handler: Handler::Node(|call, _| boxed(get(call))),
 }];
 
-/// The request bodies, the responses and their components. `tests/openapi/run` generates them from the types of the API.
+/// The request bodies, the responses and their components. `tests/run openapi` generates them from the types of the API.
 const BODIES: &str = include_str!("openapi/bodies.json");
 
 /// What the user of a generated client must know, and OpenAPI 3.0 cannot express.

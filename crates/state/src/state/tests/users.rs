@@ -1,4 +1,4 @@
-//! What etcd's users need of the log and of restores. `tests/programs/run logins` compares their behaviour with etcd.
+//! What etcd's users need of the log and of restores. `tests/run programs logins` compares their behaviour with etcd.
 
 use super::lifecycle::{empty, must, restored};
 use super::*;

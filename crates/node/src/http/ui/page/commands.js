@@ -1,4 +1,4 @@
-// The commands that the page offers for a lock, a key or an instance. `tests/page/commands.js` runs them.
+// The commands that the page offers for a lock, a key or an instance. `tests/system/page/commands.js` runs them.
 
 /** The flags by which clients recognize the keys of a lock and of a semaphore, as the page reads them. */
 const LOCK_FLAGS = String(0x2ddccbc058a50c18n);
