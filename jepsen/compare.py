@@ -238,29 +238,25 @@ def client(store, name, stops, until, log):
         time.sleep(REST if stops is None else LONG_REST)
 
 
-def start(program, kind, directory):
+def start(program, kind, hosts):
     """Three servers."""
-    members = ",".join(f"{address}=http://{address}:2380" for address in ADDRESSES)
-    for address in ADDRESSES:
-        if kind == "etcd":
-            peer, own = f"http://{address}:2380", f"http://{address}:2379"
-            arguments = ["--name", address, "--initial-cluster", members]
-            arguments += ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
-            arguments += ["--listen-client-urls", own, "--advertise-client-urls", own]
-            arguments += ["--data-dir", f"{directory}/{address}"]
-        else:
-            arguments = ["agent", "-server", "-bootstrap-expect=3", f"-node=n{address[-1]}", f"-bind={address}"]
-            arguments += [f"-client={address}", f"-data-dir={directory}/{address}"]
-            arguments += [f"-retry-join={other}" for other in ADDRESSES if other != address]
-            arguments += ["-hcl", "disable_update_check = true"]
-        yield harness.spawn(f"{directory}/{address}.log", program, *arguments)
+    if kind != "etcd":
+        harness.Cluster(hosts, program=program)
+        return
+    members = ",".join(f"{host.name}=http://{host.address}:2380" for host in hosts)
+    for host in hosts:
+        peer, own = f"http://{host.address}:2380", f"http://{host.address}:2379"
+        arguments = ["--name", host.name, "--initial-cluster", members, "--data-dir", "data"]
+        arguments += ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
+        host.start(program, *arguments, "--listen-client-urls", own, "--advertise-client-urls", own)
 
 
 def measure(program, kind, span, directory):
     """The rows of one program."""
-    servers, clients = [], []
+    hosts = [harness.Host(f"n{address[-1]}", address, files=f"{directory}/{address}", logs=directory) for address in ADDRESSES]
+    clients = []
     try:
-        servers.extend(start(program, kind, directory))
+        start(os.path.abspath(program) if "/" in program else program, kind, hosts)
         locks = list(LOCKS[kind].items())
         harness.wait_until("each server", lambda: [locks[0][1](address).read("ready") for address in ADDRESSES], 60)
         log = os.open(f"{directory}/log", os.O_CREAT | os.O_WRONLY | os.O_APPEND)
@@ -282,10 +278,10 @@ def measure(program, kind, span, directory):
             names = [f"{place}/{counter}" for counter in range(COUNTERS)]
             yield kind, about, *row(lock(ADDRESSES[0]), names, own)
     finally:
-        for process in clients + servers:
+        for process in clients:
             process.kill()
-        for process in servers:
-            process.wait()
+        for host in hosts:
+            host.stop()
 
 
 def row(store, names, events):

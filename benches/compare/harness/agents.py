@@ -1,13 +1,14 @@
 """A cluster of quorate or Consul, which have the same settings and API."""
 
 import base64
-import http.client
 import json
 import os
 import uuid
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
+
+from lib.harness import Agent, call
 
 from harness import policies
 from harness.cluster import Cluster, first_line
@@ -36,7 +37,6 @@ class Agents(Cluster):
         self.management_token = ""
         self.token = str(uuid.uuid4()) if secure else ""
         self.settings: dict[str, Any] = {
-            "disable_update_check": True,
             "limits": {"http_max_conns_per_client": 12_000},
             **(settings or {}),
         }
@@ -61,14 +61,11 @@ class Agents(Cluster):
         own = {
             "node_name": f"agent-{address.rpartition('.')[2]}",
             "data_dir": str(self.directory / address),
-            "bind_addr": address,
-            "client_addr": address,
-            "retry_join": [server for server in self.servers if server != address],
             "retry_interval": "1s",
         }
-        file = self.directory / f"{address}.json"
-        file.write_text(json.dumps(self.settings | own | role))
-        self.spawn(address, [os.path.abspath(self.program), "agent", f"-config-file={file}"])
+        others = [self.host(server) for server in self.servers if server != address]
+        agent = Agent(self.host(address), others, program=os.path.abspath(self.program), **self.settings | own | role)
+        self.spawn(address, agent.command)
 
     def create_tokens(self, leader: str) -> None:
         first = self.wait_for("the first token", lambda: self.call(leader, "PUT", "/v1/acl/bootstrap"))
@@ -83,19 +80,11 @@ class Agents(Cluster):
 
     def call(self, agent: str, method: str, path: str, body: object = None, anonymous: bool = False) -> Any:
         """One request, with all rights unless it is anonymous."""
-        connection = http.client.HTTPConnection(agent, 8500, timeout=30)
         headers = {"X-Consul-Token": self.management_token} if self.management_token and not anonymous else {}
         try:
-            connection.request(method, path, None if body is None else json.dumps(body), headers)
-            response = connection.getresponse()
-            text = response.read().decode()
-        except (OSError, http.client.HTTPException) as error:
+            return call(method, f"http://{agent}:8500{path}", body, headers, timeout=30)
+        except OSError as error:
             raise Failure(f"{self.name}: {method} {path}: {error}") from error
-        finally:
-            connection.close()
-        if response.status != 200:
-            raise Failure(f"{self.name}: {method} {path}: {response.status} {text}")
-        return json.loads(text or "null")
 
     def version(self) -> str:
         return first_line(self.program, "version")

@@ -10,6 +10,8 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Self, TypeVar
 
+from lib.harness import Host
+
 from harness.load import Load
 from harness.support import Failure, progress, wait_for
 
@@ -28,6 +30,7 @@ class Cluster:
         self.name, self.program, self.data = name, program, data
         self.network = f"127.0.{next(NETWORKS)}"
         self.servers = [f"{self.network}.{number + 1}" for number in range(size)]
+        self.hosts: dict[str, Host] = {}
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.stack = contextlib.ExitStack()
 
@@ -64,21 +67,24 @@ class Cluster:
     def __exit__(self, *_: object) -> None:
         self.stack.close()
 
+    def host(self, address: str) -> Host:
+        if address not in self.hosts:
+            self.hosts[address] = Host(address, address, files=f"{self.directory}/hosts/{address}", logs=str(self.directory))
+            self.stack.callback(self.hosts[address].stop)
+        return self.hosts[address]
+
     def spawn(self, address: str, command: Sequence[str]) -> None:
-        with open(self.directory / f"{address}.log", "w") as log:
-            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory)
-        self.processes[address] = self.stack.enter_context(process)
-        self.stack.callback(process.kill)
+        self.processes[address] = self.host(address).start(*command, log="server")
 
     def kill(self, address: str) -> None:
-        with self.processes.pop(address) as process:
-            process.kill()
+        del self.processes[address]
+        self.hosts[address].stop()
 
     def check_running(self) -> None:
         # Another thread can replace a server meanwhile.
         for address, process in list(self.processes.items()):
             if process.poll() is not None and address in self.processes:
-                log = (self.directory / f"{address}.log").read_text(errors="replace")[-2000:]
+                log = self.hosts[address].said()[-2000:]
                 raise Failure(f"{self.name} at {address} has ended with status {process.returncode}:\n{log.strip()}")
 
     def wait_for(self, what: str, attempt: Callable[[], T | None]) -> T:

@@ -1,9 +1,9 @@
 """A cluster of etcd, with its default settings."""
 
-import contextlib
-import http.client
 import os
 from collections.abc import Sequence
+
+from lib.harness import send
 
 from harness.cluster import Cluster, first_line
 from harness.load import Load
@@ -27,9 +27,7 @@ class Etcd(Cluster):
         return first_line(self.program, "--version").replace(" Version:", "")
 
     def leads(self, server: str) -> bool:
-        with contextlib.closing(http.client.HTTPConnection(server, 2379, timeout=5)) as connection:
-            connection.request("GET", "/metrics")
-            return b"\netcd_server_is_leader 1" in connection.getresponse().read()
+        return b"\netcd_server_is_leader 1" in send("GET", f"http://{server}:2379/metrics", timeout=5)[0]
 
     def writes(self, keys: Sequence[str], value_bytes: int) -> Load:
         return Load([f"{self.leader()}:2379"], keys, protocol="etcd", method="PUT", value_bytes=value_bytes)

@@ -9,13 +9,13 @@ import json
 import os
 from pathlib import Path
 
-from containers import DOCKERFILE, Container, exercise, make_network, volume
-from harness import QUICK, run, wait_until
+from containers import DOCKERFILE, Container, exercise, volume
+from harness import QUICK, make_networks, run, wait_until
 from support import ROOT, get, install_program, isolate
 
 isolate()
 install_program()
-make_network()
+make_networks("shared")
 
 default = Container("default", "default", json.loads(DOCKERFILE["CMD"]), {})
 default.start()

@@ -11,18 +11,12 @@ import re
 import signal
 from pathlib import Path
 
-from harness import run, wait_until
-from support import FILES, ROOT, as_user, child_of, confined, get, request, start
+from harness import Host, run, wait_until
+from support import FILES, ROOT, as_user, child_of, confined, get, request
 
 DOCKERFILE = dict(re.findall(r"^(ENTRYPOINT|CMD|USER) (.*)$", (ROOT / "deploy/Dockerfile").read_text(), re.MULTILINE))
 ENTRYPOINT, USER = json.loads(DOCKERFILE["ENTRYPOINT"]), DOCKERFILE["USER"].split(":")[0]
-NUMBERS = itertools.count(2)
-
-
-def make_network():
-    run("ip", "link", "add", "containers", "type", "bridge")
-    run("ip", "addr", "add", "10.1.0.1/24", "dev", "containers")
-    run("ip", "link", "set", "containers", "up")
+NUMBERS = itertools.count(1)
 
 
 def volume(name, owner=USER, mode="0700"):
@@ -39,29 +33,24 @@ class Container:
         self.has_tls = False
 
     def start(self):
-        number = next(NUMBERS)
-        self.network, self.address = f"c{number}", f"10.1.0.{number}"
+        self.host = Host(f"{self.hostname}-{next(NUMBERS)}", networks=["shared"])
+        self.address = self.host.address
         self.api = f"https://{self.dns_name}:8501" if self.has_tls else f"http://{self.address}:8500"
-        run("ip", "netns", "add", self.network)
-        run("ip", "link", "add", self.network, "type", "veth", "peer", "name", "eth0", "netns", self.network)
-        run("ip", "link", "set", self.network, "master", "containers", "up")
-        for words in ("link set lo up", f"addr add {self.address}/24 dev eth0", "link set eth0 up"):
-            run("ip", "-n", self.network, *words.split())
         hosts = Path("/etc/hosts")
         others = [line for line in hosts.read_text().splitlines() if line.split()[1] != self.dns_name]
         hosts.write_text("\n".join([*others, f"{self.address} {self.dns_name}", ""]))
-        inside = ["ip", "netns", "exec", self.network, "unshare", "--uts", "--pid", "--fork", "--mount-proc"]
+        inside = ["unshare", "--uts", "--pid", "--fork", "--mount-proc"]
         named = ["sh", "-c", f'hostname {self.hostname} && exec "$@"', "sh"]
         arguments = [word.replace("$(POD_IP)", self.address) for word in [*self.entrypoint, *self.arguments]]
-        self.process = start(self.hostname, *inside, *named, *confined(self.mounts), *as_user(USER), *arguments)
+        self.process = self.host.start(*inside, *named, *confined(self.mounts), *as_user(USER), *arguments, log="container")
 
     def stop(self):
         os.kill(child_of(self.process), signal.SIGTERM)
         self.process.wait(30)
-        run("ip", "link", "delete", self.network)
+        run("ip", "link", "delete", f"shared{self.host.number}")
 
     def succeeds(self, command):
-        return run("ip", "netns", "exec", self.network, *as_user(USER), *command, check=False).returncode == 0
+        return self.host.run(*as_user(USER), *command, check=False).returncode == 0
 
 
 def exercise(servers, is_ready, backups, token=""):

@@ -15,9 +15,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from containers import USER, Container, exercise, make_network
+from containers import USER, Container, exercise
 from control_plane import container_of, entries, kubectl, read, start_control_plane
-from harness import OPENER, call, run, wait_until
+from harness import OPENER, call, make_networks, run, wait_until
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoAuthError
 from support import FILES, ROOT, as_user, confined, install_program, isolate, request
@@ -59,7 +59,7 @@ def route(service: str, pod: Container) -> None:
 
 def execute(pod: Container, *arguments: str, **options: Any) -> Any:
     """As `kubectl exec POD -- quorate ARGUMENTS` does."""
-    return run("ip", "netns", "exec", pod.network, *confined(pod.mounts), *as_user(USER), *pod.entrypoint, *arguments, **options)
+    return run(*pod.host.enter(), *confined(pod.mounts), *as_user(USER), *pod.entrypoint, *arguments, **options)
 
 
 def check_values() -> None:
@@ -189,7 +189,7 @@ def main() -> None:
     servers = [container_of(pod, DOMAIN) for pod in specs]
     for server in servers:
         server.has_tls = True
-    make_network()
+    make_networks("shared")
     exercise(servers, is_ready, "backups-*", token)
     first = servers[0]
     route(SERVICE, first)

@@ -11,9 +11,9 @@ import json
 import sys
 import uuid
 
-from containers import exercise, make_network
+from containers import exercise
 from control_plane import container_of, kubectl, read, start_control_plane
-from harness import QUICK, run, wait_until
+from harness import QUICK, make_networks, run, wait_until
 from support import ROOT, install_program, isolate, request
 
 
@@ -47,7 +47,7 @@ if QUICK:
 
 probe = container["readinessProbe"]
 target = f"{ports[probe['httpGet']['port']]}{probe['httpGet']['path']}"
-make_network()
+make_networks("shared")
 exercise(
     [container_of(pod) for pod in pods],
     lambda server: request(f"http://{server.address}:{target}", timeout=probe["timeoutSeconds"]) is not None,

@@ -14,7 +14,7 @@ import sys
 import time
 
 from ensemble import JAVA, Ensemble, Machine
-from hosts import make_networks
+from harness import make_networks
 
 # An idle client pings every 1.33 s. The cuts fall on different moments between two pings.
 DELAYS = (2, 2.45, 2.9)
@@ -26,8 +26,8 @@ class ZooKeeper(Ensemble):
     def start(self, server):
         members = [f"server.{member.number}={member.shared}:2888:3888" for member in self.servers]
         settings = ["tickTime=2000", "initLimit=10", "syncLimit=5", "admin.enableServer=false", "clientPort=2181"]
-        server.write("myid", server.number)
-        server.write("zoo.cfg", *settings, f"dataDir={server.files}", *members)
+        server.write_lines("myid", server.number)
+        server.write_lines("zoo.cfg", *settings, f"dataDir={server.files}", *members)
         main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
         server.start(*JAVA, "-cp", "/usr/share/java/zookeeper.jar", main, "zoo.cfg")
 

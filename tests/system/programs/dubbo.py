@@ -11,8 +11,7 @@ Build: javac -proc:none -cp "$BUILT/*" -d "$BUILT" jvm/dubbo/*.java
 
 import jute
 from ensemble import DENY, Ensemble, Machine
-from harness import wait_until
-from hosts import make_networks
+from harness import make_networks, wait_until
 
 RULES = 'znode_prefix "/dubbo" { policy = "write" } znode_prefix "/services" { policy = "write" }'
 NO_RIGHT = -102

@@ -4,7 +4,7 @@ import os
 import time
 
 import jute
-from harness import call, wait_until
+from harness import Agent, call, wait_until
 from hosts import Host
 
 JAVA = ("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx384m")
@@ -13,18 +13,17 @@ DENY = f'acl {{ enabled = true, default_policy = "deny", tokens {{ initial_manag
 
 
 class Machine(Host):
-    def start(self, *command):
+    def start(self, *command, log=""):
         # A JVM that starts with real-time priority would starve everything else on the machine.
-        super().start("chrt", "--other", "0", *command)
+        return super().start("chrt", "--other", "0", *command, log=log or command[0])
 
     def start_java(self, *arguments):
         """The class path is what the trial has built."""
         built = os.environ["BUILT"]
         self.start(*JAVA, f"-Duser.home={self.files}", "-cp", f"{built}:{built}/*", *arguments)
 
-    def write(self, name, *lines):
-        with open(f"{self.files}/{name}", "w") as file:
-            print(*lines, sep="\n", file=file)
+    def write_lines(self, name, *lines):
+        self.write(name, "\n".join(map(str, lines)) + "\n")
 
     def kill(self):
         self.program.kill()
@@ -57,7 +56,7 @@ class Ensemble:
         self.settle()
 
     def start(self, server):
-        server.start_agent(self.servers, "-server", "-bootstrap-expect=3", *self.settings)
+        Agent(server, self.servers, *self.settings).start()
 
     def with_mode(self, mode):
         return [server for server in self.servers if f"Mode: {mode}" in jute.word(server.address, "srvr")]

@@ -10,7 +10,7 @@ import os
 from multiprocessing.pool import ThreadPool
 from pathlib import Path
 
-from gateway import Gateway, certificate, endpoints, start_agent, start_etcd, start_secure_servers, start_servers
+from gateway import Gateway, certificate, endpoints, start_etcd, start_secure_servers, start_servers
 from harness import QUICK, wait_until
 from loopback import Host, prepare
 from sequences import EVERYTHING, Sequence
@@ -199,8 +199,7 @@ def copy(etcd):
         host = server
         if way == "agent":
             host = Host("agent")
-            host.configure_agent([server], acl=OPEN)
-            start_agent(host)
+            host.configure_agent([server], acl=OPEN).start()
             wait_until("the client agent", lambda host=host: host.ask("/v1/status/leader"))
         command = f"quorate etcd import {endpoints([etcd])}"
         say(f"Through the {way}: {host.run(command).strip()}")

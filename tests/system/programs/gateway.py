@@ -5,8 +5,7 @@ import json
 import os
 from http.client import HTTPConnection
 
-from harness import wait_until
-from hosts import FILES
+from harness import FILES, wait_until
 from loopback import Host
 
 CERTIFICATES = f"{FILES}/certificates"
@@ -65,18 +64,13 @@ def restart_etcd(host):
     wait_until("etcd", lambda: host.request("GET", 2381, "/health")[0]["health"] == "true")
 
 
-def start_agent(host):
-    host.agent = host.start("quorate agent -config-dir consul.d")
-
-
 def start_servers(name, count, **settings):
     """Starts a cluster that speaks etcd's protocol. Unless the settings say otherwise, it denies by default."""
     servers = [Host(f"{name}{number}") for number in range(count)]
     for server in servers:
-        server.configure_agent(servers, ports={"etcd": 2379}, **settings)
-        start_agent(server)
+        server.configure_agent(servers, ports={"etcd": 2379}, **settings).start()
     for server in servers:
-        wait_until("a leader", lambda server=server: server.ask("/v1/status/leader"))
+        server.agent.wait_for_leader()
     return servers
 
 

@@ -15,7 +15,6 @@ import subprocess
 from collections.abc import Iterator
 
 import jute
-from gateway import start_agent
 from harness import wait_until
 from importer import DIGEST_MODULE, JAVA, KEYS, PASSWORD, Importer, create, session, start_zookeeper
 from loopback import Host, prepare
@@ -32,7 +31,7 @@ def start_servers() -> list[Host]:
     for server in servers:
         server.configure_agent(servers, ports={"zookeeper": 2181}, acl=acl, zookeeper={"users": users})
         server.environment["CONSUL_HTTP_TOKEN"] = MANAGEMENT
-        start_agent(server)
+        server.agent.start()
     rules = 'znode "/" { policy = "read" } znode_prefix "/kafka" { policy = "write" }'
     wait_until("a policy", lambda: servers[0].ask("/v1/acl/policy", {"Name": "kafka", "Rules": rules}))
     servers[0].ask("/v1/acl/token", {"SecretID": TOKEN, "Policies": [{"Name": "kafka"}]})

@@ -5,8 +5,8 @@ import subprocess
 import time
 
 import jute
-from harness import run, spawn, wait_until
-from loopback import SHELL, Host
+from harness import wait_until
+from loopback import Host
 
 JAVA = "java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx512m"
 # How many keys or nodes a source has beside those of its program.
@@ -21,20 +21,21 @@ class Importer:
     def __init__(self, host: Host, protocol: str, source: str) -> None:
         self.host = host
         self.command = f"quorate {protocol} import {{}} {source}"
-        self.log = host.log(f"{protocol}-follower")
+        self.log_name = f"{protocol}-follower"
+        self.log = host.log(self.log_name)
 
     def run(self, flags: str = "") -> str:
         return self.host.run(self.command.format(flags))
 
     def attempt(self, flags: str) -> subprocess.CompletedProcess[str]:
-        return run(*SHELL, self.command.format(flags), check=False, stderr=subprocess.STDOUT, **self.host.surroundings())
+        return self.host.run(self.command.format(flags), check=False)
 
     def refused(self, flags: str, *reasons: str) -> None:
         done = self.attempt(flags)
         assert done.returncode == 1 and all(reason in done.stdout for reason in reasons), done
 
     def start_follower(self, flags: str = "") -> None:
-        self.follower = spawn(self.log, *SHELL, "exec " + self.command.format(f"-follow {flags}"), **self.host.surroundings())
+        self.follower = self.host.start(self.command.format(f"-follow {flags}"), log=self.log_name)
 
     def follow(self, flags: str = "") -> None:
         self.start_follower(flags)

@@ -18,7 +18,7 @@ from http.client import HTTPException
 from typing import Any
 
 import jute
-from gateway import Gateway, endpoints, restart_etcd, start_agent, start_etcd, start_servers
+from gateway import Gateway, endpoints, restart_etcd, start_etcd, start_servers
 from harness import wait_until
 from importer import Importer, create, kill, session, start_zookeeper
 from loopback import Host, prepare
@@ -52,8 +52,8 @@ def disturb(importer: Importer, restart_source: Callable[[], None]) -> None:
     importer.refused("-cutover -quiet-period=3s", "still changes")
     restart_source()
     importer.wait_for_lag()
-    kill(importer.host.agent)
-    start_agent(importer.host)
+    importer.host.agent.stop()
+    importer.host.agent.start()
     importer.wait_for_lag()
     kill(importer.follower)
     importer.follow()
@@ -175,8 +175,7 @@ def with_killed_leaders() -> None:
     fill(source, b"/app/filler/", 2000, 4000)
     servers = start_servers("server", 3, acl={})
     client = Host("client")
-    client.configure_agent(servers, acl={})
-    start_agent(client)
+    client.configure_agent(servers, acl={}).start()
     wait_until("the client agent", lambda: client.ask("/v1/etcd/imports"))
     importer = Importer(client, "etcd", f"-prefix=/app/ {endpoints([source])}")
 
@@ -189,10 +188,10 @@ def with_killed_leaders() -> None:
             wait_until("a batch", lambda: any(it["Batches"] for it in client.ask("/v1/etcd/imports")["Imports"]), pause=0.01)
             address = wait_until("a leader", lambda: client.ask("/v1/status/leader")).split(":")[0]
             leader = next(server for server in servers if server.address == address)
-            kill(leader.agent)
+            leader.agent.stop()
             later = Gateway(source).revision() + 20
             wait_until("the importer", lambda later=later: copied() > later)
-            start_agent(leader)
+            leader.agent.start()
             wait_until("the old leader", lambda leader=leader: leader.ask("/v1/etcd/imports"))
     importer.cut_over()
     # A repair can raise the mod revisions.
@@ -301,8 +300,7 @@ def with_late_access_lists(target: Host) -> None:
 def main() -> None:
     prepare()
     target = Host("target")
-    target.configure_agent([target], ports={"etcd": 2379, "zookeeper": 2181}, acl={})
-    start_agent(target)
+    target.configure_agent([target], ports={"etcd": 2379, "zookeeper": 2181}, acl={}).start()
     wait_until("a leader", lambda: target.ask("/v1/status/leader"))
     from_etcd(target)
     from_restored_etcd(target)

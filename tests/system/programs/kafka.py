@@ -13,14 +13,13 @@ import json
 
 import jute
 from ensemble import Ensemble, Machine
-from harness import wait_until
-from hosts import make_networks
+from harness import make_networks, wait_until
 
 KILLS = 4
 
 
 def start_broker(broker):
-    broker.write(
+    broker.write_lines(
         "server.properties",
         f"broker.id={broker.number}",
         f"listeners=PLAINTEXT://{broker.shared}:9092",
@@ -86,5 +85,5 @@ await_topics()
 ensemble.kill_leader()
 await_topics()
 
-client.write("stop")
+client.write_lines("stop")
 print("read again:", client.wait_for("all messages", lambda: client.reports("complete"))[0])

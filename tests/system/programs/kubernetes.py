@@ -19,7 +19,7 @@ from collections import defaultdict
 from http.client import HTTPException, HTTPSConnection
 from multiprocessing.pool import ThreadPool
 
-from gateway import certificate, endpoints, start_agent, start_secure_servers
+from gateway import certificate, endpoints, start_secure_servers
 from harness import QUICK, wait_until
 from loopback import Host, prepare
 
@@ -170,12 +170,11 @@ def kill_leaders(servers, work):
         more_changes()
         address = wait_until("a leader", lambda: servers[0].ask("/v1/status/leader"))
         (leader,) = (server for server in servers if address.startswith(f"{server.address}:"))
-        leader.agent.kill()
-        leader.agent.wait()
+        leader.agent.stop()
         print(f"{leader.name} is killed, after {changes()} changes", flush=True)
         if len(servers) > 1:
             more_changes()
-        start_agent(leader)
+        leader.agent.start()
         wait_until("healthy servers", lambda leader=leader: leader.ask("/v1/operator/autopilot/health")["Healthy"])
     more_changes()
 

@@ -8,7 +8,7 @@ import socket
 from collections.abc import Iterator
 from pathlib import Path
 
-from gateway import certificate, create_certificates, endpoints, start_agent, start_servers
+from gateway import certificate, create_certificates, endpoints, start_servers
 from harness import wait_until
 from jute import word
 from loopback import Host, prepare
@@ -126,8 +126,7 @@ def compare_with_zookeeper() -> None:
     for tls_port in (2281, 2181):
         server = Host(f"tls-at-{tls_port}")
         ports = {"zookeeper": 2181, "zookeeper_tls": tls_port}
-        server.configure_agent([server], acl={}, ports=ports, tls={"zookeeper": TLS}, zookeeper={"users": users})
-        start_agent(server)
+        server.configure_agent([server], acl={}, ports=ports, tls={"zookeeper": TLS}, zookeeper={"users": users}).start()
         ours = log_in(server, tls_port)
         assert ours == theirs, f"\nquorate:   {ours}\nZooKeeper: {theirs}"
         print(f"With TLS at port {tls_port}, Java's client gets the same {len(ours)} results as from ZooKeeper")

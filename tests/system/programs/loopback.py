@@ -1,14 +1,9 @@
 """Hosts for tests that pull no cables. Each host is a loopback address and a directory in the test's network namespace."""
 
-import itertools
-import json
 import os
-import subprocess
 
-from harness import run, send, spawn, wait_until
-from hosts import FILES, LOGS, ip
-
-SHELL = ("bash", "-euo", "pipefail", "-c")
+import harness
+from harness import FILES, Agent, ip, wait_until
 
 
 def prepare():
@@ -22,38 +17,10 @@ def prepare():
     os.environ.update(PATH=f"{FILES}/bin:{os.environ['PATH']}", HOME=FILES, CHECKPOINT_DISABLE="1")
 
 
-class Host:
-    numbers = itertools.count(1)
-
+class Host(harness.Host):
     def __init__(self, name):
-        self.name, self.address, self.files = name, f"127.0.1.{next(Host.numbers)}", f"{FILES}/{name}"
-        self.environment = {"CONSUL_HTTP_ADDR": f"{self.address}:8500"}
-        os.makedirs(self.files)
-
-    def write(self, name, content):
-        """Writes a text, or anything else as JSON."""
-        os.makedirs(os.path.dirname(f"{self.files}/{name}"), exist_ok=True)
-        with open(f"{self.files}/{name}", "w") as file:
-            file.write(content if isinstance(content, str) else json.dumps(content))
-
-    def surroundings(self):
-        return {"cwd": self.files, "env": os.environ | self.environment}
-
-    def run(self, command):
-        """What a shell command prints. It must succeed."""
-        return run(*SHELL, command, timeout=240, stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT, **self.surroundings())
-
-    def start(self, command):
-        """Starts a program, and returns its process. Each program has its own log."""
-        return spawn(self.log(command.split()[0]), *SHELL, f"exec {command}", **self.surroundings())
-
-    def log(self, program):
-        return f"{LOGS}/{self.name}-{program}.log"
-
-    def request(self, method, port, path, value=None, headers=None):
-        """The JSON answer of a program on this host, and its headers."""
-        body, headers = send(method, f"http://{self.address}:{port}{path}", value, headers)
-        return json.loads(body or "null"), headers
+        super().__init__(name)
+        self.environment["CONSUL_HTTP_ADDR"] = f"{self.address}:8500"
 
     def ask(self, path, value=None):
         """Asks this host's agent with this host's token. With a value, the request is a PUT."""
@@ -63,18 +30,10 @@ class Host:
         return {"X-Consul-Token": self.environment.get("CONSUL_HTTP_TOKEN", "")}
 
     def configure_agent(self, servers, **settings):
-        """Writes `consul.d/agent.json`, for a cluster that denies by default."""
-        common = {
-            "node_name": self.name,
-            "data_dir": f"{self.files}/data",
-            "bind_addr": self.address,
-            "client_addr": self.address,
-            "retry_join": [server.address for server in servers if server is not self],
-            "disable_update_check": True,
-            "acl": {"enabled": True, "default_policy": "deny", "enable_token_persistence": True},
-        }
-        role = {"server": True, "bootstrap_expect": len(servers)} if self in servers else {}
-        self.write("consul.d/agent.json", common | role | settings)
+        """Makes this host's `agent`, for a cluster that denies by default, and returns it."""
+        acl = {"enabled": True, "default_policy": "deny", "enable_token_persistence": True}
+        self.agent = Agent(self, servers, **{"acl": acl} | settings)
+        return self.agent
 
     def start_dev_agent(self, options=""):
         self.start(f"quorate agent -dev -node={self.name} -bind={self.address} -client={self.address} {options}")

@@ -161,7 +161,7 @@ def rotation(agents, front, back):
 
     before = len(answers)
     leader.request("POST", 8500, "/v1/connect/ca/rotate", headers=leader.token())
-    agents[leader].kill()
+    leader.agent.stop()
     wait_until("a new leader", lambda: front.ask("/v1/status/leader") not in ("", address))
     new = wait_until("the roots", lambda: active_root(front))
     assert new != old, "the rotation was acknowledged, and is lost"
@@ -195,12 +195,11 @@ def main():
     prepare()
     servers = [Host(f"server{number}") for number in range(1 if QUICK else 3)]
     front, back = Host("front"), Host("back")
-    agents = {}
-    for host in (*servers, front, back):
-        host.configure_agent(servers, connect={"enabled": True}, retry_interval="1s")
-        agents[host] = host.start("quorate agent -config-dir consul.d")
+    agents = [*servers, front, back]
     for host in agents:
-        wait_until("a leader", lambda host=host: host.ask("/v1/status/leader"))
+        host.configure_agent(servers, connect={"enabled": True}, retry_interval="1s").start()
+    for host in agents:
+        host.agent.wait_for_leader()
     management = servers[0].ask("/v1/acl/bootstrap", {})["SecretID"]
     for host in agents:
         host.environment["CONSUL_HTTP_TOKEN"] = management

@@ -89,7 +89,7 @@ class Vault:
 
 def start_consul(servers, client):
     def start(host):
-        host.agent = host.start("consul agent -config-dir consul.d")
+        host.process = host.start("consul agent -config-dir consul.d")
 
     for server in servers:
         start(server)
@@ -98,7 +98,7 @@ def start_consul(servers, client):
 
     def client_answers():
         # A client agent of Consul 1.7.3 with access control sometimes panics when it starts.
-        if client.agent.poll() is not None:
+        if client.process.poll() is not None:
             start(client)
         return client.ask("/v1/status/leader")
 
@@ -196,18 +196,18 @@ def main():
     follow(first, "**4. ")
     before = indexes(first)
     stopped = time.monotonic()
-    stop(*(server.agent for server in servers))
-    stop(client.agent)
+    stop(*(server.process for server in servers))
+    stop(client.process)
     consul_gone = time.monotonic()
     for server in servers:
         follow(server, "**6. ")
-        server.agent = server.start(commands(server, "**7. "))
+        server.process = server.start(commands(server, "**7. "))
     wait_until("quorate's leader", lambda: first.ask("/v1/status/leader"))
     templates[0].await_refusal()
     print(follow(first, "**8. "), end="")
     assert first.ask("/v1/kv/motd")
     restored = time.monotonic()
-    client.agent = client.start(commands(client, "**7. "))
+    client.process = client.start(commands(client, "**7. "))
     wait_until("quorate's client agent", lambda: client.ask("/v1/kv/motd"))
     print(follow(first, "**10. ").splitlines()[-1])
     vault.start()
@@ -243,8 +243,8 @@ def main():
     follow(first, "**1. Stop the programs that write,")
     changes = Path(first.files, "changes.txt").read_text().splitlines()
     assert {"changed KVS motd", "missing KVS obsolete"} <= set(changes), changes
-    stop(*(server.agent for server in servers))
-    stop(client.agent)
+    stop(*(server.process for server in servers))
+    stop(client.process)
     for server in servers:
         follow(server, "**3. On each server, give")
         assert list(Path(server.files).glob("data/raft.quorate.*/wal/*")), "the way back has deleted the log"

@@ -96,9 +96,7 @@ def main():
     prepare()
     server, client = Host("server"), Host("client")
     for host in (server, client):
-        host.configure_agent([server])
-        host.start("quorate agent -config-dir consul.d")
-        wait_until("a leader", lambda host=host: host.ask("/v1/status/leader"))
+        host.configure_agent([server]).start().wait_for_leader()
     management = server.ask("/v1/acl/bootstrap", {})["SecretID"]
     for host in (server, client):
         host.environment["CONSUL_HTTP_TOKEN"] = management

@@ -24,8 +24,8 @@ from multiprocessing.pool import ThreadPool
 
 import psycopg2
 
-from harness import QUICK, wait_until
-from hosts import Host, make_networks, make_store
+from harness import QUICK, Agent, make_networks, wait_until
+from hosts import Host, make_store
 
 STREAMS = "SELECT count(*) = 1 FROM pg_stat_replication WHERE state = 'streaming'"
 
@@ -112,7 +112,7 @@ class DatabaseWithAgent(Database):
         self.program.kill()
 
     def recover(self):
-        self.start_agent([self.server])
+        Agent(self, [self.server]).start()
 
 
 class DatabaseWithStoppedAgent(DatabaseWithAgent):

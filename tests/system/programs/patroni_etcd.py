@@ -10,8 +10,8 @@ Packages: patroni python3-etcd python3-psycopg2 postgresql iproute2
 import sys
 from multiprocessing.pool import ThreadPool
 
-from harness import QUICK
-from hosts import make_networks, make_store
+from harness import QUICK, make_networks
+from hosts import make_store
 from patroni import Database, fail_over, report, step_down
 
 

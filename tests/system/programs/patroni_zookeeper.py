@@ -9,8 +9,7 @@ Packages: patroni python3-kazoo python3-psycopg2 postgresql iproute2
 import sys
 
 from ensemble import Ensemble
-from harness import wait_until
-from hosts import make_networks
+from harness import make_networks, wait_until
 from patroni import Database, fail_over
 
 KILLS = 4

@@ -11,8 +11,8 @@ import os
 import re
 from pathlib import Path
 
-from harness import run, wait_until
-from hosts import FILES, Host, make_networks
+from harness import FILES, Agent, make_networks, run, wait_until
+from hosts import Host
 
 PAGE = Path("../../../docs/guides/dns.md").read_text()
 BUILT = Path(os.environ["BUILT"])
@@ -38,13 +38,13 @@ def start_resolved(host):
 
 def resolve(name, start):
     host = Host(name)
-    host.start_agent([], "-server", "-bootstrap")
+    agent = Agent(host, [], "-server", "-bootstrap").start()
     start(host)
 
     def dig(*question):
         return run("ip", "netns", "exec", name, "dig", "+short", "@127.0.0.53", *question, check=False).stdout.split()
 
-    wait_until("a leader", lambda: host.get(8500, "/v1/status/leader"))
+    agent.wait_for_leader()
     for address in ("10.1.0.101", "10.1.0.102"):
         host.put(8500, "/v1/agent/service/register", {"Name": "web", "Address": address, "Port": 8080})
         wait_until(f"{address} from {name}", lambda address=address: dig("web.service.consul") == [address])

@@ -17,8 +17,8 @@ from collections import Counter
 from http.client import HTTPConnection
 from multiprocessing.pool import ThreadPool
 
-from harness import wait_until
-from hosts import Host, make_networks, make_store
+from harness import Agent, make_networks, wait_until
+from hosts import Host, make_store
 
 COUNTER = "/v1/kv/counter"
 INSTANCES = "/v1/health/service/web?passing"
@@ -104,11 +104,11 @@ def operate(servers):
     for server in 4 * servers:
         server.program.terminate()
         server.program.wait()
-        server.start_agent(servers, "-server", "-bootstrap-expect=3")
+        Agent(server, servers).start()
         wait_for(server, f"{server.name} has restarted")
     for old in list(servers):
         new = Host(f"new-{old.name}")
-        new.start_agent(servers, "-server")
+        Agent(new, servers, "-server").start()
         servers.append(new)
         wait_for(new, f"{new.name} has joined")
         old.put(8500, "/v1/agent/leave")
@@ -122,8 +122,7 @@ def main():
     servers = make_store()
     hosts = [Host(f"host{number}") for number in range(3)]
     for host in hosts:
-        host.start_agent(servers)
-        wait_until("its agent", lambda: host.get(8500, "/v1/status/leader"))
+        Agent(host, servers).start().wait_for_leader()
         host.put(8500, "/v1/agent/service/register", {"Name": "web", "Port": 80})
     wait_until("three instances", lambda: len(hosts[0].get(8500, INSTANCES)) == 3)
     hosts[0].put(8500, COUNTER, 0)

@@ -4,8 +4,8 @@ Instances of `web` start, stop and fail, and the leader of the servers fails, to
 catalog.
 """
 
-from harness import wait_until
-from hosts import Host, make_networks, make_store
+from harness import make_networks, wait_until
+from hosts import Host, make_store
 
 
 class Web(Host):

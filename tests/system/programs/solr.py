@@ -16,8 +16,7 @@ import zipfile
 from concurrent.futures import ThreadPoolExecutor
 
 from ensemble import DENY, Ensemble, Machine
-from harness import call, wait_until
-from hosts import make_networks
+from harness import call, make_networks, wait_until
 
 KILLS, DOCUMENTS = 4, 100
 NODE = """<solr><solrcloud>
@@ -38,7 +37,7 @@ SCHEMA = """<schema name="plain" version="1.7">
 
 
 def start(node):
-    node.write("solr.xml", NODE)
+    node.write_lines("solr.xml", NODE)
     # Solr connects once before it reads that file, so the classes for credentials must be properties.
     classes = "org.apache.solr.common.cloud"
     properties = {

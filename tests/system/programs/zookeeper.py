@@ -44,8 +44,7 @@ def start_zookeeper(host):
 
 def start_quorate(host, hosts, reads="linearizable"):
     settings = {"ports": {"zookeeper": 2181}, "zookeeper": {"reap_interval": "24h", "reads": reads}, "acl": {}}
-    host.configure_agent(hosts, **settings)
-    host.process = host.start("quorate agent -config-dir=consul.d")
+    host.configure_agent(hosts, **settings).start()
 
 
 def find(hosts, *modes):
@@ -189,8 +188,7 @@ def check_command_line(servers):
     for number in range(1 if QUICK else 5):
         type_in("get -s -w /shell", "ephemeralOwner")
         leader = find(servers, "leader")
-        leader.process.kill()
-        leader.process.wait()
+        leader.agent.stop()
         start_quorate(leader, servers)
         wait_until("all servers", lambda: all("Mode: " in word(server.address, "srvr") for server in servers))
         wait_until("the watch at a server", watches)
@@ -203,7 +201,7 @@ def check_command_line(servers):
 def answers_alone(server, servers):
     """Whether a server answers a read while the others stand still."""
     connection = wait_until("a session", lambda: Connection(server.address))
-    others = [other.process for other in servers if other is not server]
+    others = [other.agent.process for other in servers if other is not server]
     for process in others:
         process.send_signal(signal.SIGSTOP)
     try:
@@ -219,8 +217,7 @@ def answers_alone(server, servers):
 def check_local_reads(servers):
     server = find(servers, "follower")
     assert not answers_alone(server, servers)
-    server.process.kill()
-    server.process.wait()
+    server.agent.stop()
     start_quorate(server, servers, reads="local")
     assert answers_alone(server, servers)
 

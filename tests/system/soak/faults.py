@@ -18,7 +18,7 @@ def restart(nodes, stop):
         assert has_stopped if stop == signal.SIGTERM else code == -stop, f"{node.name} has ended with {code}"
     time.sleep(SECONDS / 2)
     for node in nodes:
-        node.launch()
+        node.agent.start()
 
 
 def pause(node):

@@ -7,8 +7,8 @@ import ssl
 import uuid
 from http.client import HTTPException, HTTPSConnection
 
-from harness import run, wait_until
-from hosts import FILES, Host
+from harness import FILES, Agent, run, wait_until
+from hosts import Host
 
 MANAGEMENT, PROGRAM, AGENT = (str(uuid.uuid4()) for _ in range(3))
 CA = f"{FILES}/consul-agent-ca.pem"
@@ -94,11 +94,7 @@ class Node(Host):
             settings["ports"] |= {"etcd": ETCD, "zookeeper": 2181}
             settings["acl"]["enable_token_replication"] = True
             settings["acl"]["tokens"]["initial_management" if self.datacenter == "dc1" else "replication"] = MANAGEMENT
-        with open(f"{self.files}/agent.json", "w") as file:
-            json.dump(settings, file)
-
-    def launch(self):
-        self.start_agent([], "-config-file=agent.json")
+        self.agent = Agent(self, **settings)
 
     def ask(self, method, path, body=None):
         """One request of the operator."""
@@ -119,7 +115,7 @@ class Federation:
         key = run(os.environ["QUORATE"], "keygen").strip()
         for node in self.nodes:
             node.configure(servers, key)
-            node.launch()
+            node.agent.start()
         primary = self.servers["dc1"][0]
         wait_until("the first token", lambda: primary.ask("GET", "/v1/acl/tokens"))
         for number, (secret, rights) in enumerate(RIGHTS.items()):

@@ -15,8 +15,7 @@ import faults
 import usage
 import workloads
 from federation import Federation
-from harness import wait_until
-from hosts import LOGS, make_networks
+from harness import LOGS, make_networks, wait_until
 
 SAMPLE_INTERVAL = 10
 

@@ -28,7 +28,7 @@ def measure(node):
     with open(f"{process}/status") as file:
         status = dict(line.split(":", 1) for line in file)
     memory = int(status["RssAnon"].split()[0]) / 1024
-    return [memory, len(os.listdir(f"{process}/fd")), int(status["Threads"]), disk(f"{node.files}/agent")]
+    return [memory, len(os.listdir(f"{process}/fd")), int(status["Threads"]), disk(f"{node.files}/data")]
 
 
 def levels(samples, minutes):

@@ -1,12 +1,13 @@
 """The three systems with their settings for much data, and how each replaces a server."""
 
-import contextlib
-import http.client
 import json
 import shutil
 import subprocess
 from collections.abc import Sequence
 from typing import Any
+from urllib.error import HTTPError
+
+from lib.harness import send
 
 from harness.agents import Agents
 from harness.cluster import Cluster
@@ -20,13 +21,11 @@ HEAP_PROFILE = "/debug/pprof/heap?gc=1"
 
 def request(host: str, port: int, path: str, body: object = None, token: str = "") -> bytes:
     """A GET, or a POST if there is a body."""
-    with contextlib.closing(http.client.HTTPConnection(host, port, timeout=120)) as connection:
-        text = None if body is None else json.dumps(body)
-        connection.request("POST" if text else "GET", path, text, {"X-Consul-Token": token} if token else {})
-        response = connection.getresponse()
-        if response.status != 200:
-            raise Failure(f"{path}: {response.status} {response.read(200)!r}")
-        return response.read()
+    headers = {"X-Consul-Token": token} if token else {}
+    try:
+        return send("GET" if body is None else "POST", f"http://{host}:{port}{path}", body, headers, timeout=120)[0]
+    except HTTPError as error:
+        raise Failure(str(error)) from error
 
 
 class System(Cluster):
@@ -60,7 +59,7 @@ class System(Cluster):
         self.servers.append(new)
 
     def snapshots(self, server: str) -> int:
-        return (self.directory / f"{server}.log").read_text(errors="replace").count(self.snapshot_message)
+        return self.hosts[server].said().count(self.snapshot_message)
 
     def disk_bytes(self, server: str) -> int:
         usage = subprocess.run(["du", "-sB1", self.directory / server], capture_output=True, text=True)

@@ -8,7 +8,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from .agents import CLIENT, ETCD_PORT, SERVERS, Agent, request
+from harness import Agent
+
+from .agents import CLIENT, ETCD_PORT, SERVERS, request
 from .markdown import codes, contents, table
 
 INTRODUCTION = """# Metrics
@@ -86,7 +88,7 @@ def exported(names: set[str], cluster: list[Agent]) -> dict[str, Metric]:
     deadline = time.monotonic() + TIMEOUT
     while True:
         for agent in cluster:
-            agent.require_running()
+            agent.host.require_running()
         try:
             scrape(found)
             if names <= found.keys():
@@ -95,7 +97,7 @@ def exported(names: set[str], cluster: list[Agent]) -> dict[str, Metric]:
         except OSError as error:
             problem = f"cannot scrape the agents: {error}"
         if time.monotonic() > deadline:
-            errors = [line for agent in cluster for line in agent.log.read_text("utf-8").splitlines() if "[ERROR]" in line]
+            errors = [line for agent in cluster for line in agent.log().splitlines() if "[ERROR]" in line]
             sys.exit("\n".join([*errors, problem]))
         time.sleep(1)
 
