@@ -14,7 +14,7 @@ import time
 import urllib.parse
 
 import yaml
-from harness import QUICK, run, wait_until
+from harness import QUICK, Cluster, Host, run, wait_until
 from support import FILES, ROOT, get, install_program, isolate, request, start
 
 RULES, RULE_TESTS = ROOT / "deploy/monitoring/alerts.yml", ROOT / "tests/system/deploy/alerts.test.yml"
@@ -22,9 +22,8 @@ PROMETHEUS = "http://127.0.0.1:9090/api/v1"
 SERVERS, CLIENT, REMOTE = ["127.0.0.11", "127.0.0.12", "127.0.0.13"], "127.0.0.14", "127.0.0.21"
 
 
-def agent(address, *flags):
-    own = [f"-node=n{address.split('.')[3]}", f"-bind={address}", f"-client={address}", f"-data-dir={FILES / address}"]
-    return start(address, "quorate", "agent", *own, "-retry-interval=1s", *flags)
+def host(address):
+    return Host(f"n{address.split('.')[3]}", address)
 
 
 def start_cluster():
@@ -34,20 +33,18 @@ def start_cluster():
     (FILES / "backups").mkdir()
     tls = {"ca_file": "consul-agent-ca.pem", "cert_file": "dc1-server-consul-0.pem", "key_file": "dc1-server-consul-0-key.pem"}
     settings = {
-        "server": True,
-        "bootstrap_expect": 3,
-        "retry_join": SERVERS,
+        "retry_interval": "1s",
         "retry_join_wan": [REMOTE],
         "retry_interval_wan": "1s",
         "replication": {"prefixes": {"global/": "dc2"}},
         "backup": {"dir": str(FILES / "backups"), "interval": "5s"},
         "ports": {"https": 8501},
-        "tls": {"https": tls},
+        "tls": {"https": {key: str(FILES / file) for key, file in tls.items()}},
     }
-    (FILES / "server.json").write_text(json.dumps(settings))
-    agent(REMOTE, "-server", "-bootstrap", "-datacenter=dc2", "-serf-wan-port=8302")
-    agent(CLIENT, f"-retry-join={SERVERS[0]}")
-    return [agent(address, "-config-file=server.json") for address in SERVERS]
+    Cluster([host(REMOTE)], "-serf-wan-port=8302", datacenter="dc2")
+    cluster = Cluster([host(address) for address in SERVERS], **settings)
+    cluster.add(host(CLIENT), retry_interval="1s")
+    return cluster.agents[:3]
 
 
 def load():
@@ -115,9 +112,9 @@ LOAD = {"QuorateSlowDisk", "QuorateSlowKeys", "QuorateFrequentElections", "Quora
 wait_until("no alert in a healthy cluster", lambda: firing() <= LOAD)
 for fault, cause, expected in (
     ("a missing directory", lambda: (FILES / "backups").rename(FILES / "gone"), {"QuorateBackupFails", "QuorateBackupOld"}),
-    ("one lost server", servers[0].kill, {"QuorateAgentDown", "QuorateNoFailureTolerance"}),
-    ("two lost servers", servers[1].kill, {"QuorateNoLeader", "QuorateRequestsFail"}),
-    ("three lost servers", servers[2].kill, {"QuorateClusterDown"}),
+    ("one lost server", servers[0].stop, {"QuorateAgentDown", "QuorateNoFailureTolerance"}),
+    ("two lost servers", servers[1].stop, {"QuorateNoLeader", "QuorateRequestsFail"}),
+    ("three lost servers", servers[2].stop, {"QuorateClusterDown"}),
 ):
     cause()
     wait_until(f"{expected} after {fault}", lambda expected=expected: expected <= firing())
