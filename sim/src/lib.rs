@@ -23,9 +23,7 @@
 //! Start with [`run::run`], then [`run::cluster`].
 
 #[cfg(not(any(tokio_unstable, doc)))]
-compile_error!(
-    "the simulator needs the rustflags of .cargo/config.toml, and your own have replaced them: add them to yours"
-);
+compile_error!("RUSTFLAGS has replaced the flags of .cargo/config.toml, which the simulator needs: add them to it");
 
 pub mod check;
 pub mod cli;

@@ -96,7 +96,7 @@ def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespac
         if not any(name in scenarios[chosen].sizes for chosen in options.scenarios):
             parser.error(f"there is no size {name} in {', '.join(options.scenarios)}")
     if needs_programs and not shutil.which(options.quorate):
-        parser.error(f"{options.quorate} is not a program; run `cargo build --profile dist`, or use --quorate")
+        parser.error(f"{options.quorate} is not a program; run `cargo build --profile dist -p quorate`, or use --quorate")
     if not options.data.is_dir():
         parser.error(f"{options.data} is not a directory")
     return options

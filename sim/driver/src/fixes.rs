@@ -50,10 +50,11 @@ fn run(copy: &Workspace, bug: &str, arguments: &[String]) -> io::Result<Option<S
     let mut run = copy.cargo(&["timeout", "--signal=KILL", &LIMIT.as_secs().to_string()], "test");
     run.args(arguments).args(["--", "--exact", "--include-ignored"]).env(SWITCH, bug);
     let output = run.output()?;
-    if began.elapsed() >= LIMIT {
+    let text = String::from_utf8_lossy(&output.stdout);
+    // Cargo may also have spent the time waiting for another build, which says nothing about the bug.
+    if began.elapsed() >= LIMIT && text.contains("\nrunning 1 test\n") {
         return Ok(Some(format!("the limit of {} s", LIMIT.as_secs())));
     }
-    let text = String::from_utf8_lossy(&output.stdout);
     let Some(place) = failure(&text) else {
         let (test, errors) = (arguments.join(" "), String::from_utf8_lossy(&output.stderr));
         return Err(io::Error::other(format!("{test} is not one test that passes or fails:\n{text}{errors}")));

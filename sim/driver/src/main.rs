@@ -66,7 +66,7 @@ fn each(wanted: &[&Engine], mut arguments: Vec<String>) -> io::Result<bool> {
     let profile = Profile::take(&mut arguments, usual)?;
     // It stays among the arguments, because an engine repeats it where it says how to replay a run.
     let sabotage = take(&mut arguments.clone(), "--sabotage");
-    let workspace = sabotage.as_deref().map_or_else(Workspace::original, planted::copy_with)?;
+    let workspace = sabotage.as_deref().map_or_else(|| Ok(Workspace::original()), planted::copy_with)?;
     let programs = workspace.engines(profile, wanted)?;
     let compares_builds = profile == Profile::Optimized && arguments.iter().any(|argument| argument == "meta");
     let unoptimized = compares_builds.then(|| workspace.engines(Profile::Dev, wanted)).transpose()?;

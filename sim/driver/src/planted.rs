@@ -317,6 +317,14 @@ mod tests {
     }
 
     #[test]
+    fn no_hunt_draws_a_small_run() {
+        for bug in all().unwrap().iter().filter(|bug| !bug.tested) {
+            let arguments = bug.arguments.join(" ");
+            assert!(arguments.contains("--scenario") || arguments.contains("--disable model-first"), "{}", bug.name);
+        }
+    }
+
+    #[test]
     fn a_seed_that_also_fails_without_the_bug_proves_nothing() {
         for (always_fails, proven) in [(7, false), (8, true)] {
             let hunt = |bug: &str, from, _| {

@@ -32,7 +32,7 @@ pub fn main(arguments: &[String]) -> io::Result<bool> {
         return judge(file);
     }
     let mut command = unshare()?;
-    let (mut arguments, original) = (arguments.to_vec(), Workspace::original()?);
+    let (mut arguments, original) = (arguments.to_vec(), Workspace::original());
     let profile = Profile::take(&mut arguments, Profile::Dev)?;
     let sabotage = crate::take(&mut arguments.clone(), "--sabotage");
     let product = match (&sabotage, std::env::var_os("QUORATE")) {

@@ -18,7 +18,7 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
         return Err(io::Error::other(format!("regressions takes only --build, and not {unknown:?}")));
     }
     let list = std::fs::read_to_string(workspace::simulator().join("regressions.txt"))?;
-    let programs = Workspace::original()?.engines(profile, ENGINES)?;
+    let programs = Workspace::original().engines(profile, ENGINES)?;
     let mut good = true;
     for line in list.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty()) {
         let (run, found) = line.split_once('#').unwrap_or((line, ""));

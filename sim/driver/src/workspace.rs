@@ -9,8 +9,10 @@ use std::process::{Command, Stdio};
 
 use crate::engines::Engine;
 
-/// The flags of `.cargo/config.toml`, which cargo ignores if the environment has `RUSTFLAGS`.
+/// The flags of `.cargo/config.toml`, which cargo ignores if the environment has one of these variables.
 const FLAGS: [&str; 4] = ["--cfg", "tokio_unstable", "--cfg", "madsim"];
+/// Each with its separator.
+const FLAG_VARIABLES: [(&str, &str); 2] = [("RUSTFLAGS", " "), ("CARGO_ENCODED_RUSTFLAGS", "\u{1f}")];
 
 /// How the simulator is compiled. A seed is the same run with both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,11 +37,11 @@ impl Profile {
         }
     }
 
-    /// Its name in `Cargo.toml`, and the directory of its programs.
-    fn names(self) -> (&'static str, &'static str) {
+    /// Its name in `Cargo.toml`.
+    fn name(self) -> &'static str {
         match self {
-            Profile::Dev => ("dev", "debug"),
-            Profile::Optimized => ("sim", "sim"),
+            Profile::Dev => "dev",
+            Profile::Optimized => "sim",
         }
     }
 }
@@ -56,36 +58,46 @@ pub fn root() -> PathBuf {
     simulator().parent().unwrap_or(Path::new(".")).to_path_buf()
 }
 
-/// The target directory. The driver itself is in it, however the user has chosen it.
+/// The target directory, however the user has chosen it.
 ///
 /// # Errors
-/// If the system does not tell a program's path.
+/// If cargo cannot read the workspace.
 pub fn target() -> io::Result<PathBuf> {
-    let driver = std::env::current_exe()?;
-    let target = driver.ancestors().nth(2);
-    Ok(target.ok_or_else(|| io::Error::other("the driver is in no target directory: run `cargo sim`"))?.to_owned())
+    directory("target_directory")
+}
+
+/// One of the directories that `cargo metadata` names.
+fn directory(field: &str) -> io::Result<PathBuf> {
+    let mut metadata = Workspace::original().cargo(&[], "metadata");
+    metadata.args(["--no-deps", "--format-version=1"]);
+    last_path(&finish(metadata)?, field)
+}
+
+/// The last path that a field has in cargo's JSON. A parser would delay the first build of the driver.
+fn last_path(json: &str, field: &str) -> io::Result<PathBuf> {
+    let path = json.rsplit_once(&format!("\"{field}\":\"")).and_then(|(_, rest)| rest.split('"').next());
+    match path {
+        Some(path) if path.contains('\\') => Err(io::Error::other(format!("{path}: use a path without \\ and \""))),
+        Some(path) => Ok(path.into()),
+        None => Err(io::Error::other(format!("cargo has named no {field}"))),
+    }
 }
 
 /// The sources, or a copy of them.
 pub struct Workspace {
     /// The directory of its `Cargo.toml`.
     pub root: PathBuf,
-    /// The directory below which its programs appear.
-    target: PathBuf,
     /// For cargo.
     variables: Vec<(&'static str, PathBuf)>,
 }
 
 impl Workspace {
     /// The sources themselves.
-    ///
-    /// # Errors
-    /// As [`target`].
-    pub fn original() -> io::Result<Self> {
-        Ok(Workspace { root: root(), target: target()?, variables: Vec::new() })
+    pub fn original() -> Self {
+        Workspace { root: root(), variables: Vec::new() }
     }
 
-    /// A copy that shares the libraries of the original, but has its own crates and programs.
+    /// A copy that shares the libraries of the original, but has its own crates, and its own programs in `target`.
     ///
     /// Cargo identifies a member by its path within the workspace, so it would take the crates of a copy for those of
     /// the original. It keeps them apart only if they are compiled through another `wrapper` around rustc.
@@ -93,11 +105,14 @@ impl Workspace {
     /// # Errors
     /// As [`target`].
     pub fn copy(root: PathBuf, target: PathBuf, wrapper: PathBuf) -> io::Result<Self> {
-        const SHARED: &str = "CARGO_BUILD_BUILD_DIR";
-        let shared = std::env::var_os(SHARED).map_or_else(self::target, |own| Ok(own.into()))?;
-        let variables =
-            vec![(SHARED, shared), ("CARGO_TARGET_DIR", target.clone()), ("RUSTC_WORKSPACE_WRAPPER", wrapper)];
-        Ok(Workspace { root, target, variables })
+        let variables = vec![
+            ("CARGO_BUILD_BUILD_DIR", directory("build_directory")?),
+            ("CARGO_TARGET_DIR", target),
+            ("RUSTC_WORKSPACE_WRAPPER", wrapper),
+            // sccache would take that wrapper for a compiler, and refuse it.
+            ("RUSTC_WRAPPER", PathBuf::new()),
+        ];
+        Ok(Workspace { root, variables })
     }
 
     /// A command of cargo. `before` is a program that runs it, with its arguments.
@@ -113,8 +128,11 @@ impl Workspace {
                 command.env_remove(name);
             }
         }
-        if let Ok(flags) = std::env::var("RUSTFLAGS") {
-            command.env("RUSTFLAGS", format!("{flags} {}", FLAGS.join(" ")));
+        for (name, separator) in FLAG_VARIABLES {
+            if let Ok(own) = std::env::var(name) {
+                let flags = Some(own.as_str()).filter(|own| !own.is_empty()).into_iter().chain(FLAGS);
+                command.env(name, Vec::from_iter(flags).join(separator));
+            }
         }
         command.envs(self.variables.clone());
         command
@@ -132,7 +150,8 @@ impl Workspace {
                  the first `cargo run`. `--build dev` needs no such build, and runs more slowly."
             ),
         }
-        self.programs(profile, &Vec::from_iter(engines.iter().map(|engine| engine.package)))
+        let targets = Vec::from_iter(engines.iter().flat_map(|engine| ["--bin", engine.package]));
+        Ok(self.build(profile, &targets)?.with_file_name(""))
     }
 
     /// Builds the product's own program as its tests do; returns where it is.
@@ -140,15 +159,7 @@ impl Workspace {
     /// # Errors
     /// If it does not build.
     pub fn product(&self) -> io::Result<PathBuf> {
-        Ok(self.programs(Profile::Dev, &["quorate"])?.join("quorate"))
-    }
-
-    fn programs(&self, profile: Profile, names: &[&str]) -> io::Result<PathBuf> {
-        let (profile, directory) = profile.names();
-        let mut build = self.cargo(&[], "build");
-        build.args(["--workspace", "--profile", profile]).args(names.iter().flat_map(|name| ["--bin", name]));
-        finish(build)?;
-        Ok(self.target.join(directory))
+        self.build(Profile::Dev, &["--bin", "quorate"])
     }
 
     /// Builds the program of an integration test; returns where it is.
@@ -156,18 +167,21 @@ impl Workspace {
     /// # Errors
     /// If it does not build.
     pub fn test(&self, profile: Profile, name: &str) -> io::Result<PathBuf> {
-        let mut build = self.cargo(&[], "test");
-        build.args(["--workspace", "--no-run", "--profile", profile.names().0, "--test", name]);
-        build.arg("--message-format=json-render-diagnostics");
-        let messages = finish(build)?;
-        let program = messages.rsplit_once("\"executable\":\"").and_then(|(_, rest)| rest.split('"').next());
-        program.map(PathBuf::from).ok_or_else(|| io::Error::other(format!("cargo has built no program for {name}")))
+        self.build(profile, &["--test", name])
+    }
+
+    /// Returns the last program that cargo has built.
+    fn build(&self, profile: Profile, targets: &[&str]) -> io::Result<PathBuf> {
+        let mut build = self.cargo(&[], "build");
+        build.args(["--workspace", "--message-format=json-render-diagnostics", "--profile", profile.name()]);
+        build.args(targets);
+        last_path(&finish(build)?, "executable")
     }
 }
 
-/// Runs a build, and returns its standard output. Cargo shows its progress and its errors.
-fn finish(mut build: Command) -> io::Result<String> {
-    let output = build.stderr(Stdio::inherit()).output()?;
+/// Runs cargo, and returns its standard output. Cargo shows its progress and its errors.
+fn finish(mut cargo: Command) -> io::Result<String> {
+    let output = cargo.stderr(Stdio::inherit()).output()?;
     if !output.status.success() {
         return Err(io::Error::other("it does not build"));
     }
@@ -177,6 +191,13 @@ fn finish(mut build: Command) -> io::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_path_is_read_whole_or_refused() {
+        let json = r#"{"executable":"/a/b"} {"executable":"/a c/d"} {"executable":null} {"other":"/a\"b"}"#;
+        assert_eq!(last_path(json, "executable").unwrap(), Path::new("/a c/d"));
+        assert!(last_path(json, "other").is_err() && last_path(json, "none").is_err());
+    }
 
     #[test]
     fn the_flags_are_those_of_the_configuration() {

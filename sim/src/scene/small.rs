@@ -1,5 +1,6 @@
 //! Small seeds are small runs, as the first cases of a property test are. A person tries them first, without optimization.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::scenario::Scenario;
@@ -22,7 +23,9 @@ const END: u64 = 10;
 /// The scenario of a small seed. `None` if the options ask for something that this scenario lacks.
 pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Scenario> {
     let wants_features = options.features.iter().any(|(name, is_on)| *is_on || *name == model::FEATURE);
-    let has_chosen_faults = options.faults != Options::of_everything().faults;
+    // The command that replays a run without faults has no list of their kinds.
+    let has_no_faults = options.only.as_ref().is_some_and(BTreeSet::is_empty);
+    let has_chosen_faults = !has_no_faults && options.faults != Options::of_everything().faults;
     let wants_faults = has_chosen_faults && options.faults.iter().any(|kind| !FAULTS.contains(kind));
     Scenario::find(NAME).ok().filter(|_| seed < END && !wants_features && !wants_faults)
 }
@@ -69,6 +72,7 @@ mod tests {
         assert!((0..100).all(|seed| is_small(seed, &all()) == (seed < END)));
         assert!(is_small(7, &Options { faults: [Kind::Kill].into(), features: [("acl", false)].into(), ..all() }));
         assert!(!is_small(7, &Options { faults: [Kind::Kill, Kind::Eio].into(), ..all() }));
+        assert!(is_small(7, &Options { faults: [Kind::Eio].into(), only: Some(BTreeSet::new()), ..all() }));
         assert!(!is_small(7, &Options { features: [("acl", true)].into(), ..all() }));
         assert!(!is_small(7, &Options { features: [(model::FEATURE, false)].into(), ..all() }));
         assert!(!is_small(7, &Options { scenario: Scenario::find(model::ALONE).ok(), ..all() }));

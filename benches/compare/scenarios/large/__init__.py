@@ -66,7 +66,7 @@ def measure_row(bench: Bench, row: str) -> None:
     options = bench.options
     names = [name for name in ("quorate", "baseline", ROWS[row].peer) if name.lower() in (options.system or SYSTEMS)]
     if "quorate" in names and not bench.programs["quorate"]:
-        raise Failure(f"{options.quorate} is not a program; run `cargo build --profile dist`, or use --quorate")
+        raise Failure(f"{options.quorate} is not a program; run `cargo build --profile dist -p quorate`, or use --quorate")
     for name, program in bench.installed(*names).items():
         outcome = planned(bench, row, name)
         directory = outcome.directory(options.out)

@@ -35,7 +35,7 @@ Makes mutants of the product by rule, and lists those that no seed finds.
   --build dev shares the build of `cargo run`, and runs more slowly
   --list      prints the mutants, and builds nothing
 
-Example: cargo sim mutants --in state/queue.rs --count 20 --seeds 10";
+Example: cargo sim mutants --in state/queue.rs --count 20 --seeds 20";
 
 /// Files and folders below `crates/`. The last three are anti-entropy.
 const AREAS: [&str; 9] = [
