@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 use std::net::{SocketAddr, UdpSocket};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,13 +34,14 @@ use uuid::Uuid;
 
 use crate::support::{HANG, dev_flags, request, wait_until};
 
-/// Compiles only while the async methods of a type take these arguments and return these results.
+/// Compiles only while the async methods of a type take these arguments, and give these results in a `Send` future.
 macro_rules! signatures {
     ($type:ty: $(fn $name:ident($($argument:ident: $kind:ty),*) -> $result:ty;)*) => {
         $(const _: () = {
             #[allow(dead_code, reason = "it only has to compile")]
             async fn call(this: &$type, $($argument: $kind),*) -> $result {
-                Box::pin(this.$name($($argument),*)).await
+                let future: Pin<Box<dyn Future<Output = $result> + Send + '_>> = Box::pin(this.$name($($argument),*));
+                future.await
             }
         };)*
     };

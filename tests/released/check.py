@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import added
+import impls
 import rules
 import signatures
 from lists import Released, write_lists
@@ -23,6 +24,7 @@ def check(api: Api, directory: Path) -> tuple[list[str], list[str]]:
     released = Released(api, directory)
     problems = [f"{path} was released, and is gone. Restore it, or re-export it at this path." for path in released.gone]
     problems += signatures.changed(api, released, directory / "signatures.txt")
+    problems += impls.lost(api, released, directory / "impls.txt")
     for rule in rules.RULES:
         problems += rule(api, released)
     if missing := added.missing_lines(api, released, directory / "added.txt", problems):
@@ -32,5 +34,7 @@ def check(api: Api, directory: Path) -> tuple[list[str], list[str]]:
 
 def release(api: Api, directory: Path, files: dict[str, Path]) -> None:
     write_lists(api, files)
-    signatures.write(api, Released(api, directory), directory / "signatures.txt")
+    released = Released(api, directory)
+    signatures.write(api, released, directory / "signatures.txt")
+    impls.write(api, released, directory / "impls.txt")
     added.clear(directory / "added.txt")

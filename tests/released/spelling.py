@@ -185,8 +185,11 @@ class Speller:
         elif item.kind == "type_alias":
             return self.expand(item, path["args"]["angle_bracketed"]["args"] if path["args"] else [])
         else:
-            name = self.names.get(item, f"unnamed::{item.json['name']}")
+            name = self.name(item)
         return name + self.arguments(path["args"])
+
+    def name(self, item: Item) -> str:
+        return self.names.get(item, f"unnamed::{item.json['name']}")
 
     def expand(self, alias: Item, arguments: list[Json]) -> str:
         inside = Speller(self.api, self.names, alias.crate)

@@ -28,6 +28,13 @@ pub mod api {
     pub trait Sealed: crate::private::Seal { fn one(&self); }
     pub fn get<T: Clone + Send>(key: &str, row: Row, with: T) -> crate::error::Result<u16> { loop {} }
     pub fn hidden() -> crate::private::Unnamed { loop {} }
+    #[derive(Clone, Debug)] pub struct Cursor<'a>(&'a u8);
+    impl Iterator for Cursor<'_> { type Item = u8; fn next(&mut self) -> Option<u8> { None } }
+    #[derive(Clone)] pub struct Shared<T>(T);
+    impl From<u8> for Handle { fn from(_: u8) -> Self { loop {} } }
+    impl From<Handle> for String { fn from(_: Handle) -> Self { loop {} } }
+    pub trait Coded {}
+    impl Coded for crate::error::Error {}
     /* api */
 }
 pub mod store {
@@ -151,6 +158,51 @@ class Rules(unittest.TestCase):
         }
         words = ("Store::write", "Row::key", "api::get", "Unnamed::size", "api::Disk")
         self.expect(edits, *(f"{word} was released with another signature" for word in words))
+
+    def test_impls_stay(self) -> None:
+        edits = {
+            "Clone, Debug": "Debug",
+            "impl From<u8> for Handle { fn from(_: u8)": "impl From<u16> for Handle { fn from(_: u16)",
+            "impl From<Handle> for String { fn from(_: Handle) -> Self { loop {} } }": "",
+            "impl Coded for crate::error::Error {}": "",
+        }
+        lost = {"Cursor": "Clone", "Handle": "convert::From<u8>", "Error": "Coded"}
+        refusals = [f"{word} was released with `impl {text}`" for word, text in lost.items()]
+        self.expect(edits, *refusals, "`impl convert::From<Handle> for String`")
+
+    def test_associated_types_stay(self) -> None:
+        edits = {"u8; fn next(&mut self) -> Option<u8>": "u16; fn next(&mut self) -> Option<u16>"}
+        self.expect(edits, "Cursor was released with `impl Iterator { Item = u8 }`")
+
+    def test_an_impl_requires_no_more(self) -> None:
+        shared = "pub struct Shared<T>(T);"
+        stricter = "impl<T: Copy> Clone for Shared<T> { fn clone(&self) -> Self { loop {} } }"
+        self.expect({f"#[derive(Clone)] {shared}": shared + stricter}, "`impl Clone for Shared<T> where T: Clone`")
+
+    def test_auto_traits_stay(self) -> None:
+        edits = {"secret: u8": "secret: std::rc::Rc<u8>", "Store(())": "Store(std::marker::PhantomPinned)"}
+        lost = [("Handle", "Send"), ("Handle", "Sync"), ("Store", "marker::Unpin")]
+        self.expect(edits, *(f"{word} was released with `impl {text}`" for word, text in lost))
+
+    def test_impls_can_be_added_and_moved(self) -> None:
+        self.expect({
+            "Clone, Debug": "Debug, PartialEq",
+            "impl From<u8> for Handle { fn from(_: u8) -> Self { loop {} } }": "",
+            "/* private */": """type Alias = crate::api::Handle;
+                impl From<u8> for Alias { fn from(_: u8) -> Self { loop {} } }
+                impl Clone for crate::api::Cursor<'_> { fn clone(&self) -> Self { loop {} } }""",
+        }, added="")
+
+    def test_some_impls_promise_nothing(self) -> None:
+        impls = """#[doc(hidden)] pub mod internal { pub trait Writes {} pub struct Plan; }
+            impl internal::Writes for store::Store {}
+            impl From<internal::Plan> for store::Store { fn from(_: internal::Plan) -> Self { loop {} } }
+            fn body() { struct Local; impl From<Local> for store::Store { fn from(_: Local) -> Self { loop {} } } }
+            impl Drop for store::Store { fn drop(&mut self) {} }"""
+        self.edit({"/* root */": impls})
+        lists = self.directory / "lists"
+        release(Api(self.directory, list(CRATES)), lists, {crate: lists / f"{crate}.rs" for crate in CRATES})
+        self.expect({}, added="")
 
     def test_a_signature_sees_through_an_alias(self) -> None:
         build("rustdoc", self.directory, "quorate_base", BASE.replace("<T, Error>", "<T, ()>"))
