@@ -128,7 +128,7 @@ impl Stage {
             Box::pin(async move {
                 match (workload, player.role) {
                     (Some(workload), _) => shared.until_quiet(workload.has_servers(), workload.play(client)).await,
-                    (None, OPERATOR) => shared.until_quiet(false, operator::run(client, nodes)).await,
+                    (None, OPERATOR) => shared.until_quiet(false, Box::pin(operator::run(client, nodes))).await,
                     (None, OBSERVER) => observer::observe(client, nodes, workloads, last).await,
                     (None, role) => unreachable!("{role} is of no workload"),
                 }
