@@ -31,7 +31,7 @@ pub fn datagrams_pass<E: Engine>() {
         let options = Options { nodes: Some(1), span: Some(Duration::from_secs(30)), ..Options::of_everything() };
         let mut scene = Scene::draw(1, &Options { faults: BTreeSet::new(), ..options });
         scene.sites = 2;
-        scene.workloads.push(Arc::new(Echoes::draw(1)));
+        scene.workloads = vec![Arc::new(Echoes::draw(1))];
         let report = run::play::<E>(scene, || None).unwrap_or_else(|alarms| panic!("{alarms:?}"));
         assert!(report.alarms.is_empty(), "{:?}", report.alarms);
         let count = |name| report.counts().find(|(known, _)| *known == name).map_or(0, |(_, count)| count);
