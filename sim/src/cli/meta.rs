@@ -1,8 +1,8 @@
 //! `cargo sim meta`: the same seed gives the same bytes, or nothing else that the simulator says means anything.
 //!
 //! Each seed runs four times: twice in this process, once in another, and once while a second thread runs other seeds. With
-//! an optimized build, it also runs in the unoptimized one. The detailed traces, with every message and every step of raft,
-//! must be the same byte for byte.
+//! an optimized build, the first seeds also run in the unoptimized one. The detailed traces, with every message and every
+//! step of raft, must be the same byte for byte.
 
 use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, Write};
@@ -19,6 +19,8 @@ use crate::world::hold;
 
 /// Seeds that two threads share at a time.
 const BATCH: u64 = 8;
+/// Seeds that also run in the other build, where a full-sized one takes minutes.
+const IN_OTHER_BUILD: u64 = 12;
 
 /// Compares traces of `count` seeds; `replay` is what another process needs to run one of them. Says what it finds, and
 /// returns whether all is well.
@@ -40,7 +42,7 @@ pub fn meta<E: Engine>(
             let once = trace_of::<E>(seed, options);
             same &= compare(seed, "a second run", &once, &trace_of::<E>(seed, options));
             same &= compare(seed, "another process", &once, &elsewhere(&std::env::current_exe()?, &replay(seed))?);
-            if let Some(program) = other_build {
+            if let Some(program) = other_build.filter(|_| seed < from + IN_OTHER_BUILD) {
                 same &= compare(seed, "the other build", &once, &elsewhere(program, &replay(seed))?);
             }
             println!("seed {seed}: {} lines", once.hashes.len());
@@ -51,7 +53,8 @@ pub fn meta<E: Engine>(
             same &= compare(seed, "two threads", once, &beside);
         }
     }
-    let builds = if other_build.is_some() { ", also in the other build" } else { "" };
+    let compared = count.min(IN_OTHER_BUILD);
+    let builds = other_build.map(|_| format!(", and {compared} of them also in the other build")).unwrap_or_default();
     println!(
         "{}",
         if same { format!("the same seeds gave the same traces{builds}") } else { "NOT DETERMINISTIC".into() }
