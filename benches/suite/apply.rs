@@ -1,5 +1,6 @@
 //! Measures applying a write to states of different sizes, comparing two states, and reading a prefix.
 
+use std::cell::LazyCell;
 use std::hint::black_box;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ fn set(key: u64, value: &Bytes) -> Entry {
     Entry { time: LogTime(1), request: None, command, rights: None }
 }
 
+/// It takes seconds, so a benchmark calls it only if the filter has selected that benchmark.
 fn filled(keys: u64, value: &Bytes) -> State {
     let mut state = State::default();
     let mut touched = Vec::new();
@@ -29,10 +31,11 @@ fn overwrite(c: &mut Criterion) {
     group.throughput(Throughput::Elements(32)).measurement_time(Duration::from_secs(3));
     let values = [Bytes::from(vec![1; 256]), Bytes::from(vec![2; 256])];
     for keys in [1_000u64, 100_000, 1_000_000] {
-        let mut state = filled(keys, &Bytes::from(vec![0; 256]));
+        let mut state = None;
         let mut touched = Vec::new();
         let mut next = 0u64;
         group.bench_function(BenchmarkId::from_parameter(keys), |b| {
+            let state = state.get_or_insert_with(|| filled(keys, &Bytes::from(vec![0; 256])));
             b.iter(|| {
                 let published = state.clone();
                 for _ in 0..32 {
@@ -55,16 +58,20 @@ fn overwrite(c: &mut Criterion) {
 fn changes(c: &mut Criterion) {
     let mut group = c.benchmark_group("apply/changes_since");
     group.measurement_time(Duration::from_secs(3)).sample_size(10);
-    let older = filled(1_000_000, &Bytes::from(vec![0; 256]));
+    let older = LazyCell::new(|| filled(1_000_000, &Bytes::from(vec![0; 256])));
     for changed in [1_000u64, 100_000] {
-        let mut newer = older.clone();
-        for key in 0..changed {
-            newer.apply(1, &set(key * (1_000_000 / changed), &Bytes::from_static(b"changed")), &mut Vec::new());
-        }
+        let newer = LazyCell::new(|| {
+            let mut newer = older.clone();
+            for key in 0..changed {
+                newer.apply(1, &set(key * (1_000_000 / changed), &Bytes::from_static(b"changed")), &mut Vec::new());
+            }
+            newer
+        });
         group.bench_function(BenchmarkId::from_parameter(changed), |b| {
+            let (older, newer) = (&*older, &*newer);
             b.iter(|| {
                 let mut rows = 0u64;
-                newer.changes_since(&older, &mut |row| {
+                newer.changes_since(older, &mut |row| {
                     black_box(row);
                     rows += 1;
                 });
@@ -80,11 +87,13 @@ fn changes(c: &mut Criterion) {
 fn look(c: &mut Criterion) {
     let mut group = c.benchmark_group("read/prefix");
     for keys in [1_000u64, 1_000_000] {
-        let state = filled(keys, &Bytes::from(vec![0; 256]));
+        let state = LazyCell::new(|| filled(keys, &Bytes::from(vec![0; 256])));
         group.bench_function(BenchmarkId::new("index", keys), |b| {
+            let state = &*state;
             b.iter(|| state.kv().prefix_index(black_box(b"bench/")))
         });
         group.bench_function(BenchmarkId::new("next", keys), |b| {
+            let state = &*state;
             b.iter(|| state.kv().prefix_after(b"bench/", black_box(b"bench/000000000500")).next());
         });
     }
