@@ -118,7 +118,7 @@ fn the_usage_of_all_datacenters_counts_each_or_fails() {
     let service =
         json!({"Node": "n", "Address": "127.0.0.1", "Service": {"Service": "web", "Connect": {"Native": true}}});
     for datacenter in ["dc1", "dc2"] {
-        client.put(&format!("/v1/catalog/register?dc={datacenter}"), &service.to_string());
+        client.put(&format!("/v1/catalog/register?dc={datacenter}"), service.to_string());
     }
     for (flags, count) in [("-connect", "1"), ("-all-datacenters", "2"), ("-all-datacenters -datacenter=dc1", "2")] {
         let page = client.run(&format!("operator usage instances {flags}")).unwrap();
