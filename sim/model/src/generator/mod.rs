@@ -40,6 +40,8 @@ pub enum Focus {
     Discovery,
     /// etcd's keys and leases, often with few permissions.
     Etcd,
+    /// Logins, while their auth methods change.
+    Login,
 }
 
 impl Focus {
@@ -47,6 +49,7 @@ impl Focus {
         match self {
             Focus::Discovery => &["/v1/catalog/register", "/v1/catalog/service/", "/v1/health/service/"],
             Focus::Etcd => &["/v3/kv/put", "/v3/kv/txn", "/v3/lease/grant"],
+            Focus::Login => &["/v1/acl/auth-method", "/v1/acl/binding-rule", "/v1/acl/login"],
         }
     }
 }

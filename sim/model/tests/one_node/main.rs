@@ -13,7 +13,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use quorate_model::{Client, Generator, History, LONG_IDLE, NOT_GENERATED, REAP_INTERVAL, Request, Serial, Setup};
+use quorate_model::{
+    Client, Focus, Generator, History, LONG_IDLE, NOT_GENERATED, REAP_INTERVAL, Request, Serial, Setup,
+};
 use quorate_node::config::{Config, FlagValue, Flags};
 use quorate_node::http::{parameters, routes};
 use quorate_node::node::{self, OpenCheckpoint};
@@ -78,7 +80,9 @@ fn run(seed: u64, is_serial: bool, outcome: &mut Outcome) {
     let (_, world) = site.machine(Ipv4Addr::LOCALHOST.into());
     let clock = world.clock.clone();
     let history = Arc::new(History::new(move || Duration::from_nanos(clock.now().0)));
-    let generator = Arc::new(Generator::new(&setup, || world.entropy.u64()));
+    // An even mix seldom deletes an auth method while one of its tokens is in use.
+    let focus = (seed > ALWAYS && seed % 4 == 1).then_some(Focus::Login);
+    let generator = Arc::new(Generator::new(&setup, || world.entropy.u64()).with_focus(focus));
     let serial = runtime.block_on(world.enter(Box::pin(async {
         let config = Config::load(&world, &Flags { dev: true, scalars, ..Flags::default() }).await.unwrap();
         let open: OpenCheckpoint =
