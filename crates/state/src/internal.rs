@@ -2,4 +2,5 @@
 //!
 //! A method of a public type would be public too, so such methods are in traits here.
 
+pub use crate::state::cluster::SHARES_VERSION;
 pub use crate::state::ext::StateExt;

@@ -31,6 +31,8 @@ pub const ISOLATION_VERSION: u8 = 10;
 pub const FOOTPRINT_VERSION: u8 = 10;
 /// The first version in which drafts merge, and rules are inherited and logged.
 pub const MERGE_VERSION: u8 = 10;
+/// The first version in which all tables share one ceiling, and a token's request ids evict only its own.
+pub const SHARES_VERSION: u8 = 11;
 
 /// A change of the cluster as a whole. Add new changes at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

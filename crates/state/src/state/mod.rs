@@ -15,7 +15,7 @@ mod bounds;
 mod builder;
 mod capacity;
 pub mod catalog;
-mod cluster;
+pub(crate) mod cluster;
 mod command;
 mod comparison;
 pub mod config;
