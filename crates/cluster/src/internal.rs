@@ -2,6 +2,7 @@
 //!
 //! A method of a public type would be public too, so such methods are in traits here.
 
+pub use crate::budget::charged::charged_bytes;
 pub use crate::store::authorized::{AuthorizedStoreExt, Writer};
 pub use crate::store::etcd::writer::{EtcdStoreExt, EtcdWriter};
 pub use crate::store::ext::StoreExt;

@@ -12,6 +12,7 @@
 //!
 //! Start with [`Account::acquire`] and `Ledger::available`.
 
+pub(crate) mod charged;
 mod memory;
 #[cfg(test)]
 mod tests;
@@ -337,6 +338,7 @@ impl Account {
             return Permit::default();
         }
         ledger.post(self, resource, amount, |held, amount| held + amount);
+        charged::record(resource, amount, usize::wrapping_add);
         Permit(Some((self.clone(), resource, Charge::Ledger(amount))))
     }
 
@@ -385,6 +387,7 @@ impl Account {
     fn release(&self, resource: Resource, amount: usize) {
         let mut ledger = self.budget(resource).lock();
         ledger.post(self, resource, amount, |held, amount| held - amount);
+        charged::record(resource, amount, usize::wrapping_sub);
         let (mut granted, mut next, mut passed) = (Vec::new(), 0, 0);
         while passed < limits::BUDGET_SCAN
             && let Some((&ticket, waiter)) = ledger.waiters.range(next..).next()
