@@ -4,3 +4,4 @@
 
 pub use crate::state::cluster::SHARES_VERSION;
 pub use crate::state::ext::StateExt;
+pub use crate::state::memory_plan::MemoryPlan;

@@ -83,8 +83,8 @@ pub const JUMP_PER_MILLISECOND: u64 = 256;
 pub(crate) const JUMP_TIMES: std::ops::RangeInclusive<u64> = 1_577_836_800_000..=7_889_184_000_000;
 /// Largest backup before compression that a restore accepts.
 pub const MAX_ARCHIVE: u64 = 32 * 1024 * MIB as u64;
-/// How much of a server's memory the state may take during a restore. The rest is for the log, for clients, and for what
-/// the allocator loses.
+/// How much of a server's memory the state may take during a restore: below cluster version 11, and on a server with less
+/// than [`MIN_SERVER_MEMORY`].
 pub(crate) fn state_memory(memory: u64) -> u64 {
     memory - (memory / 4).max(384 * MIB as u64).min(memory / 2)
 }
@@ -171,10 +171,12 @@ pub const MAX_CHECK_OUTPUT: usize = 64 * KIB;
 /// Removals of instances and checks that a server remembers. An agent that has missed an older removal rereads its
 /// whole node.
 pub(crate) const CATALOG_REMOVALS: usize = 4096;
-/// Bytes that registering the checks of one request may copy or visit. A registration that needs more is refused.
-pub(crate) const REGISTRATION_WORK: usize = 256 * MIB;
+/// Bytes that one write of the catalog may copy or visit: the smallest server's memory divided by the first value, clamped
+/// to the given range. Each check copies the tags of its service. A write that needs more gets status 413.
+pub(crate) const REGISTRATION_MEMORY_DIVISOR: u64 = 32;
+pub(crate) const REGISTRATION_WORK: std::ops::RangeInclusive<u64> = 32 * MIB as u64..=256 * MIB as u64;
 /// Bytes that each node-level check is charged against [`REGISTRATION_WORK`] for each service instance on its node.
-pub(crate) const REGISTRATION_VISIT: usize = 64;
+pub(crate) const REGISTRATION_VISIT: u64 = 64;
 
 // --- Request ids -----------------------------------------------------------------------------------------------------
 
@@ -335,6 +337,31 @@ pub(crate) const IMPORT_DEPTH: usize = 128;
 pub(crate) const IMPORT_NOTES: usize = 100;
 pub(crate) const IMPORT_EXAMPLES: usize = 5;
 
+// --- The plan of the memory ------------------------------------------------------------------------------------------
+
+/// The least memory of a server for which the plan holds.
+pub(crate) const MIN_SERVER_MEMORY: u64 = 1024 * MIB as u64;
+/// The plan divides `limits.memory` into this many parts.
+pub(crate) const MEMORY_PARTS: u64 = 64;
+/// The parts for the state, and again for the second state of a restore or a snapshot.
+pub(crate) const MEMORY_FOR_STATE: u64 = 25;
+/// The parts for log entries in memory.
+pub(crate) const MEMORY_FOR_LOG: u64 = 4;
+/// The parts that clients and caches have even while there are two states.
+pub(crate) const MEMORY_FOR_CLIENTS: u64 = 5;
+/// The parts for threads, buffers and the allocator's losses.
+pub(crate) const MEMORY_FOR_PROCESS: u64 = 5;
+/// The state may exceed the quota by a reserve: this many of the quota's [`MEMORY_PARTS`], and at least the second value.
+/// With the default quota, that fills the state's parts of the memory.
+pub(crate) const RESERVE_PARTS: u64 = 11;
+pub(crate) const MIN_RESERVE: u64 = 56 * MIB as u64;
+/// More than a write of keys or a session adds to the state, with its versions and the overheads of its rows.
+pub(crate) const PLAIN_GROWTH: u64 = 3 * MAX_ENTRY as u64;
+/// Changes, tombstones and stored responses that one log entry evicts to bring the state below its ceiling.
+pub(crate) const EVICTED_AT_ONCE: usize = EVICTED_ETCD_CHANGES;
+/// A node's liveness check with texts up to this size is stored even if the catalog may not grow.
+pub(crate) const LIVENESS_TEXT: usize = 256;
+
 // --- The storage quota -----------------------------------------------------------------------------------------------
 
 /// The default quota is the smallest server's memory divided by this number, so that a restore fits beside the data.
@@ -366,7 +393,7 @@ pub const MAX_ZNODE_GRANTS: usize = 256;
 pub(crate) const ZNODE_EVENT_BYTES: usize = 16 * MIB;
 pub(crate) const ZNODE_EVENT_OVERHEAD: usize = 80;
 /// Events younger than the first value may take memory up to the second value, so that one client's burst does not make
-/// other clients lose their watches.
+/// other clients lose their watches. On small servers, they may take half of the memory that is planned for clients.
 pub(crate) const ZNODE_EVENT_GRACE: Duration = Duration::from_secs(2);
 pub(crate) const RECENT_ZNODE_EVENT_BYTES: usize = 256 * MIB;
 /// Container znodes and TTL znodes that one log entry deletes.

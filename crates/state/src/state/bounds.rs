@@ -2,6 +2,7 @@
 //!
 //! A full cluster still takes locks, sessions, tokens and more (`capacity.rs`). So each table that the quota counts has a
 //! *ceiling*, at which no command may enlarge it. The ceilings are separate, so that a flood of locks stops no login.
+//! `ceiling.rs` bounds their sum.
 //!
 //! The other tables have bounds of their own. `tests/lifecycle.rs` lists them, and fails for a table without any.
 
@@ -21,6 +22,14 @@ pub(super) fn ceiling(table: &dyn Declared, quota: u64) -> Option<u64> {
         Decisions { backup: Backup::Omitted(_), .. } => None,
         Decisions { quota: AtQuota::Accepted, .. } => Some(margin),
         Decisions { quota: AtQuota::Refused | AtQuota::Reserved, .. } => Some(quota.saturating_add(margin)),
+    }
+}
+
+pub(super) fn has_grown(table: &dyn Declared, before: &State, after: &State, step: &Step<'_>) -> bool {
+    match table.id() {
+        // A delay must begin whenever a session ends, so the lock counts that can cause one.
+        id::DELAYS => !step.granted.is_empty(),
+        _ => table.footprint(after) > table.footprint(before),
     }
 }
 
@@ -53,12 +62,7 @@ impl State {
         let before = self.clone();
         self.all_or_nothing(step, |state, step| {
             let reply = state.dispatch(command, step)?;
-            let has_grown = |table: &&dyn Declared| match table.id() {
-                // A delay must begin whenever a session ends, so the lock counts that can cause one.
-                id::DELAYS => !step.granted.is_empty(),
-                _ => table.footprint(state) > table.footprint(&before),
-            };
-            if tables.iter().any(has_grown) {
+            if tables.iter().any(|table| has_grown(*table, &before, state, step)) {
                 let quota = before.storage_quota().unwrap_or_default();
                 return Err(Refusal::QuotaExceeded { bytes: before.stored_bytes(), quota });
             }
@@ -66,7 +70,7 @@ impl State {
         })
     }
 
-    fn ignores_ceilings(&self, command: &Command) -> bool {
+    pub(super) fn ignores_ceilings(&self, command: &Command) -> bool {
         match command {
             // What ends a row can add a version, or grant a lock to a waiter, but only once for that row.
             Command::KvDelete { .. }

@@ -2,8 +2,8 @@
 //!
 //! A full cluster must stay usable, and able to become smaller. So the quota never refuses deletions, sessions, locks,
 //! semaphores, results of checks, maintenance, intentions, the registration of members, a restore or a replica. For all
-//! other commands, the declaration of the tables that they add to decides ([`AtQuota`]). `bounds.rs` limits what the
-//! quota lets through.
+//! other commands, the declaration of the tables that they add to decides ([`AtQuota`]). `ceiling.rs` and `bounds.rs`
+//! limit what the quota lets through.
 
 use super::lifecycle::AtQuota;
 use super::refusal::{Refusal, Result};
@@ -27,7 +27,7 @@ impl State {
         let quota = self.storage_quota().filter(|_| self.counts_against_quota(command));
         let full = quota.map(|quota| (self.stored_bytes(), quota)).filter(|(bytes, quota)| bytes >= quota);
         let Some((bytes, quota)) = full.filter(|_| !self.is_exempt(command)) else {
-            return self.dispatch_within_ceilings(command, step);
+            return self.dispatch_below_ceiling(command, step);
         };
         let (refused, reserved) = (self.bytes_of(AtQuota::Refused), self.bytes_of(AtQuota::Reserved));
         let fits = |state: &State| match state.cluster_version() {
@@ -35,7 +35,7 @@ impl State {
             _ if reserved < quota => state.bytes_of(AtQuota::Refused) <= refused,
             _ => state.bytes_of(AtQuota::Refused) + state.bytes_of(AtQuota::Reserved) <= refused + reserved,
         };
-        self.all_or_nothing(step, |state, step| match state.dispatch_within_ceilings(command, step)? {
+        self.all_or_nothing(step, |state, step| match state.dispatch_below_ceiling(command, step)? {
             reply if fits(state) => Ok(reply),
             _ => Err(Refusal::QuotaExceeded { bytes, quota }),
         })

@@ -1,7 +1,7 @@
 //! The methods of [`State`](super::State) that only quorate's own crates call. `mod.rs` implements them.
 
 use super::refusal::TypedResponse;
-use super::{Entry, Guard, Touched};
+use super::{Command, Entry, Guard, Touched};
 
 pub trait StateExt {
     /// Applies one log entry and appends the changed rows to `touched`. The same entries give the same state and the
@@ -16,4 +16,11 @@ pub trait StateExt {
         guard: Option<Guard>,
         touched: &mut Vec<Touched>,
     ) -> TypedResponse;
+
+    /// Whether a command can add rows or enlarge them. A server that is short of memory or disk still takes the others:
+    /// deletions, releases, expiries and settings.
+    fn may_grow(&self, command: &Command) -> bool;
+
+    /// The memory of all rows and their indexes, with the histories.
+    fn memory(&self) -> u64;
 }

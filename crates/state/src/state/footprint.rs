@@ -40,7 +40,7 @@ const LINK: u64 = 96;
 const MAP_NODE: u64 = 640;
 const MAP_NODE_PAIRS: u64 = 11;
 
-fn texts(list: &[String]) -> u64 {
+pub(super) fn texts(list: &[String]) -> u64 {
     list.len() as u64 * TEXT
 }
 

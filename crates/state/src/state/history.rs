@@ -238,8 +238,10 @@ impl<R: Recorded> History<R> {
         }
     }
 
-    fn drop_oldest(&mut self) {
-        let Some(oldest) = self.changes.front().map(|change| change.revision) else { return };
+    /// Drops the oldest revision, and returns the number of its changes.
+    pub(super) fn drop_oldest(&mut self) -> usize {
+        let Some(oldest) = self.changes.front().map(|change| change.revision) else { return 0 };
+        let before = self.len();
         while let Some(change) = self.changes.front().filter(|change| change.revision == oldest).cloned() {
             self.changes.pop_front();
             self.digest.remove(change.hash());
@@ -247,6 +249,7 @@ impl<R: Recorded> History<R> {
         }
         self.revisions -= 1;
         self.frame.floor = oldest;
+        before - self.len()
     }
 }
 

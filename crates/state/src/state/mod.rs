@@ -15,6 +15,7 @@ mod bounds;
 mod builder;
 mod capacity;
 pub mod catalog;
+mod ceiling;
 pub(crate) mod cluster;
 mod command;
 mod comparison;
@@ -29,6 +30,7 @@ pub(crate) mod ext;
 mod facts;
 pub mod folder;
 mod footprint;
+mod growth;
 mod guard;
 pub mod history;
 #[doc(hidden)]
@@ -38,6 +40,7 @@ mod key;
 mod kv;
 mod lease_ends;
 mod lifecycle;
+pub(crate) mod memory_plan;
 #[doc(hidden)]
 pub mod migration;
 pub mod query;
@@ -264,6 +267,14 @@ impl StateExt for State {
         };
         TypedResponse { revision: self.revision, reply }
     }
+
+    fn may_grow(&self, command: &Command) -> bool {
+        self.command_may_grow(command)
+    }
+
+    fn memory(&self) -> u64 {
+        self.footprint()
+    }
 }
 
 impl State {
@@ -299,6 +310,7 @@ impl State {
         self.hand_over_or_defer(step);
         self.bound_tombstones();
         self.bound_etcd_history();
+        self.evict_to_ceiling();
         // A refusal after a change is a bug, but the same on all servers. A panic would stop them all, at every start.
         dispatched.map_err(|refusal| if step.changed { Refusal::PartlyApplied } else { refusal })
     }

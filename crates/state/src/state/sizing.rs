@@ -8,10 +8,11 @@ use serde::{Deserialize, Serialize};
 use super::cluster::FOOTPRINT_VERSION;
 use super::declared::Rows;
 use super::lifecycle::{Lifecycle, Restore};
+use super::memory_plan::default_quota;
 use super::table::{self, Row};
 use super::{Key, State};
 use crate::codec::stored;
-use crate::limits::{DEFAULT_QUOTA, MAX_DEFAULT_QUOTA, QUOTA_MEMORY_DIVISOR};
+use crate::limits::DEFAULT_QUOTA;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Sizing {
@@ -48,7 +49,7 @@ impl State {
         let mut quota = self.storage_quota().unwrap_or_default();
         if sizing.has_default_quota {
             // A small server that joins does not stop the writes of a working cluster.
-            quota = (memory / QUOTA_MEMORY_DIVISOR).clamp(1, MAX_DEFAULT_QUOTA).max(quota.min(self.sufficient_quota()));
+            quota = default_quota(memory).max(quota.min(self.sufficient_quota()));
         }
         self.store_quota(quota, sizing);
     }

@@ -16,7 +16,8 @@ const UNBOUNDED: usize = usize::MAX;
 impl State {
     /// About how many rows the entry changes or visits, up to `most`. The estimate takes far less time than that.
     pub fn work(&self, entry: &Entry, most: usize) -> usize {
-        if self.staging.until().is_some_and(|until| until <= entry.time) || self.may_evict_many_etcd_changes() {
+        let may_evict = self.may_evict_many_etcd_changes() || self.may_evict_large_revision();
+        if may_evict || self.staging.until().is_some_and(|until| until <= entry.time) {
             return most;
         }
         Estimate { state: self, most }.command(&entry.command.without_annotation()).max(1).min(most)

@@ -21,7 +21,9 @@ impl Failure {
             | Refusal::LockWithoutValue { .. }
             | Refusal::ReadOnlyCopy { dataset: Dataset::Prefix(_), .. } => Failure::bad_request(text),
             Refusal::NotPublisher { .. } => Failure::new(StatusCode::FORBIDDEN, text),
-            Refusal::TxnReadsTooMuch { .. } => Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text),
+            Refusal::TxnReadsTooMuch { .. } | Refusal::CopiesTooMuch { .. } => {
+                Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text)
+            }
             Refusal::AclNameTaken { name, what: Entity::Policy, .. } => {
                 Failure::internal(phrase::name_taken("Policy", name))
             }

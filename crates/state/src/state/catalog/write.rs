@@ -5,13 +5,10 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::super::{Key, Registration, Reply, State, Step, Subject};
-use super::{
-    Catalog, Check, CheckRow, Node, NodeRow, Service, ServiceRow, Status, count_on, inner_key, node_key, watch_key,
-};
+use super::{Catalog, Check, CheckRow, Node, NodeRow, Service, ServiceRow, Status, inner_key, node_key, watch_key};
 use crate::error::Error;
 use crate::limits::{
     MAX_CHECK_OUTPUT, MAX_MESH, MAX_META_KEY, MAX_META_VALUE, MAX_NAME, MAX_PAIRS, MAX_TAG_BYTES, MAX_TAGS,
-    REGISTRATION_VISIT, REGISTRATION_WORK,
 };
 use crate::state::cluster::{FACTS_VERSION, SETTINGS_VERSION};
 use crate::state::refusal::{Entity, Field, Refusal, Result};
@@ -36,26 +33,13 @@ impl State {
     }
 
     /// Refuses a registration that would delay every server: each check copies the tags of its service, and can concern all
-    /// instances of its node. The log has no budget for that, so ask before it.
+    /// instances of its node. Below cluster version 11 the state does not refuse it, so ask before the log.
     ///
     /// # Errors
     /// [`Error::TooLarge`].
     #[doc(hidden)]
     pub fn check_work(&self, all: &Registration) -> Result<(), Error> {
-        if all.checks.len() < 2 {
-            return Ok(());
-        }
-        let node = &all.node.name;
-        let instances = count_on(&self.catalog.services, node);
-        all.checks.iter().try_fold(0, |work, check| {
-            let new = all.service.iter().find(|service| service.id.eq_ignore_ascii_case(&check.service_id));
-            let service = new.or_else(|| self.catalog.service(node, &check.service_id).map(|row| &row.service));
-            let tags = |service: &Service| service.tags.iter().map(|tag| size_of::<String>() + tag.len()).sum();
-            let work = work + service.map_or(REGISTRATION_VISIT * instances, tags);
-            let refusal = || Error::TooLarge("the registration has too many checks: register them in parts".into());
-            if work > REGISTRATION_WORK { Err(refusal()) } else { Ok(work) }
-        })?;
-        Ok(())
+        self.check_copies_of(all).map_err(|refusal| Error::TooLarge(refusal.to_string()))
     }
 
     /// Deregisters a check, an instance, or a node. Something that does not exist counts as deregistered.

@@ -14,6 +14,13 @@ impl KeySpace {
     /// The size in [`Change::KeepHistory`](super::Change::KeepHistory) for a history that only the quota bounds. It needs
     /// cluster version 10.
     pub const HISTORY_WITHIN_QUOTA: u64 = u64::MAX;
+
+    /// Returns the number of its changes.
+    pub(in crate::state) fn drop_oldest_revision(&mut self) -> usize {
+        let changes = self.history.drop_oldest();
+        self.set_head(self.head());
+        changes
+    }
 }
 
 impl State {

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::staged::saved_table;
 use super::{Jump, Rows, Staging, unpack, unreadable};
 use crate::codec::stored;
-use crate::limits::{MAX_ARCHIVE_DATA, MAX_CHECKPOINT_KEY, MAX_DRAFTS, state_memory};
+use crate::limits::{MAX_ARCHIVE_DATA, MAX_CHECKPOINT_KEY, MAX_DRAFTS};
 use crate::state::lifecycle::{Lifecycle, Restore};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{self, Row};
@@ -115,7 +115,8 @@ impl State {
     /// The footprint that a backup may have beside this state, on servers with this much memory.
     pub(crate) fn restore_capacity(&self, memory: Option<u64>) -> u64 {
         let used = self.footprint() - self.staging.footprint();
-        memory.map_or(MAX_ARCHIVE_DATA, |memory| state_memory(memory).saturating_sub(used))
+        let capacity = |memory| self.two_states(memory).saturating_sub(used - self.evictable_for_restore(memory));
+        memory.map_or(MAX_ARCHIVE_DATA, capacity)
     }
 
     pub(super) fn check_restore_fits(&self, footprint: u64) -> Result<()> {

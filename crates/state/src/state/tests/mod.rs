@@ -2,6 +2,7 @@
 //! bytes of the stored formats.
 
 mod bounds;
+mod ceiling;
 mod folder;
 mod footprint;
 mod format;

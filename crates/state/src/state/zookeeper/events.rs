@@ -44,6 +44,8 @@ pub(super) struct Events {
     bytes: usize,
     /// What the next event counts beside itself.
     charged: usize,
+    /// What the servers can spare for recent events, if they have said it.
+    pub memory: Option<u64>,
 }
 
 impl Events {
@@ -65,8 +67,10 @@ impl Events {
 
     /// Adds the events of one write. They stay at least until the next one, however many there are.
     pub fn extend(&mut self, events: impl Iterator<Item = Event>, now: LogTime) {
+        let spare = self.memory.map_or(usize::MAX, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+        let recent = spare.clamp(ZNODE_EVENT_BYTES, RECENT_ZNODE_EVENT_BYTES);
         while let Some((oldest, time, bytes)) = self.events.front()
-            && self.bytes > if *time + ZNODE_EVENT_GRACE > now { RECENT_ZNODE_EVENT_BYTES } else { ZNODE_EVENT_BYTES }
+            && self.bytes > if *time + ZNODE_EVENT_GRACE > now { recent } else { ZNODE_EVENT_BYTES }
         {
             (self.floor, self.bytes) = (oldest.zxid, self.bytes - bytes);
             self.events.pop_front();

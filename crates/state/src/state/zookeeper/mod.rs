@@ -30,6 +30,7 @@ use self::session::Sessions;
 use self::write::{Space, Writer};
 use super::digest::RowHash;
 use super::lifecycle::Restoring;
+use super::memory_plan::MemoryPlan;
 use super::table::{Row, Table, id};
 use super::{FACTS_VERSION, ISOLATION_VERSION, Key, LogTime, Quota, Reply, State, Step, Subject};
 use crate::codec::stored;
@@ -266,11 +267,14 @@ impl State {
         let change = &*self.without_writes_to_copies(change)?;
         let is_delayed = self.delays_zookeeper();
         let space = match self.storage_quota().map_or(Space::Free, |quota| Space::of(self.stored_bytes(), quota)) {
+            _ if matches!(change, Change::Write(batch) if !self.has_room_for_data(batch.growth())) => Space::Exhausted,
             Space::Full if self.tables_at_ceiling().iter().any(|table| table.id() == id::ZNODES) => Space::Exhausted,
             space => space,
         };
         let max_data = if self.cluster_version() < ISOLATION_VERSION { MAX_VALUE_CEILING } else { MAX_ZNODE_DATA };
+        let event_memory = self.server_memory().map(|memory| MemoryPlan::of(memory).clients / 2);
         let namespace = self.zookeeper_mut();
+        namespace.events.memory = event_memory;
         Ok(Reply::ZooKeeper(match change {
             Change::Open(..) if is_delayed => Outcome::Delayed,
             Change::Open(handshake, quota) => namespace.open(handshake, quota, step)?,

@@ -13,7 +13,9 @@ use super::{Acl, Credentials, Data, Event, EventKind, Kind, Namespace, Outcome, 
 use crate::limits::{
     CONTAINER_RESERVE, EPHEMERALS_ABOVE_QUOTA, LOCK_VALUE_ABOVE_QUOTA, MAX_ENTRY, MAX_ZNODE_ACL, MAX_ZNODE_GRANTS,
 };
+use crate::state::footprint::{Collections, row_overhead};
 use crate::state::refusal::Refusal;
+use crate::state::table::id;
 use crate::state::{LogTime, Step};
 
 /// Consecutive writes of one connection. Each has its own result and its own zxid.
@@ -153,6 +155,24 @@ impl Space {
 }
 
 impl Batch {
+    /// The most that it adds to the footprint of the nodes.
+    pub(in crate::state) fn growth(&self) -> u64 {
+        let length = |data: &Option<Bytes>| data.as_ref().map_or(0, Bytes::len) as u64;
+        let growth = |op: &Op| match op {
+            Op::Create { path, data, acl, .. } => {
+                2 * row_overhead(id::ZNODES) + (path.len() + acl.bytes()) as u64 + length(data) + acl.overhead()
+            }
+            Op::SetData { data, .. } => length(data),
+            Op::SetAcl { acl, .. } => acl.bytes() as u64 + acl.overhead(),
+            _ => 0,
+        };
+        let of_request = |request: &Request| match request {
+            Request::Ops(ops) => ops.iter().map(growth).sum(),
+            Request::Close => 0,
+        };
+        self.requests.iter().map(of_request).sum()
+    }
+
     /// The bytes of its paths and data.
     pub(super) fn payload_bytes(&self) -> usize {
         let bytes = |op: &Op| match op {

@@ -78,6 +78,7 @@ fn from_format_10_on_each_refusal_has_pinned_bytes() {
         "RequestIdOfAnotherToken",
         "PartlyApplied",
         "SessionEnded",
+        "CopiesTooMuch",
         "BackupExceedsMemory",
         "InvalidJoinToken",
         "JoinTokenForClients",

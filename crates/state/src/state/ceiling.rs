@@ -1,0 +1,241 @@
+//! One ceiling for the sum of all tables, so that two states fit into a server (`memory_plan.rs`). It begins with
+//! [`SHARES_VERSION`].
+//!
+//! The ceiling is the quota plus a *reserve*, or the state's part of the memory if that is more. Three quarters of the
+//! reserve are for what a full cluster still accepts, and no kind of row can take all of that. The histories and other
+//! *evictable* rows have whatever is left below the ceiling, which is at least the last quarter.
+//!
+//! A new table counts without any declaration. Start at [`State::dispatch_below_ceiling`] and [`State::evict_to_ceiling`].
+
+use std::sync::LazyLock;
+
+use super::bounds::has_grown;
+use super::cluster::SHARES_VERSION;
+use super::declared::Declared;
+use super::growth::stages_or_reports;
+use super::lifecycle::AtQuota;
+use super::memory_plan::{MemoryPlan, default_quota};
+use super::refusal::{Refusal, Result};
+use super::session::SERF_HEALTH;
+use super::table::id;
+use super::tables::TABLES;
+use super::{Command, Reply, State, Step};
+use crate::limits::{
+    EVICTED_AT_ONCE, LIVENESS_TEXT, MAX_ENTRY, MEMORY_PARTS, MIN_RESERVE, MIN_SERVER_MEMORY, PLAIN_GROWTH,
+    RESERVE_PARTS, state_memory,
+};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Class {
+    /// Rows that stay until a command or their time ends them.
+    Retained(AtQuota),
+    /// Rows whose early loss costs a client at most an error that tells it so.
+    Evictable,
+    /// Rows that wait to replace others. They are in the second state's part of the memory.
+    Staged,
+}
+
+static CLASSES: LazyLock<Vec<(&dyn Declared, Class)>> = LazyLock::new(|| {
+    let class = |table: &dyn Declared| match table.id() {
+        id::HISTORY | id::ETCD_HISTORY | id::TOMBSTONES | id::ANSWERS | id::INCARNATIONS => Class::Evictable,
+        id::PARTS | id::STAGED | id::RESTORE_PLAN | id::REPLICA_PARTS => Class::Staged,
+        _ => Class::Retained(table.decisions().quota),
+    };
+    TABLES.iter().map(|table| (*table, class(*table))).collect()
+});
+
+/// The footprints of the classes, and what they may reach.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Occupancy {
+    pub ceiling: u64,
+    reserve: u64,
+    pub retained: u64,
+    /// The part of `retained` that the quota restricts.
+    data: u64,
+    pub evictable: u64,
+    staged: u64,
+}
+
+impl Occupancy {
+    /// Below this, any table may grow.
+    fn base(&self) -> u64 {
+        self.ceiling - self.reserve
+    }
+
+    pub fn evictable_floor(&self) -> u64 {
+        self.reserve / 4
+    }
+
+    /// Whether a table of this size may have grown to it.
+    ///
+    /// The catalog stops at half of the shared reserve, and keys at three quarters, so that no registration stops a lock.
+    /// Any other table stops when it has as much as is still free, so that no flood of one kind stops the others.
+    fn admits(&self, rule: AtQuota, table: u64) -> bool {
+        let shared = self.reserve - self.evictable_floor();
+        let last_for_data = self.base() + shared / 4 * 3;
+        match rule {
+            AtQuota::Reserved => self.retained <= self.base() + shared / 2,
+            AtQuota::Refused => self.retained <= last_for_data,
+            AtQuota::Accepted => {
+                // A restore or a replica can bring more data. That must not stop sessions and logins.
+                let used = (self.retained - self.data.saturating_sub(last_for_data)).saturating_sub(self.base());
+                used + table.min(used) <= shared
+            }
+        }
+    }
+}
+
+impl State {
+    /// `None` if there is no ceiling.
+    pub(super) fn occupancy(&self) -> Option<Occupancy> {
+        self.occupancy_with(self.server_memory())
+    }
+
+    fn occupancy_with(&self, memory: Option<u64>) -> Option<Occupancy> {
+        if self.cluster_version() < SHARES_VERSION {
+            return None;
+        }
+        let quota = self.storage_quota().or(memory.map(default_quota))?;
+        let reserve = (quota / MEMORY_PARTS * RESERVE_PARTS).max(MIN_RESERVE);
+        let ceiling = quota.saturating_add(reserve).max(memory.map_or(0, |memory| MemoryPlan::of(memory).state));
+        let mut sums = Occupancy { ceiling, reserve, ..Occupancy::default() };
+        for (table, class) in CLASSES.iter() {
+            let footprint = table.footprint(self);
+            match class {
+                Class::Retained(AtQuota::Accepted) => sums.retained += footprint,
+                Class::Retained(_) => (sums.retained, sums.data) = (sums.retained + footprint, sums.data + footprint),
+                Class::Evictable => sums.evictable += footprint,
+                Class::Staged => sums.staged += footprint,
+            }
+        }
+        Some(sums)
+    }
+
+    /// [`State::dispatch_within_ceilings`], unless the command takes a table beyond its share of the reserve. Without a
+    /// quota, no write is refused for its growth.
+    pub(super) fn dispatch_below_ceiling(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {
+        if self.cluster_version() < SHARES_VERSION {
+            return self.dispatch_within_ceilings(command, step);
+        }
+        self.check_copies(command)?;
+        let is_far_below = |it: Occupancy| it.retained + PLAIN_GROWTH <= it.base();
+        if self.storage_quota().is_none()
+            || !self.meets_ceiling(command)
+            || (is_plain(command) && self.occupancy().is_none_or(is_far_below))
+        {
+            return self.dispatch_within_ceilings(command, step);
+        }
+        let (before, touched) = (self.clone(), step.touched.len());
+        let reply = self.dispatch_within_ceilings(command, step)?;
+        let Some(occupancy) = self.occupancy().filter(|it| it.retained > it.base()) else { return Ok(reply) };
+        let is_beyond = |(table, class): &(&dyn Declared, Class)| match class {
+            _ if table.id() == id::CHECKS && before.reports_liveness(command) => false,
+            Class::Retained(rule) => {
+                has_grown(*table, &before, self, step) && !occupancy.admits(*rule, table.footprint(self))
+            }
+            Class::Evictable | Class::Staged => false,
+        };
+        if !CLASSES.iter().any(is_beyond) {
+            return Ok(reply);
+        }
+        *self = before;
+        step.undo(touched);
+        Err(Refusal::QuotaExceeded { bytes: occupancy.retained, quota: self.storage_quota().unwrap_or_default() })
+    }
+
+    pub(super) fn meets_ceiling(&self, command: &Command) -> bool {
+        match command {
+            Command::Folder(change) if stages_or_reports(change) => true,
+            // The cure of a full cluster.
+            Command::Cluster(_) => false,
+            _ => !self.ignores_ceilings(command),
+        }
+    }
+
+    /// Whether it only says that a node has failed or returned. The sessions of the node end by that.
+    fn reports_liveness(&self, command: &Command) -> bool {
+        let Command::Register(all) = command else { return false };
+        let [check] = &all.checks[..] else { return false };
+        let texts = [&check.name, &check.output, &check.notes, &check.definition, &check.interval, &check.timeout];
+        check.id == SERF_HEALTH
+            && check.service_id.is_empty()
+            && texts.iter().map(|text| text.len()).sum::<usize>() <= LIVENESS_TEXT
+            && self.catalog.check(&all.node.name, SERF_HEALTH).is_some()
+    }
+
+    /// Whether the tables that the quota refuses may grow by so much. For a batch that is not undone as a whole.
+    pub(super) fn has_room_for_data(&self, growth: u64) -> bool {
+        let grown = |it: Occupancy| Occupancy { retained: it.retained + growth, ..it };
+        self.storage_quota().is_none() || self.occupancy().is_none_or(|it| grown(it).admits(AtQuota::Refused, 0))
+    }
+
+    /// What the evictable rows may take now, and what they do take.
+    fn evictable_bytes(&self) -> Option<(u64, u64)> {
+        let it = self.occupancy()?;
+        let beside_staged = self.server_memory().filter(|_| it.staged > 0).map(|it| self.two_states(it));
+        let ceiling = beside_staged.map_or(it.ceiling, |both| it.ceiling.min(both.saturating_sub(it.staged)));
+        Some((ceiling.saturating_sub(it.retained).max(it.evictable_floor()), it.evictable))
+    }
+
+    /// Evicts from the largest kind of evictable rows, until the state is below its ceiling. It follows every command.
+    pub(super) fn evict_to_ceiling(&mut self) {
+        let Some((allowed, _)) = self.evictable_bytes().filter(|(allowed, used)| used > allowed) else { return };
+        let (mut evicted, mut has_responses) = (0, true);
+        while evicted < EVICTED_AT_ONCE {
+            let requests = self.requests.incarnations.footprint() + self.requests.answers.rows.footprint();
+            let (keys, etcd) = (self.kv.history.bytes(), self.etcd.history.bytes());
+            let tombstones = self.kv.tombstones.rows.footprint();
+            let largest = keys.max(etcd).max(tombstones).max(if has_responses { requests } else { 0 });
+            if keys + etcd + tombstones + requests <= allowed || largest == 0 {
+                return;
+            }
+            evicted += if largest == keys {
+                self.kv.history.drop_oldest()
+            } else if largest == etcd {
+                self.etcd.drop_oldest_revision()
+            } else if largest == tombstones {
+                self.kv.tombstones.reap_oldest();
+                1
+            } else {
+                has_responses = false;
+                1
+            };
+        }
+    }
+
+    /// Whether that may take long after the next command, however small it is.
+    pub(super) fn may_evict_large_revision(&self) -> bool {
+        (self.kv.history.may_drop_large_revision(u64::MAX) || self.etcd.history.may_drop_large_revision(u64::MAX))
+            && self.evictable_bytes().is_some_and(|(allowed, used)| used + MAX_ENTRY as u64 > allowed)
+    }
+
+    /// What this state and a staged one may take together, on servers with this much memory.
+    pub(super) fn two_states(&self, memory: u64) -> u64 {
+        if self.cluster_version() < SHARES_VERSION {
+            return state_memory(memory);
+        }
+        // The other parts do not shrink with a server that is smaller than the manual asks for.
+        let rest = |memory| memory - MemoryPlan::of(memory).state - MemoryPlan::of(memory).second_state;
+        memory.saturating_sub(rest(memory.max(MIN_SERVER_MEMORY))).max(state_memory(memory))
+    }
+
+    /// The footprint that a restore can free by eviction.
+    pub(super) fn evictable_for_restore(&self, memory: u64) -> u64 {
+        self.occupancy_with(Some(memory)).map_or(0, |it| it.evictable.saturating_sub(it.evictable_floor()))
+    }
+}
+
+/// Whether a command adds less than [`PLAIN_GROWTH`]. Far below the ceiling, it needs no copy of the state to undo it.
+fn is_plain(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::KvSet { .. }
+            | Command::KvAcquire { .. }
+            | Command::KvRelease { .. }
+            | Command::KvFenced { .. }
+            | Command::LockQueue { .. }
+            | Command::SessionCreate { .. }
+            | Command::SessionCreateWithin { .. }
+            | Command::Etcd(_)
+    )
+}

@@ -1,0 +1,166 @@
+//! What a command can add to the state, as far as that is known before it is applied.
+//!
+//! Most commands add at most a small multiple of their own size. Writes of the catalog are the exception, because two
+//! sizes multiply there: each check copies the tags of its service, and a check of a node concerns all its instances.
+
+use super::catalog::{Check, Node, Service, inner_key};
+use super::config::ConfigChange;
+use super::folder::FolderChange;
+use super::footprint::Collections;
+use super::refusal::{Refusal, Result};
+use super::replica::ReplicaChange;
+use super::restore::Stage;
+use super::txn::{KvVerb, Operation};
+use super::{Command, Registration, State, acl, enrollment, users, zookeeper};
+use crate::limits::{LOCK_VALUE_ABOVE_QUOTA, REGISTRATION_MEMORY_DIVISOR, REGISTRATION_VISIT, REGISTRATION_WORK};
+
+impl State {
+    /// See [`StateExt::may_grow`](super::ext::StateExt::may_grow).
+    pub(super) fn command_may_grow(&self, command: &Command) -> bool {
+        match &*command.without_annotation() {
+            Command::KvSet { .. }
+            | Command::KvAcquire { .. }
+            | Command::LockQueue { .. }
+            | Command::SessionCreate { .. }
+            | Command::SessionCreateWithin { .. }
+            | Command::Register(_)
+            | Command::QuerySet { .. }
+            | Command::Annotated(_) => true,
+            Command::KvRelease { value, .. } => value.len() > LOCK_VALUE_ABOVE_QUOTA,
+            Command::KvFenced { verb, .. } => !verb.deletes(),
+            Command::Txn(operations) => operations.iter().any(operation_may_grow),
+            Command::Restore { stage, .. } => matches!(stage, Stage::Part { .. }),
+            Command::Acl(change) => {
+                use acl::Change::{DropAuthMethod, DropBindingRule, DropPolicy, DropRole, DropToken};
+                !matches!(**change, DropToken(_) | DropPolicy(_) | DropRole(_) | DropAuthMethod(_) | DropBindingRule(_))
+            }
+            Command::Config(change) => {
+                !matches!(**change, ConfigChange::Delete { .. } | ConfigChange::Intention { new: None, .. })
+            }
+            Command::Etcd(change) => change.may_add(),
+            Command::Folder(change) => self.folder_may_grow(change) || stages_or_reports(change),
+            Command::ZooKeeper(change) => match &**change {
+                zookeeper::Change::Write(batch) => batch.growth() > 0,
+                other => matches!(other, zookeeper::Change::Open(..) | zookeeper::Change::Import(_)),
+            },
+            Command::Users(change) => {
+                use users::Change::{AddRole, AddUser, GrantPermission, GrantRole};
+                matches!(**change, AddUser { .. } | AddRole { .. } | GrantRole { .. } | GrantPermission { .. })
+            }
+            Command::Enrollment(change) => matches!(**change, enrollment::Change::CreateToken { .. }),
+            Command::Migration(change) => change.records().next().is_some(),
+            Command::Replica { change, .. } => matches!(**change, ReplicaChange::Stage { .. }),
+            Command::KvDelete { .. }
+            | Command::KvDeleteTree { .. }
+            | Command::SessionDestroy { .. }
+            | Command::SessionExpire { .. }
+            | Command::Deregister { .. }
+            | Command::LockCallOff { .. }
+            | Command::LockRelease { .. }
+            | Command::LockPass
+            | Command::QueryDelete { .. } => false,
+            // Settings, and one small row for each node.
+            Command::KeepRoot(_)
+            | Command::InstallRoot { .. }
+            | Command::Authority(_)
+            | Command::KeepHistory(_)
+            | Command::AutopilotSet { .. }
+            | Command::Cluster(_)
+            | Command::Places(_) => false,
+        }
+    }
+
+    /// Refuses a command that would copy more than one entry may.
+    pub(super) fn check_copies(&self, command: &Command) -> Result<()> {
+        self.check_copied_bytes(self.copied_bytes(command))
+    }
+
+    pub(super) fn check_copies_of(&self, registration: &Registration) -> Result<()> {
+        self.check_copied_bytes(self.copied_by_registration(registration))
+    }
+
+    pub(super) fn check_copied_bytes(&self, bytes: u64) -> Result<()> {
+        let (least, most) = REGISTRATION_WORK.into_inner();
+        if bytes <= least {
+            return Ok(());
+        }
+        let limit =
+            self.server_memory().map_or(most, |memory| (memory / REGISTRATION_MEMORY_DIVISOR).clamp(least, most));
+        if bytes > limit { Err(Refusal::CopiesTooMuch { limit }) } else { Ok(()) }
+    }
+
+    /// About how much memory a command allocates beyond its own size.
+    pub(super) fn copied_bytes(&self, command: &Command) -> u64 {
+        match command {
+            Command::Register(registration) => self.copied_by_registration(registration),
+            Command::Txn(operations) => {
+                let writes = || operations.iter().filter(|it| !it.only_reads() && !it.deletes());
+                let services = || {
+                    writes()
+                        .filter_map(|it| if let Operation::Service { service, .. } = it { Some(service) } else { None })
+                };
+                let copied = |operation: &Operation| match operation {
+                    // The result has the row, too.
+                    Operation::Check { node, check, .. } => 2 * self.copied_by_check(node, check, services()),
+                    Operation::Node { node, .. } => self.copied_by_node(node),
+                    _ => 0,
+                };
+                writes().map(copied).sum()
+            }
+            _ => 0,
+        }
+    }
+
+    fn copied_by_registration(&self, Registration { node, skip_node, service, checks }: &Registration) -> u64 {
+        let checks = checks.iter().map(|check| self.copied_by_check(&node.name, check, service.iter()));
+        checks.sum::<u64>() + if *skip_node { 0 } else { self.copied_by_node(node) }
+    }
+
+    /// `written` are the services of the same command.
+    fn copied_by_check<'a>(&'a self, node: &str, check: &Check, written: impl Iterator<Item = &'a Service>) -> u64 {
+        if check.service_id.is_empty() {
+            return self.visits_of_instances(node);
+        }
+        let stored = self.catalog.service(node, &check.service_id).map(|row| &row.service);
+        let services = written.filter(|service| service.id.eq_ignore_ascii_case(&check.service_id)).chain(stored);
+        services.map(|service| tag_bytes(&service.tags)).max().unwrap_or(0)
+    }
+
+    /// A name in another case rewrites all rows of the node.
+    fn copied_by_node(&self, node: &Node) -> u64 {
+        let Some(old) = self.catalog.node(&node.name).filter(|old| old.node != *node) else { return 0 };
+        if old.node.name == node.name {
+            return self.visits_of_instances(&node.name);
+        }
+        let services = self
+            .catalog
+            .services
+            .under(inner_key(&node.name, ""))
+            .map(|(_, row)| tag_bytes(&row.service.tags) + row.service.mesh.len() as u64 + row.service.overhead());
+        let checks = self.catalog.checks.under(inner_key(&node.name, "")).map(|(_, row)| {
+            let Check { service_tags, output, notes, definition, .. } = &row.check;
+            tag_bytes(service_tags) + (output.len() + notes.len() + definition.len()) as u64
+        });
+        services.chain(checks).sum()
+    }
+
+    fn visits_of_instances(&self, node: &str) -> u64 {
+        REGISTRATION_VISIT * self.catalog.services.count(inner_key(node, "").as_bytes()) as u64
+    }
+}
+
+fn tag_bytes(tags: &[String]) -> u64 {
+    super::footprint::texts(tags) + tags.iter().map(|tag| tag.len() as u64).sum::<u64>()
+}
+
+fn operation_may_grow(operation: &Operation) -> bool {
+    match operation {
+        Operation::Kv { verb: KvVerb::Unlock { value, .. }, .. } => value.len() > LOCK_VALUE_ABOVE_QUOTA,
+        _ => !operation.deletes() && !operation.only_reads(),
+    }
+}
+
+/// Whether it adds rows that the quota does not count.
+pub(super) fn stages_or_reports(change: &FolderChange) -> bool {
+    matches!(change, FolderChange::Stage { .. } | FolderChange::Report { report: Some(_), .. })
+}

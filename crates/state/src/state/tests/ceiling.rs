@@ -1,0 +1,170 @@
+//! The plan of the memory adds up, and the state stays within its part.
+
+use bytes::Bytes;
+use quorate_testkit::memory::Measurement;
+
+use super::lifecycle::{commands, empty, must};
+use super::*;
+use crate::limits::{KIB, MAX_CHECK_OUTPUT, MIB, MIN_RESERVE, MIN_SERVER_MEMORY, REGISTRATION_WORK};
+use crate::state::acl::{Change, Policy};
+use crate::state::catalog::{Check, Node, Service, Status};
+use crate::state::cluster::SHARES_VERSION;
+use crate::state::memory_plan::MemoryPlan;
+use crate::state::session::SERF_HEALTH;
+use crate::state::txn::{CatalogVerb, Operation};
+
+const SESSION: Uuid = Uuid::from_u128(0xa);
+
+fn apply(state: &mut State, command: Command) -> Result<Reply, Refusal> {
+    state.apply_entry(1, &entry(command), None, &mut Vec::new()).reply
+}
+
+fn with_quota(state: &State, quota: u64) -> State {
+    let (mut state, quota) = (state.clone(), Some(quota));
+    must(
+        &mut state,
+        Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota }),
+    );
+    state
+}
+
+fn with_memory(mut state: State, memory: u64) -> State {
+    must(&mut state, Command::Cluster(ClusterChange::ServerMemory(memory)));
+    state
+}
+
+fn on_node(service: Option<Service>, checks: Vec<Check>) -> Command {
+    let node = Node { name: "n".into(), address: "10.0.0.1".into(), ..Node::default() };
+    Command::Register(Registration { node, skip_node: false, service, checks }.into())
+}
+
+fn check(id: &str, output: usize) -> Command {
+    let check = Check { id: id.into(), output: "o".repeat(output), status: Status::Passing, ..Check::default() };
+    on_node(None, vec![check])
+}
+
+fn policy(number: u128) -> Command {
+    let policy = Policy { name: format!("p{number}"), rules: "#".repeat(128 * KIB), ..Policy::default() };
+    Command::Acl(Change::SetPolicy { id: Uuid::from_u128(1000 + number), new: true, policy }.into())
+}
+
+fn session(id: Uuid) -> Command {
+    Command::SessionCreate { id, session: Session { node: "n".into(), ..Session::default() } }
+}
+
+fn lock(number: u128) -> Command {
+    let key = format!("{number:08}").repeat(1000).as_str().into();
+    Command::KvAcquire { key, value: vec![0; 4 * KIB].into(), flags: 0, session: SESSION }
+}
+
+/// Applies commands until the first is refused, and checks the ceiling after each.
+fn flood(state: &mut State, command: impl Fn(u128) -> Command) {
+    for number in 0.. {
+        let reply = apply(state, command(number));
+        assert!(state.footprint() <= state.occupancy().unwrap().ceiling);
+        if let Err(refusal) = reply {
+            return assert!(matches!(refusal, Refusal::QuotaExceeded { .. }) && number > 0, "{refusal:?}");
+        }
+    }
+}
+
+#[test]
+fn the_parts_add_up_and_a_full_cluster_has_room_for_its_own_backup() {
+    for memory in [1, 2, 12, 48, 512].map(|size| size * MIN_SERVER_MEMORY) {
+        let plan @ MemoryPlan { state, second_state, log, clients, process } = MemoryPlan::of(memory);
+        assert_eq!(state + second_state + log + clients + process, memory);
+        let cluster = with_memory(empty(), memory);
+        assert_eq!(cluster.occupancy().unwrap().ceiling, state, "the default quota and its reserve fit: {plan:?}");
+        assert_eq!(cluster.two_states(memory), 2 * state);
+        let copies = |bytes| cluster.check_copied_bytes(bytes).is_ok();
+        assert!(copies(*REGISTRATION_WORK.start()) && !copies(clients / 2), "one entry fits beside the clients");
+    }
+}
+
+#[test]
+fn floods_of_all_kinds_stay_below_the_ceiling_and_leave_room_for_the_others() {
+    let mut state = empty();
+    (0..500).for_each(|number| must(&mut state, check(&number.to_string(), 0)));
+    [check(SERF_HEALTH, 0), session(SESSION)].into_iter().for_each(|command| must(&mut state, command));
+    let mut state = with_quota(&state, 1);
+    flood(&mut state, |number| check(&number.to_string(), MAX_CHECK_OUTPUT));
+    must(&mut state, check(SERF_HEALTH, 200));
+    flood(&mut state, lock);
+    flood(&mut state, policy);
+    must(&mut state, session(Uuid::max()));
+    assert!(state.stored_bytes() > MIN_RESERVE / 2);
+
+    must(&mut state, Command::KvDeleteTree { prefix: "".into() });
+    must(&mut state, lock(0));
+}
+
+#[test]
+fn no_command_adds_to_a_state_at_its_ceiling_and_each_that_adds_says_so() {
+    let mut state = with_quota(&empty(), 0);
+    (0..MIN_RESERVE / (128 * KIB) as u64).for_each(|number| must(&mut state, policy(number.into())));
+    let retained = |state: &State| with_quota(state, 1).occupancy().unwrap().retained;
+    for (_, command) in commands("mark-own") {
+        let (before, mut full) = (retained(&state), with_quota(&state, 1));
+        let _ = apply(&mut full, command.clone());
+        let (is_exempt, may_grow) = (!state.meets_ceiling(&command), state.may_grow(&command));
+        assert!(retained(&full) <= before || is_exempt, "{command:?}");
+        must(&mut state, command.clone());
+        assert!(retained(&state) <= before + 2 * KIB as u64 || may_grow, "{command:?}");
+    }
+}
+
+#[test]
+fn the_histories_yield_to_the_data_and_to_a_restore() {
+    let value = Bytes::from(vec![7; MIB]);
+    let write = |state: &mut State, key: &str| {
+        must(state, Command::KvSet { key: key.into(), value: value.clone(), flags: 0, cas: None });
+    };
+    let mut state = with_quota(&empty(), 20 * MIB as u64);
+    (0..64).for_each(|_| write(&mut state, "k"));
+    let before = state.kv.history.bytes();
+    (0..18).for_each(|number| write(&mut state, &number.to_string()));
+    let occupancy = state.occupancy().unwrap();
+    assert!(state.kv.history.bytes() < before && state.footprint() <= occupancy.ceiling);
+    assert!(load(rows(&state)).unwrap() == state);
+
+    let beside = state.two_states(MIN_SERVER_MEMORY) - state.restore_capacity(Some(MIN_SERVER_MEMORY));
+    assert!(occupancy.evictable > 50 * MIB as u64 && beside < 40 * MIB as u64, "{beside}");
+}
+
+#[test]
+fn a_write_that_multiplies_tags_by_checks_is_refused_before_it_copies_them() {
+    let service = Service { id: "s".into(), name: "s".into(), tags: vec!["t".repeat(250 * KIB)], ..Service::default() };
+    let check = |number: usize| Check { id: number.to_string(), service_id: "s".into(), ..Check::default() };
+    let verb = CatalogVerb::Set;
+    let set_service = Operation::Service { node: "n".into(), service: service.clone(), verb };
+    let set_checks = (0..127).map(|number| Operation::Check { node: "n".into(), check: check(number), verb });
+    let mut state = with_memory(empty(), MIN_SERVER_MEMORY);
+    must(&mut state, on_node(None, Vec::new()));
+    for command in [
+        on_node(Some(service.clone()), (0..200).map(check).collect()),
+        Command::Txn([set_service].into_iter().chain(set_checks).collect()),
+    ] {
+        let (entry, memory) = (entry(command), Measurement::start());
+        let reply = state.apply_entry(1, &entry, None, &mut Vec::new()).reply;
+        assert_eq!(reply, Err(Refusal::CopiesTooMuch { limit: 32 << 20 }));
+        assert!(memory.peak() < 64 * KIB, "{}", memory.peak());
+    }
+    must(&mut state, on_node(Some(service), (0..20).map(check).collect()));
+}
+
+#[test]
+fn the_upgrade_changes_no_quota_and_a_cluster_above_the_ceiling_keeps_its_sessions() {
+    let mut old = State::default();
+    old.upgrade(SHARES_VERSION - 1, true);
+    must(&mut old, on_node(None, Vec::new()));
+    for number in 0..MIN_RESERVE / MIB as u64 {
+        old.kv.load(number.to_string().as_str().into(), KvRow { value: vec![7; MIB].into(), ..KvRow::default() });
+    }
+    for quota in [old.stored_bytes() + 1, 1] {
+        let mut state = with_quota(&old, quota);
+        state.upgrade(SHARES_VERSION, false);
+        assert_eq!(state.storage_quota(), Some(quota));
+        assert_eq!(apply(&mut state, set("k", "v")).is_ok(), quota > 1);
+        must(&mut state, session(SESSION));
+    }
+}
