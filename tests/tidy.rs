@@ -48,6 +48,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "leader",
             "validation",
             "store",
+            "backstop",
             "internal",
             "compat",
         ],

@@ -2,7 +2,9 @@
 //!
 //! A method of a public type would be public too, so such methods are in traits here.
 
+pub use crate::backstop::run as run_backstop;
 pub use crate::budget::charged::charged_bytes;
+pub use crate::budget::eviction::{KeptView, evicted, on_pressure};
 pub use crate::store::authorized::{AuthorizedStoreExt, Writer};
 pub use crate::store::etcd::writer::{EtcdStoreExt, EtcdWriter};
 pub use crate::store::ext::StoreExt;

@@ -3,6 +3,7 @@
 //! This crate knows no protocol of clients. They all use [`store::AuthorizedStore`], which checks
 //! their rights and calls [`store::Store`]; start there.
 
+mod backstop;
 pub mod budget;
 mod compat;
 pub mod gossip;

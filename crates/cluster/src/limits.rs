@@ -333,7 +333,7 @@ pub const APPENDS_IN_FLIGHT: usize = 64;
 pub const APPEND_WAIT: Duration = Duration::from_secs(5);
 /// Bytes of one chunk of a snapshot. A larger row is a chunk by itself.
 pub const SNAPSHOT_CHUNK: usize = MIB;
-/// Bytes of a snapshot that are encoded ahead of being sent.
+/// Bytes of a snapshot that are encoded ahead of being sent. At most a quarter of the memory that is planned for the log.
 pub const SNAPSHOT_WINDOW: usize = 64 * MIB;
 /// How long the transfer of a snapshot may make no progress.
 pub const SNAPSHOT_WAIT: Duration = Duration::from_secs(20);
@@ -630,6 +630,39 @@ pub(crate) const BUDGET_SCAN: usize = 32;
 /// A waiting request also polls for capacity, at an interval that doubles from the first value to the second.
 pub(crate) const BUDGET_RETRY: Duration = Duration::from_millis(20);
 pub(crate) const MAX_BUDGET_RETRY: Duration = Duration::from_secs(1);
+/// Each memory budget divided by this number is available however full the memory is.
+pub(crate) const BUDGET_FLOOR_DIVISOR: usize = 16;
+
+// --- Memory pressure -------------------------------------------------------------------------------------------------
+
+/// At this percentage of `limits.memory`, a node drops its caches and writes a checkpoint.
+pub(crate) const DROP_CACHES_PERCENT: u64 = 80;
+/// At this percentage, a node closes connections of the client that holds most memory.
+pub(crate) const EVICT_CLIENTS_PERCENT: u64 = 85;
+/// At this percentage, a leader refuses writes that can enlarge the data, and large requests and responses wait. A restore
+/// at the default quota stays below it.
+pub(crate) const REFUSE_GROWTH_PERCENT: u64 = 92;
+/// At this percentage, a server gives up a snapshot or a restore, and a leader also refuses the writes of up to
+/// [`SPARED_ENTRY`] that can enlarge the data.
+pub(crate) const END_PROCEDURES_PERCENT: u64 = 96;
+/// A validation begins only if [`VALIDATION_MEMORY`] is free below [`REFUSE_GROWTH_PERCENT`], or the memory divided by this
+/// number.
+pub(crate) const VALIDATION_MEMORY_DIVISOR: u64 = 8;
+/// A log entry with a lock's largest value at the quota fits.
+pub(crate) const SPARED_ENTRY: usize = LOCK_VALUE_ABOVE_QUOTA + KIB;
+/// A node reads its use of memory before this many bytes per second could take it to [`DROP_CACHES_PERCENT`], and at an
+/// interval within the given range.
+pub(crate) const FASTEST_GROWTH: u64 = 2048 * MIB as u64;
+pub(crate) const BACKSTOP_POLL: std::ops::RangeInclusive<Duration> = Duration::from_millis(20)..=Duration::from_secs(1);
+/// The allocator returns freed memory within this time. Caches are not dropped again meanwhile, and no further client is
+/// evicted unless the use rises.
+pub(crate) const BACKSTOP_PAUSE: Duration = Duration::from_secs(1);
+/// A client that holds less memory is never evicted.
+pub(crate) const NEGLIGIBLE_HOLDING: usize = 256 * KIB;
+/// The memory that an eviction assumes for a waiting request, a watch or a stream.
+pub(crate) const WAIT_MEMORY: u64 = 4 * KIB as u64;
+/// The memory that an eviction assumes at most for a request that waits with an unread body: the window of an HTTP/2 stream.
+pub(crate) const UNREAD_BODY: usize = 256 * KIB;
 
 // --- ZooKeeper's protocol --------------------------------------------------------------------------------------------
 

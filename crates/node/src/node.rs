@@ -27,6 +27,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
+use quorate_cluster::internal::run_backstop;
 use tokio::sync::{Mutex, mpsc, watch};
 use uuid::Uuid;
 
@@ -93,6 +94,8 @@ pub struct Node {
     _settings: Option<Stopping>,
     /// The task that watches limits and certificate files.
     monitor: Stopping,
+    /// The task that frees memory under pressure. It runs on the main thread.
+    backstop: Option<Stopping>,
     /// The configuration of the last reload.
     config: Arc<Mutex<Config>>,
     /// The task of scheduled backups.
@@ -164,6 +167,8 @@ async fn launch(
     for (key, risk) in unsafe_settings::find(&config) {
         world.problems().report(ProblemKind::UnsafeSetting, key, risk);
     }
+    // The backstop measures the whole process. In a program that embeds the node, `limits.memory` is only a part of that.
+    let process = world.clone();
     if let Some(configured) = config.memory {
         if let Some(available) = world.spawn.memory_limit().filter(|available| *available < configured) {
             let risk = format!("it is {configured} bytes, but this process may use only {available}: lower it");
@@ -205,7 +210,7 @@ async fn launch(
         let (data, gossip) = (Data::Elsewhere(carrier), Some(gossip));
         let joined =
             Joined { machine, identity, data, server: None, gossip, wan: None, ui, audit, protection, host, lock };
-        return serve_on(&world, workers, config, joined).await;
+        return serve_on(&process, workers, config, joined).await;
     }
     let mut data = data::open(&world, &dir, &config).await?;
     let host = Host::open(&world, &mut config, data.id, advertise).await?;
@@ -230,7 +235,7 @@ async fn launch(
     let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;
     let (server, wan) = (Some(server), Some(wan));
     let joined = Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, host, lock };
-    serve_on(&world, workers, config, joined).await
+    serve_on(&process, workers, config, joined).await
 }
 
 fn advertise_addr(world: &World, config: &Config) -> Result<IpAddr> {
@@ -264,7 +269,10 @@ async fn serve_on(world: &World, workers: World, config: Config, joined: Joined)
     let (open, opened) = watch::channel(());
     let started = workers.run(Box::pin(edges::start(workers.clone(), config, joined, opened))).await;
     world.spawn(async move { drop(open) });
-    started.map_err(|lost| Error::Bug(format!("starting: {lost}")))?
+    let mut node = started.map_err(|lost| Error::Bug(format!("starting: {lost}")))??;
+    let (budgets, store) = (node.context.budgets.clone(), node.server.as_ref().map(|server| server.store.clone()));
+    node.backstop = Some(Stopping(world.spawn(run_backstop(world.clone(), budgets, store))));
+    Ok(node)
 }
 
 /// Starts gossip, unless its port is off.
@@ -479,7 +487,7 @@ impl Node {
     /// Hands over the leadership, stops accepting requests, finishes the open ones, and stops.
     pub async fn shutdown(self) {
         drop((self.watches, self.exec, self.enrollment, self.renewal, self.backups));
-        drop(self.monitor);
+        drop((self.monitor, self.backstop));
         // This comes first, while clients are still served. Their requests go to the next leader.
         self.agent.shutdown().await;
         if let Some(server) = &self.server {

@@ -92,8 +92,11 @@ async fn live(
     if let Err(error) = raise_open_files() {
         warn!(target: "quorate::agent", %error, "cannot raise the limit of open files");
     }
+    // The node has this process for itself, so its backstop may compare the whole process with `limits.memory`.
+    let limit = config.memory.into_iter().chain(world.spawn.memory_limit()).min();
+    let process = limit.map_or_else(|| world.clone(), |limit| world.with_memory_limit(limit));
     let mut node = tokio::select! {
-        started = node::start(world.clone(), config.clone()) => started?,
+        started = node::start(process, config.clone()) => started?,
         signal = signals.next_stop() => {
             info!(target: "quorate::agent", ?signal, "caught a signal while starting");
             return Ok(ExitCode::FAILURE);

@@ -10,9 +10,14 @@
 //! Each connection also has a small allowance outside of the capacity. It needs no lock and is always there, so ordinary
 //! requests and renewals go on while a budget is exhausted. The number of connections bounds its sum.
 //!
+//! A charge must also fit into the memory that is really free (`gauge.rs`), and the backstop can take back what a client
+//! holds (`eviction.rs`).
+//!
 //! Start with [`Account::acquire`] and `Ledger::available`.
 
 pub(crate) mod charged;
+pub(crate) mod eviction;
+pub(crate) mod gauge;
 mod memory;
 #[cfg(test)]
 mod tests;
@@ -20,12 +25,14 @@ mod tests;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
+use self::eviction::{Reclaimable, Signal};
+use self::gauge::Gauge;
 pub use self::memory::Memory;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -82,6 +89,17 @@ pub enum Client {
     Anonymous(Host),
 }
 
+impl Client {
+    /// For an operator.
+    pub(crate) fn describe(self) -> String {
+        match self {
+            Client::Token(accessor) => format!("the token with the accessor {accessor}"),
+            Client::Host(Host(Some(address), _)) | Client::Anonymous(Host(Some(address), _)) => address.to_string(),
+            Client::Host(_) | Client::Anonymous(_) => "an agent".into(),
+        }
+    }
+}
+
 /// An address, as one agent sees it. Every host has its own loopback address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Host(Option<IpAddr>, u64);
@@ -99,6 +117,8 @@ pub struct Budgets {
     world: World,
     budgets: [Budget; RESOURCES],
     connections: AtomicU64,
+    pub(crate) gauge: Arc<Gauge>,
+    reclaimable: Reclaimable,
 }
 
 #[derive(Default)]
@@ -123,7 +143,8 @@ impl Budgets {
     pub fn new(world: &World) -> Arc<Budgets> {
         let memory = Memory::of(world);
         let budgets = Resource::ALL.map(|resource| Budget { capacity: memory.capacity(resource), ..Budget::default() });
-        Arc::new(Budgets { world: world.clone(), budgets, connections: 0.into() })
+        let (gauge, reclaimable) = Default::default();
+        Arc::new(Budgets { world: world.clone(), budgets, connections: 0.into(), gauge, reclaimable })
     }
 
     pub fn memory(&self) -> Memory {
@@ -141,8 +162,8 @@ impl Budgets {
     }
 
     fn open(self: &Arc<Self>, allowed_count: usize) -> Connection {
-        let (id, (allowed, queued)) = (self.connections.fetch_add(1, Relaxed), Default::default());
-        Connection(Arc::new(Open { budgets: self.clone(), id, allowed_count, allowed, queued }))
+        let (id, (allowed, queued, eviction)) = (self.connections.fetch_add(1, Relaxed), Default::default());
+        Connection(Arc::new(Open { budgets: self.clone(), id, allowed_count, allowed, queued, eviction }))
     }
 
     pub fn usage(&self, resource: Resource) -> Usage {
@@ -172,6 +193,7 @@ struct Open {
     allowed: [AtomicUsize; RESOURCES],
     /// The requests in [`Account::acquire_queued`].
     queued: AtomicUsize,
+    eviction: Signal,
 }
 
 impl Connection {
@@ -263,7 +285,8 @@ impl Account {
     /// Whether a piece of unknown size may be made. A connection that holds nothing may always make one.
     pub fn has_room(&self, resource: Resource) -> bool {
         let budget = self.budget(resource);
-        budget.used.load(Relaxed) < self.capacity(resource) / 16 || budget.lock().admits(self, resource, 0)
+        budget.used.load(Relaxed) < self.capacity(resource) / limits::BUDGET_FLOOR_DIVISOR
+            || budget.lock().admits(self, resource, 0)
     }
 
     /// Waits until [`Account::has_room`].
@@ -282,11 +305,7 @@ impl Account {
     pub fn refuse(&self, resource: Resource) -> Error {
         let budget = self.budget(resource);
         budget.refusals.fetch_add(1, Relaxed);
-        let client = match self.client {
-            Client::Token(accessor) => format!("the token with the accessor {accessor}"),
-            Client::Host(Host(Some(address), _)) | Client::Anonymous(Host(Some(address), _)) => address.to_string(),
-            Client::Host(_) | Client::Anonymous(_) => "an agent".into(),
-        };
+        let client = self.client.describe();
         let cause = format!("{client} has used up its share of a budget of {}; see limits.memory", budget.capacity);
         self.connection.budgets.world.problems().report(ProblemKind::LimitReached, resource.name(), cause);
         let (what, cure) = match resource {
@@ -314,6 +333,10 @@ impl Account {
         &self.connection.budgets.budgets[resource as usize]
     }
 
+    fn gauge(&self) -> &Gauge {
+        &self.connection.budgets.gauge
+    }
+
     fn is_anonymous(&self) -> bool {
         matches!(self.client, Client::Anonymous(_))
     }
@@ -339,6 +362,9 @@ impl Account {
         }
         ledger.post(self, resource, amount, |held, amount| held + amount);
         charged::record(resource, amount, usize::wrapping_add);
+        if resource.is_memory() {
+            self.gauge().take(amount);
+        }
         Permit(Some((self.clone(), resource, Charge::Ledger(amount))))
     }
 
@@ -388,6 +414,9 @@ impl Account {
         let mut ledger = self.budget(resource).lock();
         ledger.post(self, resource, amount, |held, amount| held - amount);
         charged::record(resource, amount, usize::wrapping_sub);
+        if resource.is_memory() {
+            self.gauge().give_back(amount);
+        }
         let (mut granted, mut next, mut passed) = (Vec::new(), 0, 0);
         while passed < limits::BUDGET_SCAN
             && let Some((&ticket, waiter)) = ledger.waiters.range(next..).next()
@@ -439,12 +468,20 @@ struct Ledger {
     used: usize,
     anonymous: usize,
     clients: BTreeMap<Client, usize>,
-    connections: BTreeMap<(Client, u64), usize>,
+    connections: BTreeMap<(Client, u64), Held>,
     /// The parts of very large amounts beyond [`Account::split`]: of the other clients, and of the anonymous ones.
     overdrawn: [BTreeMap<Client, usize>; 2],
     /// By their tickets, so the oldest comes first.
     waiters: BTreeMap<u64, Waiter>,
     tickets: u64,
+}
+
+/// What a client has on one connection.
+struct Held {
+    /// See [`Account::split`].
+    shared: usize,
+    whole: usize,
+    connection: Weak<Open>,
 }
 
 struct Waiter {
@@ -467,15 +504,20 @@ impl Ledger {
     }
 
     fn held_by_connection(&self, account: &Account) -> usize {
-        self.connections.get(&(account.client, account.connection.id)).copied().unwrap_or(0)
+        self.connections.get(&(account.client, account.connection.id)).map_or(0, |held| held.shared)
     }
 
     fn admits(&self, account: &Account, resource: Resource, amount: usize) -> bool {
+        // A small part of each budget is in the plan of the memory, so some large requests always go on.
+        let is_planned = self.used.saturating_add(amount) <= account.capacity(resource) / limits::BUDGET_FLOOR_DIVISOR;
+        let has_memory = !resource.is_memory() || is_planned || account.gauge().has_room(amount);
         if amount == 0 {
-            return self.held_by_connection(account) == 0 || self.available(account, resource) > 0;
+            return self.held_by_connection(account) == 0 || (has_memory && self.available(account, resource) > 0);
         }
         let (shared, beyond) = account.split(resource, amount);
-        (beyond == 0 || self.may_overdraw(account, resource, beyond)) && shared <= self.available(account, resource)
+        has_memory
+            && (beyond == 0 || self.may_overdraw(account, resource, beyond))
+            && shared <= self.available(account, resource)
     }
 
     fn may_overdraw(&self, account: &Account, resource: Resource, amount: usize) -> bool {
@@ -503,7 +545,13 @@ impl Ledger {
             update(&mut self.overdrawn[class], account.client, |held| apply(held, beyond));
         }
         update(&mut self.clients, account.client, |held| apply(held, shared));
-        update(&mut self.connections, (account.client, account.connection.id), |held| apply(held, shared));
+        let key = (account.client, account.connection.id);
+        let new = || Held { shared: 0, whole: 0, connection: Arc::downgrade(&account.connection) };
+        let held = self.connections.entry(key).or_insert_with(new);
+        (held.shared, held.whole) = (apply(held.shared, shared), apply(held.whole, amount));
+        if held.whole == 0 {
+            self.connections.remove(&key);
+        }
         account.budget(resource).used.store(self.used, Relaxed);
     }
 }

@@ -44,6 +44,7 @@ mod memory;
 mod message;
 mod network;
 mod offload;
+mod pressure;
 mod profiles;
 mod reads;
 pub mod recovery;
@@ -175,6 +176,8 @@ struct Inner {
     /// The number of permits in `bytes`.
     permits: usize,
     backlog: backlog::Backlog,
+    /// Empty in a world that does not know its use of memory.
+    gauge: OnceLock<Arc<crate::budget::gauge::Gauge>>,
     /// The tasks that run until the server stops.
     tasks: OnceLock<Vec<Task<()>>>,
 }
@@ -278,6 +281,7 @@ impl Raft {
             bytes: Semaphore::new(permits),
             permits,
             backlog: Default::default(),
+            gauge: OnceLock::new(),
             tasks: OnceLock::new(),
         };
         let raft = Raft { inner: Opaque::new(inner) };
@@ -327,6 +331,7 @@ impl Raft {
         let inner = &*self.inner;
         self.accepts_writes()?;
         let proposal = inner.seal(self.log_clock().await?, origin, command.clone())?;
+        inner.admit_growth(command, proposal.0.len())?;
         let _admitted = inner.admit(proposal.0.len()).await?;
         let began = inner.world.clock.now();
         let write = async {

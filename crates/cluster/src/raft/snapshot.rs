@@ -8,12 +8,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::alias::SnapshotOf;
 use openraft::async_runtime::WatchReceiver;
+use quorate_state::internal::MemoryPlan;
 use uuid::Uuid;
 
 use super::Inner;
 use super::message::{self, SnapshotHead, SnapshotRows, SnapshotTaken, Ticket};
 use super::offload::Large;
 use super::types::{TypeConfig, Vote};
+use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::{Receiver, Sender};
@@ -47,8 +49,10 @@ pub(super) async fn send(
         loop {
             // A window limits the memory.
             let state = state.clone();
+            let planned = MemoryPlan::of(Memory::of(world).bytes()).log / 4;
+            let window_bytes = planned.min(limits::SNAPSHOT_WINDOW as u64) as usize;
             let [chunk_bytes, window_bytes] =
-                [limits::SNAPSHOT_CHUNK, limits::SNAPSHOT_WINDOW].map(|most| world.entropy.portion(most));
+                [limits::SNAPSHOT_CHUNK, window_bytes].map(|most| world.entropy.portion(most));
             let filling = Filling { chunk_bytes, window_bytes, ..Filling::default() };
             let window = world.blocking(move || window(&state, done, filling)).await;
             let window = window.map_err(|e| Error::Retry(e.to_string()))??;
@@ -154,6 +158,7 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     tracing::info!(from = %peer, at = ?meta.last_log_id, "receiving a snapshot");
     let mut loading = Large::new(world, State::loader());
     while let Some(chunk) = next(&mut incoming).await? {
+        server.admit_snapshot_rows()?;
         let owner = world.clone();
         let load = move || {
             let mut loader = loading.into_inner();

@@ -240,9 +240,10 @@ impl Endpoint {
     fn serve(&self, request: Request) -> BoxFuture<'static, Response> {
         let (mut head, body) = request.into_parts();
         // axum has added a decoded copy of the path, which a waiting query should not hold.
-        let (peer, connection) = match mem::take(&mut head.extensions).remove() {
+        let mut extensions = mem::take(&mut head.extensions);
+        let (peer, connection) = match extensions.remove() {
             Some(Client { address, connection, .. }) => (Some(address), connection),
-            None => (None, self.edge.budgets.forwarded()),
+            None => (None, extensions.remove().unwrap_or_else(|| self.edge.budgets.forwarded())),
         };
         let source = Source { peer, connection, is_charged: false };
         let Some(&(place, route)) = self.routes.iter().find(|(_, route)| route.method == head.method) else {

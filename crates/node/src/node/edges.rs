@@ -155,6 +155,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     Ok(Node {
         config: files.config.clone(),
         monitor: spawn(join(monitor.run(), files.watch()).map(drop).boxed()),
+        backstop: None,
         context,
         stop,
         server,

@@ -16,6 +16,7 @@ use futures_util::FutureExt;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use quorate_cluster::internal::evicted;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::watch;
 
@@ -190,6 +191,7 @@ pub(crate) async fn serve_connection<R: Answers>(
         biased;
         _ = connection.as_mut() => return,
         () = patience.exhausted() => return,
+        () = evicted(&client.connection) => return,
         _ = stopping.wait_for(|stopping| *stopping) => {}
     }
     connection.as_mut().graceful_shutdown();

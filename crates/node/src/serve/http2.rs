@@ -23,6 +23,7 @@ use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use quorate_cluster::internal::evicted;
 use tokio::sync::watch;
 use tokio::task::coop::{has_budget_remaining, unconstrained};
 
@@ -78,6 +79,7 @@ pub(super) async fn serve<R: Answers>(
 ) {
     let (queue, cork) = (Arc::<Queue>::default(), Cork::new(stream));
     let accepted = Accepted(Arc::downgrade(&queue));
+    let mut evicted = evicted(&client.connection).boxed();
     let connection = run_connection(world.clone(), router, stopping, client, cork.clone(), accepted);
     let mut connection = pin!(connection);
     // A socket keeps only one waker for writing. So one future does all the writing.
@@ -89,6 +91,9 @@ pub(super) async fn serve<R: Answers>(
     });
     let mut running = FuturesUnordered::from_iter([cooperative(connection.boxed())]);
     poll_fn(|cx| {
+        if evicted.poll_unpin(cx).is_ready() {
+            return Poll::Ready(());
+        }
         while let Poll::Ready(Some(ended)) = running.poll_next_unpin(cx) {
             if ended == Ended::Connection {
                 return Poll::Ready(());

@@ -22,6 +22,7 @@ mod rejections;
 mod request_line;
 #[cfg(test)]
 pub(crate) mod testing;
+pub(crate) mod view;
 
 use std::future::poll_fn;
 use std::net::SocketAddr;

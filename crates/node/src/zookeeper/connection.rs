@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_cluster::internal::evicted;
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncWriteExt, ReadHalf};
 use tokio::sync::{mpsc, watch};
@@ -19,7 +20,7 @@ use super::{Service, words};
 use crate::budget::{self, Account, Permit, Resource};
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::serve::{Accepted, ImplicitToken};
+use crate::serve::{Accepted, ImplicitToken, view};
 use crate::state::Quota;
 use crate::state::zookeeper::{Credentials, Handshake, Identity};
 use crate::store::zookeeper::{Client, Lease};
@@ -32,7 +33,10 @@ const PASSWORD: usize = 16;
 pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accepted: Accepted) {
     let Accepted { stream, client, client_port, probes_only, mut stopping, seat: _seat } = accepted;
     let (_open, address) = (service.counters.open_connection(), client.to_canonical());
-    let running = run(&service, transport, stream, (address, client_port).into(), probes_only, stopping.clone());
+    let budget = service.context.budgets.connection();
+    let evicted = evicted(&budget);
+    let running =
+        run(&service, transport, (stream, budget), (address, client_port).into(), probes_only, stopping.clone());
     let stopped = async {
         let _ = stopping.wait_for(|stopping| *stopping).await;
         service.world.sleep(limits::ZOOKEEPER_STOP).await;
@@ -41,6 +45,7 @@ pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accept
         biased;
         result = Box::pin(running) => result,
         () = stopped => Ok(()),
+        () = evicted => Err(view::out_of_memory().into()),
     };
     result.unwrap_or_else(|closed| service.counters.close(address, &closed, &service.world));
 }
@@ -48,7 +53,7 @@ pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accept
 async fn run(
     service: &Opaque<Service>,
     transport: Transport,
-    stream: BoxStream,
+    (stream, budget): (BoxStream, budget::Connection),
     peer: SocketAddr,
     probes_only: bool,
     stopping: watch::Receiver<bool>,
@@ -59,7 +64,6 @@ async fn run(
         world.timeout(limits::HEAD_TIMEOUT, transport.detect(stream)).await.ok_or(Closed::Silent)??;
     let (mut stream, names) = if is_tls { secure(service, stream, address).await? } else { (stream, None) };
     let first = world.timeout(limits::HEAD_TIMEOUT, first_frame(&mut stream, &mut frames)).await;
-    let budget = service.context.budgets.connection();
     let (client, implicit_token) = identify(service, address, names, &budget);
     let (zxid, hello) = match first.ok_or(Closed::Silent)?? {
         Opening::Word(word) => {

@@ -42,6 +42,10 @@ impl Spawn for Scoped {
         self.memory_limit.or_else(|| self.inner.memory_limit())
     }
 
+    fn memory_used(&self) -> Option<u64> {
+        self.inner.memory_used()
+    }
+
     fn problems(&self) -> Option<Problems> {
         self.problems.clone().or_else(|| self.inner.problems())
     }

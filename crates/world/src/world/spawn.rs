@@ -72,6 +72,10 @@ pub trait Spawn: Send + Sync {
     fn memory_limit(&self) -> Option<u64> {
         None
     }
+    /// How many bytes of memory this process really uses, if the world knows it. Unlike [`Spawn::usage`], it is cheap.
+    fn memory_used(&self) -> Option<u64> {
+        None
+    }
     /// The register that these tasks report to. See [`World::with_problems`].
     fn problems(&self) -> Option<Problems> {
         None

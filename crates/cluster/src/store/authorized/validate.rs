@@ -186,6 +186,7 @@ impl AuthorizedStore {
         let busy =
             || Error::Busy("Nothing was written: too many values wait for validation; repeat the request".into());
         let turn = turn.ok_or_else(busy)?;
+        self.0.store.raft().admit_validation()?;
         world.blocking(move || (parse(), turn).0).await.map_err(|lost| Error::Retry(lost.to_string()))
     }
 

@@ -15,6 +15,7 @@ use std::sync::{Arc, Weak};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use axum::body::Body;
+use quorate_cluster::internal::evicted;
 use tokio::sync::Semaphore;
 
 use self::offload::Offload;
@@ -179,11 +180,19 @@ impl Protocol for Server {
 pub(crate) struct Forwarded(Weak<Router>);
 
 impl Forwarded {
-    pub async fn answer(self, request: hyper::Request<Body>) -> Response {
+    pub async fn answer(self, mut request: hyper::Request<Body>) -> Response {
         // A server that stops waits for the requests that hold its router. Those of a busy agent would overlap for ever.
-        match self.0.upgrade().filter(|router| !router.edge.is_stopping()) {
-            Some(router) => router.route(request, None).await,
-            None => Failure::from(context::not_serving()).into_response(),
+        let Some(router) = self.0.upgrade().filter(|router| !router.edge.is_stopping()) else {
+            return Failure::from(context::not_serving()).into_response();
+        };
+        let connection = router.edge.budgets.forwarded();
+        // The outcome of a write that is cut short would be unknown.
+        let (evicted, is_read) = (evicted(&connection), request.method() == http::Method::GET);
+        request.extensions_mut().insert(connection);
+        tokio::select! {
+            biased;
+            response = router.route(request, None) => response,
+            () = evicted, if is_read => Failure::from(crate::serve::view::out_of_memory()).into_response(),
         }
     }
 }

@@ -103,6 +103,10 @@ impl Spawn for RealSpawn {
         *LIMIT
     }
 
+    fn memory_used(&self) -> Option<u64> {
+        platform::memory_used()
+    }
+
     fn usage(&self) -> Option<Usage> {
         platform::usage()
     }

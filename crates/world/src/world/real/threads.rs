@@ -95,6 +95,10 @@ impl Spawn for Threads {
         RealSpawn.memory_limit()
     }
 
+    fn memory_used(&self) -> Option<u64> {
+        RealSpawn.memory_used()
+    }
+
     fn usage(&self) -> Option<Usage> {
         RealSpawn.usage()
     }

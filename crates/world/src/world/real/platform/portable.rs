@@ -54,6 +54,10 @@ pub fn memory_limit() -> Option<u64> {
     Some(System::new_with_specifics(wanted).ok()?.total_memory()).filter(|bytes| *bytes > 0)
 }
 
+pub fn memory_used() -> Option<u64> {
+    ask(std::process::id(), ProcessRefreshKind::nothing().with_memory(), Process::memory).ok()
+}
+
 fn named<T, const N: usize>(pairs: [(&str, T); N]) -> BTreeMap<String, T> {
     pairs.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }

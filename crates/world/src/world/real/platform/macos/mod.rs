@@ -19,7 +19,9 @@ use crate::limits;
 use crate::world::{Machine, Usage};
 
 pub use children::{Claim, Starting, children};
-pub use portable::{cpu_of, default_interface, lower_thread_priority, memory_limit, notify_ready, reap_orphans};
+pub use portable::{
+    cpu_of, default_interface, lower_thread_priority, memory_limit, memory_used, notify_ready, reap_orphans,
+};
 pub use supervise::{
     CAVEAT, SEND_QUIETLY, Waiter, adopt_orphans, descendants, die_with_parent, own_program, reap_orphans_of,
 };

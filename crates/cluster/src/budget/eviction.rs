@@ -1,0 +1,167 @@
+//! Takes memory back from clients: who holds how much, and how their connections learn that they must end.
+//!
+//! A client holds what it is charged for, and the rows that its unfinished responses keep from being freed.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
+use std::sync::{Arc, Weak};
+use std::task::Poll;
+
+use futures_util::task::AtomicWaker;
+
+use super::{Account, Budgets, Client, Connection, Open, Resource};
+use crate::limits;
+use crate::sync::{Mutex, MutexExt};
+
+type Callback = Arc<dyn Fn() + Send + Sync>;
+
+/// What the backstop can free besides the charges of clients.
+#[derive(Default)]
+pub(super) struct Reclaimable {
+    caches: Mutex<Vec<Callback>>,
+    views: Mutex<BTreeMap<u64, View>>,
+    tickets: AtomicU64,
+    /// The bytes of rows that were replaced or deleted since the start. A view keeps at most those since its own start.
+    replaced: AtomicU64,
+}
+
+struct View {
+    client: Client,
+    connection: Weak<Open>,
+    replaced: u64,
+    end: Callback,
+}
+
+/// Tells one connection that it must end.
+#[derive(Default)]
+pub(super) struct Signal {
+    is_evicted: AtomicBool,
+    task: AtomicWaker,
+}
+
+/// Waits until the backstop wants this connection closed. Only one task may wait for that.
+pub fn evicted(connection: &Connection) -> impl Future<Output = ()> + Send + use<> {
+    let open = connection.0.clone();
+    poll_fn(move |cx| {
+        open.eviction.task.register(cx.waker());
+        if open.eviction.is_evicted.load(SeqCst) { Poll::Ready(()) } else { Poll::Pending }
+    })
+}
+
+/// Adds a function that empties a cache when memory is short. It must not keep the cache alive.
+pub fn on_pressure(budgets: &Budgets, drop_cache: impl Fn() + Send + Sync + 'static) {
+    budgets.reclaimable.caches.locked().push(Arc::new(drop_cache));
+}
+
+/// Counts an old state against the client whose response is made from it, until this is dropped.
+pub struct KeptView {
+    budgets: Arc<Budgets>,
+    ticket: u64,
+}
+
+impl KeptView {
+    /// An eviction calls `end`, which drops the state unless closing the connection does that.
+    pub fn new(account: &Account, end: impl Fn() + Send + Sync + 'static) -> KeptView {
+        let budgets = account.connection.budgets.clone();
+        let Reclaimable { views, tickets, replaced, .. } = &budgets.reclaimable;
+        let (ticket, connection) = (tickets.fetch_add(1, Relaxed), Arc::downgrade(&account.connection));
+        let view = View { client: account.client, connection, replaced: replaced.load(Relaxed), end: Arc::new(end) };
+        views.locked().insert(ticket, view);
+        KeptView { budgets, ticket }
+    }
+}
+
+impl Drop for KeptView {
+    fn drop(&mut self) {
+        let view = self.budgets.reclaimable.views.locked().remove(&self.ticket);
+        drop(view);
+    }
+}
+
+/// What one client holds.
+pub(crate) struct Holder {
+    pub client: Client,
+    connections: BTreeMap<u64, Holding>,
+}
+
+/// What it holds on one connection.
+struct Holding {
+    connection: Arc<Open>,
+    charged: u64,
+    /// By its oldest view. Views share the rows that they keep.
+    kept: u64,
+    views: Vec<Callback>,
+}
+
+impl Holder {
+    pub fn bytes(&self) -> u64 {
+        let holdings = || self.connections.values();
+        holdings().map(|it| it.charged).sum::<u64>() + holdings().map(|it| it.kept).max().unwrap_or(0)
+    }
+
+    /// Ends the connections with old views, and those with the largest charges until about so many bytes are free.
+    /// Returns their number. Dropping a view can take long.
+    pub fn evict(self, needed: u64, negligible: u64) -> usize {
+        let mut holdings = Vec::from_iter(self.connections.into_values());
+        let mut freed = holdings.iter().map(|it| it.kept).max().unwrap_or(0);
+        holdings.sort_by_key(|it| std::cmp::Reverse(it.charged));
+        holdings.retain(|it| {
+            let ends = it.kept >= negligible || (freed < needed && it.charged > 0);
+            freed += if ends { it.charged } else { 0 };
+            ends
+        });
+        for Holding { connection, views, .. } in &holdings {
+            connection.eviction.is_evicted.store(true, SeqCst);
+            connection.eviction.task.wake();
+            views.iter().for_each(|end| end());
+        }
+        holdings.len()
+    }
+}
+
+impl Budgets {
+    pub(crate) fn drop_caches(&self) {
+        let caches = self.reclaimable.caches.locked().clone();
+        caches.iter().for_each(|drop_cache| drop_cache());
+    }
+
+    pub(crate) fn count_replaced(&self, bytes: u64) {
+        self.reclaimable.replaced.fetch_add(bytes, Relaxed);
+    }
+
+    /// All clients that hold something, the largest first. A view keeps at most `state` bytes.
+    pub(crate) fn holders(&self, state: u64) -> Vec<Holder> {
+        let mut clients = BTreeMap::<Client, BTreeMap<u64, Holding>>::new();
+        let mut add = |client: Client, connection: &Weak<Open>, change: &dyn Fn(&mut Holding)| {
+            let Some(connection) = connection.upgrade() else { return };
+            let holding = clients.entry(client).or_default().entry(connection.id);
+            change(holding.or_insert(Holding { connection, charged: 0, kept: 0, views: Vec::new() }));
+        };
+        for resource in Resource::ALL {
+            let unit = if resource.is_memory() { 1 } else { limits::WAIT_MEMORY };
+            let ledger = self.budgets[resource as usize].lock();
+            for ((client, _), held) in &ledger.connections {
+                add(*client, &held.connection, &|it| it.charged += held.whole as u64 * unit);
+            }
+            // The connection has buffered a part of each body that waits for its turn.
+            for waiter in ledger.waiters.values().filter(|_| resource == Resource::Requests) {
+                let unread = waiter.amount.min(limits::UNREAD_BODY) as u64;
+                add(waiter.account.client, &Arc::downgrade(&waiter.account.connection), &|it| it.charged += unread);
+            }
+        }
+        let replaced = self.reclaimable.replaced.load(Relaxed);
+        for view in self.reclaimable.views.locked().values() {
+            add(view.client, &view.connection, &|it| {
+                it.kept = it.kept.max(replaced.saturating_sub(view.replaced).min(state));
+                it.views.push(view.end.clone());
+            });
+        }
+        let mut holders = Vec::from_iter(clients.into_iter().map(|(client, mut connections)| {
+            connections.retain(|_, it| !it.connection.eviction.is_evicted.load(SeqCst));
+            Holder { client, connections }
+        }));
+        holders.sort_by_cached_key(|holder| std::cmp::Reverse(holder.bytes()));
+        holders
+    }
+}

@@ -1,0 +1,88 @@
+//! The real use of the process's memory, as the backstop has last read it.
+
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+
+use crate::limits;
+
+/// How full the memory is. Each level includes those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Pressure {
+    None,
+    /// Caches are dropped.
+    Caches,
+    /// The client that holds most loses it.
+    Clients,
+    /// The leader refuses growth.
+    Growth,
+    /// A snapshot or a restore is given up.
+    Procedures,
+}
+
+impl Pressure {
+    pub fn of(used: u64, limit: u64) -> Pressure {
+        let levels = [Pressure::Procedures, Pressure::Growth, Pressure::Clients, Pressure::Caches];
+        levels.into_iter().find(|level| used >= level.threshold(limit)).unwrap_or(Pressure::None)
+    }
+
+    /// The bytes at which the level begins.
+    pub fn threshold(self, limit: u64) -> u64 {
+        limit / 100
+            * match self {
+                Pressure::None => 0,
+                Pressure::Caches => limits::DROP_CACHES_PERCENT,
+                Pressure::Clients => limits::EVICT_CLIENTS_PERCENT,
+                Pressure::Growth => limits::REFUSE_GROWTH_PERCENT,
+                Pressure::Procedures => limits::END_PROCEDURES_PERCENT,
+            }
+    }
+}
+
+/// Before the first reading, there is no pressure and room for everything.
+pub(crate) struct Gauge {
+    used: AtomicU64,
+    limit: AtomicU64,
+    /// What was free below [`Pressure::Growth`] at the reading, less what has been charged since.
+    headroom: AtomicI64,
+}
+
+impl Default for Gauge {
+    fn default() -> Gauge {
+        Gauge { used: 0.into(), limit: u64::MAX.into(), headroom: (i64::MAX / 2).into() }
+    }
+}
+
+impl Gauge {
+    pub fn set(&self, used: u64, limit: u64) {
+        self.used.store(used, Relaxed);
+        self.limit.store(limit, Relaxed);
+        self.headroom.store(signed(Pressure::Growth.threshold(limit)) - signed(used), Relaxed);
+    }
+
+    /// The used bytes, and the limit.
+    pub fn reading(&self) -> (u64, u64) {
+        (self.used.load(Relaxed), self.limit.load(Relaxed))
+    }
+
+    pub fn pressure(&self) -> Pressure {
+        let (used, limit) = self.reading();
+        Pressure::of(used, limit)
+    }
+
+    pub fn has_room(&self, bytes: usize) -> bool {
+        signed(bytes as u64) <= self.headroom.load(Relaxed)
+    }
+
+    /// Counts memory that is about to be used, because many clients can be admitted between two readings.
+    pub fn take(&self, bytes: usize) {
+        self.headroom.fetch_sub(signed(bytes as u64), Relaxed);
+    }
+
+    pub fn give_back(&self, bytes: usize) {
+        self.headroom.fetch_add(signed(bytes as u64), Relaxed);
+    }
+}
+
+/// Small enough that sums do not overflow.
+fn signed(bytes: u64) -> i64 {
+    bytes.min(1 << 56).cast_signed()
+}

@@ -1,0 +1,43 @@
+//! Counts the view of a streamed response against its client, because it keeps all rows that have been replaced since.
+
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+
+use futures_util::stream::{self, BoxStream};
+use futures_util::{Stream, StreamExt};
+use quorate_cluster::internal::KeptView;
+
+use crate::budget::Account;
+use crate::error::{Error, Result};
+use crate::sync::{Mutex, MutexExt};
+
+/// The same chunks until the backstop evicts their client, and an error from then on.
+///
+/// Nobody polls the body of a client that has stopped reading, so the backstop itself drops the chunks.
+pub(crate) fn evictable<T: Send + 'static>(
+    account: &Account,
+    chunks: BoxStream<'static, Result<T>>,
+) -> impl Stream<Item = Result<T>> + Send + use<T> {
+    let open = Arc::new(Mutex::new(Some((chunks, Waker::noop().clone()))));
+    let watched = Arc::downgrade(&open);
+    let kept = KeptView::new(account, move || {
+        if let Some((_chunks, reader)) = watched.upgrade().and_then(|open| open.locked().take()) {
+            reader.wake();
+        }
+    });
+    stream::poll_fn(move |cx| {
+        let _kept = &kept;
+        let mut open = open.locked();
+        let Some((chunks, reader)) = &mut *open else { return Poll::Ready(Some(Err(out_of_memory()))) };
+        reader.clone_from(cx.waker());
+        chunks.poll_next_unpin(cx)
+    })
+}
+
+pub(crate) fn out_of_memory() -> Error {
+    Error::Busy(
+        "This node is short of memory, and this client held most of it (limits.memory): read responses faster or in \
+         pages, or end some watches"
+            .into(),
+    )
+}
