@@ -43,13 +43,14 @@ use crate::sockets::Sockets;
 /// How long faults happen if nobody says so.
 const SPAN: Duration = Duration::from_secs(60);
 
-/// Faults that this engine cannot make: it cannot reach the tasks and the checkpoint of a real process, and
+/// Faults that this engine cannot make: it cannot reach the tasks, memory and checkpoint of a real process, and
 /// the kernel keeps its connections.
 const IMPOSSIBLE: &[Kind] = &[
     Kind::Call,
     Kind::Point,
     Kind::Slow,
     Kind::Late,
+    Kind::Memory,
     Kind::Checkpoint,
     Kind::Reset,
     Kind::Joint,

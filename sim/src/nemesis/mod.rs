@@ -107,6 +107,8 @@ pub enum Kind {
     Bandwidth,
     /// One fault point of the product often stalls, fails or loses its result, at all nodes
     Point,
+    /// A node finds its memory nearly full: it drops caches, evicts clients, and refuses writes as a leader
+    Memory,
 }
 
 /// Whom a kind of fault strikes.
@@ -152,6 +154,8 @@ impl Kind {
             Kind::Late => spec(Node, 8_000, (10, 400)),
             // Of a thousand calls, so many fail.
             Kind::Call => spec(Node, 12_000, (20, 400)),
+            // The percentage that is in use.
+            Kind::Memory => spec(Node, 8_000, (80, 99)),
             Kind::Sync => spec(Node, 8_000, (20, 2_000)),
             Kind::Reset | Kind::Fsync => spec(Node, 1, (0, 0)),
             Kind::Eio => spec(Node, 1_000, (5, 500)),

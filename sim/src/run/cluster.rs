@@ -209,6 +209,7 @@ impl Cluster {
             node.machine.checkpoint.set_errors(0);
             node.machine.gate.set_slow(None);
             node.machine.gate.set_late(None);
+            node.machine.gate.set_memory_percent(0);
             node.machine.gate.set_paused(false);
             self.wires.thaw(node.ip, Which::All, now, Duration::ZERO, 0);
         }
@@ -398,6 +399,7 @@ impl Cluster {
             Kind::Slow => node().machine.gate.set_slow(time),
             Kind::Call => node().machine.failing_calls.store(size as u64, std::sync::atomic::Ordering::Relaxed),
             Kind::Late => node().machine.gate.set_late(time),
+            Kind::Memory => node().machine.gate.set_memory_percent(size.unsigned_abs()),
             Kind::Sync => disk(&|faults| faults.slow_sync = time.unwrap_or_default()),
             Kind::Stuck | Kind::Brownout => disk(&|faults| faults.stuck = on),
             Kind::Eio => disk(&|faults| faults.errors_per_mille = size.unsigned_abs()),

@@ -7,11 +7,12 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use quorate::budget::Memory;
 use quorate::world::{Abort, BoxTask, Sleep, Spawn};
 
 use super::hold;
@@ -25,6 +26,8 @@ pub struct Gate {
     state: Mutex<State>,
     /// Tasks that have begun and not ended.
     tasks: AtomicUsize,
+    /// How much of its memory the process seems to use.
+    memory_percent: AtomicU64,
 }
 
 struct State {
@@ -54,6 +57,7 @@ impl Gate {
             name: name.into(),
             state: Mutex::new(State { rng, skip_per_mille: 0, slow: None, late: None, paused: None }),
             tasks: AtomicUsize::new(0),
+            memory_percent: AtomicU64::new(0),
         }
     }
 
@@ -70,6 +74,11 @@ impl Gate {
     /// Makes half of all new tasks wait for up to this long before they begin.
     pub fn set_late(&self, late: Option<Duration>) {
         hold(&self.state).late = late;
+    }
+
+    /// Makes the process find so much of its memory in use, whatever it frees.
+    pub fn set_memory_percent(&self, percent: u64) {
+        self.memory_percent.store(percent, Ordering::Relaxed);
     }
 
     /// Withholds all polls, or lets all tasks go on that were to be polled meanwhile.
@@ -205,6 +214,10 @@ impl Spawn for SimSpawn {
     // There are no threads in here: it is done before the next task runs, and takes no time.
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) {
         work();
+    }
+
+    fn memory_used(&self) -> Option<u64> {
+        Some(Memory::default().bytes() / 100 * self.gate.memory_percent.load(Ordering::Relaxed))
     }
 }
 

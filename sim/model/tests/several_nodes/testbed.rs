@@ -213,6 +213,11 @@ impl Testbed {
         self.host(name).machine.clock_offset.store(seconds, Relaxed);
     }
 
+    /// Call it before the start too, or the node has no backstop.
+    pub fn set_memory_used(&self, name: &'static str, bytes: u64) {
+        self.host(name).machine.memory_used.store(bytes, Relaxed);
+    }
+
     /// Stops a node as SIGTERM does.
     pub async fn stop(&self, name: &'static str) {
         let host = self.host(name);

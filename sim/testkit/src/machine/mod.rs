@@ -38,6 +38,8 @@ pub struct Machine {
     pub ip: IpAddr,
     /// How far its wall clock is ahead, in seconds.
     pub clock_offset: AtomicU64,
+    /// The bytes that its process seems to use. With 0 at its start, a node has no backstop.
+    pub memory_used: AtomicU64,
     /// Its tasks stand still until this time.
     resumes: Arc<AtomicU64>,
     tasks: Mutex<Vec<AbortHandle>>,
@@ -65,8 +67,8 @@ impl Site {
 
     /// A machine with an empty disk.
     pub fn machine(self: &Arc<Self>, ip: IpAddr) -> (Arc<Machine>, World) {
-        let (clock_offset, resumes, tasks) = Default::default();
-        let own = Arc::new(Machine { site: self.clone(), ip, clock_offset, resumes, tasks });
+        let (clock_offset, memory_used, resumes, tasks) = Default::default();
+        let own = Arc::new(Machine { site: self.clone(), ip, clock_offset, memory_used, resumes, tasks });
         let (clock, net, entropy, spawn) = (own.clone(), own.clone(), self.entropy.clone(), own.clone());
         (own, World { clock, net, disk: Arc::new(MemoryDisk::default()), entropy, spawn })
     }
@@ -168,6 +170,10 @@ impl Spawn for Machine {
 
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) {
         work();
+    }
+
+    fn memory_used(&self) -> Option<u64> {
+        Some(self.memory_used.load(Relaxed)).filter(|bytes| *bytes > 0)
     }
 }
 
