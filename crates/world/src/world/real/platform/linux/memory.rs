@@ -26,14 +26,20 @@ fn cgroup_limit(read: ReadFile<'_>) -> Option<u64> {
     let groups = read(Path::new("/proc/self/cgroup"))?;
     let mounts = read(Path::new("/proc/self/mountinfo"))?;
     let files = mounts.lines().filter_map(|mount| limit_files(mount, &groups)).flatten();
-    files.filter_map(|file| read(&file)?.trim().parse().ok()).min()
+    files.filter_map(|file| parse_limit(&read(&file)?)).min()
+}
+
+/// A file with one number, or `memory.stat` of version 1. Only that one shows the limit of an ancestor outside the mount.
+fn parse_limit(text: &str) -> Option<u64> {
+    let inherited = text.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit "));
+    inherited.unwrap_or(text).trim().parse().ok()
 }
 
 /// The files of a mount with the limits of this process's group and of its ancestors. See proc_pid_mountinfo(5).
 fn limit_files(mount: &str, groups: &str) -> Option<Vec<PathBuf>> {
     let (paths, filesystem) = mount.split_once(" - ")?;
     let (controller, names): (_, &[_]) = match filesystem.split(' ').next()? {
-        "cgroup" => ("memory", &["memory.limit_in_bytes"]),
+        "cgroup" => ("memory", &["memory.limit_in_bytes", "memory.stat"]),
         "cgroup2" => ("", &["memory.max", "memory.high"]),
         _ => return None,
     };
@@ -74,6 +80,14 @@ mod tests {
             "40 36 0:36 /pod/x /cg/memory rw - cgroup cgroup rw,memory\n46 36 0:42 / /cg/2 rw - cgroup2 none rw";
         let files = [("/cg/memory/memory.limit_in_bytes", "900")];
         assert_eq!(limit("5:cpu:/\n4:memory:/pod/x\n0::/", mounts, &files), Some(900));
+    }
+
+    #[test]
+    fn a_group_of_version_1_inherits_the_limit_of_an_ancestor_outside_its_mount() {
+        let mount = "40 36 0:36 /task/x /cg ro - cgroup cgroup rw,memory";
+        let stat = "cache 0\nhierarchical_memory_limit 600\nhierarchical_memsw_limit 500";
+        let files = [("/cg/memory.limit_in_bytes", "9223372036854771712"), ("/cg/memory.stat", stat)];
+        assert_eq!(limit("4:memory:/task/x", mount, &files), Some(600));
     }
 
     #[test]
