@@ -183,15 +183,27 @@ pub(crate) const REGISTRATION_VISIT: u64 = 64;
 /// Unacknowledged request ids per incarnation, which is one run of a writing process. The servers store their
 /// responses, so that a retried write is applied only once (guarantee R3).
 pub const OPEN_REQUESTS: usize = 4_096;
-/// Incarnations whose request ids are remembered. The least recently used one is forgotten first.
+/// Incarnations whose request ids are remembered. The token that has the most loses its idlest one first.
 pub const MAX_INCARNATIONS: usize = 16_384;
-/// Responses that are stored for the retries of all incarnations, about 40 MiB. The least recently used incarnation is
-/// forgotten first. This is many times [`OPEN_REQUESTS`], so an incarnation in use is not forgotten.
+/// Responses that are stored for the retries of all incarnations, about 40 MiB. The token that has the most loses
+/// its idlest incarnation first. This is many times [`OPEN_REQUESTS`], so an incarnation in use is not forgotten.
 pub const MAX_ANSWERS: usize = 262_144;
 /// A stored response of up to this many bytes, including its key, is never evicted to meet [`MAX_ANSWER_BYTES`].
 pub(crate) const SMALL_ANSWER: u64 = 128;
-/// Total size of the responses stored for retries. The largest is evicted first. Small responses fill at most half.
+/// Total size of the responses stored for retries. The token that has the most loses its largest one first.
+/// Small responses fill at most half.
 pub(crate) const MAX_ANSWER_BYTES: u64 = 2 * SMALL_ANSWER * MAX_ANSWERS as u64;
+/// A state that is short of memory still keeps this many incarnations and responses, which take about 4 MiB. With fewer, it
+/// would evict ids that are in use.
+pub(crate) const UNSHED_INCARNATIONS: usize = 1_024;
+pub(crate) const UNSHED_ANSWERS: usize = 4 * OPEN_REQUESTS;
+/// Total size of the hashes of evicted request ids. Each takes four bytes for up to twice [`REQUEST_MEMORY`], so this is enough
+/// for 1,700 evictions a second.
+pub(crate) const EVICTED_ID_BYTES: u64 = 8 * MIB as u64;
+/// Size of one row of those hashes. Each eviction copies its row.
+pub(crate) const EVICTED_ID_ROW_BYTES: usize = 64 * KIB;
+/// Groups of tokens that such a row tells apart, once it has no room for more hashes.
+pub(crate) const EVICTED_ID_TOKENS: u32 = 1_024;
 /// An incarnation's request ids are forgotten after this idle time, in log time (the window of guarantee R3). An agent
 /// stops retrying after half of this time.
 pub const REQUEST_MEMORY: Duration = Duration::from_secs(10 * 60);

@@ -25,19 +25,34 @@
 //! A new incarnation can have an old `born`, if its writer had not heard from the cluster for long. It is refused
 //! without need. But this writer has sent only one copy, so it knows that nothing was applied, and can start again with
 //! a newer `born`. The state counts entries and not time, because two entries can have the same log time.
+//!
+//! # Who is evicted?
+//! From [`SHARES_VERSION`] on, the token that has the most (`shares.rs`), so that a flood of ids evicts only its own. An id that
+//! came without `born` always looks new, so the state keeps a hash of each evicted id (`evicted.rs`).
 
+mod evicted;
 mod responses;
+mod shares;
 
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::evicted::EVICTED_IDS;
+use self::evicted::Evicted;
+#[cfg(test)]
+pub(super) use self::evicted::Hashes;
 use self::responses::Responses;
+use self::shares::{Share, Shares};
+use super::cluster::SHARES_VERSION;
 use super::digest::RowHash;
 use super::index::OrdMap;
 use super::refusal::{EncodedResponse, Refusal, TypedResponse};
 use super::table::{self, Row, Table};
 use super::{GROWN, Guard, ISOLATION_VERSION, Key, LogTime, Reply, RequestId, Response, State};
 use crate::codec::{self, Grown, Stored, stored};
-use crate::limits::{KIB, MAX_ANSWERS, MAX_INCARNATIONS, MAX_PORTABLE_ENCODING, OPEN_REQUESTS, REQUEST_MEMORY};
+use crate::limits::{
+    KIB, MAX_ANSWERS, MAX_INCARNATIONS, MAX_PORTABLE_ENCODING, OPEN_REQUESTS, REQUEST_MEMORY, UNSHED_ANSWERS,
+    UNSHED_INCARNATIONS,
+};
 
 /// One life of a writer, from its start to its end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,6 +112,8 @@ pub(super) struct Requests {
     pub(super) answers: Responses,
     /// The incarnations by the last entry that used them. Derived from the rows, not stored.
     by_use: OrdMap<u64, Key>,
+    shares: Shares,
+    pub(super) evicted: Evicted,
     forgotten_before: u64,
 }
 
@@ -117,6 +134,12 @@ impl Requests {
             return Admission::Refused(Refusal::IncarnationFromFuture);
         }
         let known = self.incarnations.get(id.incarnation.as_bytes());
+        let incarnation = id.incarnation.as_bytes();
+        // Servers always know when their own incarnations were born.
+        let is_client = guard.fingerprint.is_some();
+        if known.is_none() && is_client && self.evicted.has_overflowed(incarnation, guard.token, place.time) {
+            return Admission::Forgotten;
+        }
         if known.is_none() && id.born < self.forgotten_before {
             return Admission::Forgotten;
         }
@@ -128,6 +151,7 @@ impl Requests {
             return Admission::Refused(Refusal::TooManyOpenRequests);
         }
         match self.answers.get(id) {
+            None if is_client && self.evicted.has_id(incarnation, id.sequence, place.time) => Admission::Forgotten,
             None => Admission::First,
             Some((first, _)) if differ(first.fingerprint, guard.fingerprint) => {
                 Admission::Refused(Refusal::RequestIdReused)
@@ -148,6 +172,9 @@ impl Requests {
             let watermark = id.acknowledged_below.max(known.map_or(1, |known| known.watermark));
             self.use_incarnation(id, watermark, place);
         }
+        if matches!(admission, Admission::Repeat(_)) {
+            self.update_share(id.incarnation.as_bytes());
+        }
     }
 
     /// Stores the result of a first copy, and forgets another writer if there are too many results.
@@ -159,19 +186,49 @@ impl Requests {
         let fits = codec::seal(&row).is_ok_and(|row| row.len() <= MAX_PORTABLE_ENCODING - margin);
         let forgotten = TypedResponse { revision: response.revision, reply: Ok(Reply::Forgotten) };
         self.answers.insert(responses::key(id, guard), if fits { row } else { forgotten.encode(version) });
+        self.update_share(id.incarnation.as_bytes());
         if version >= ISOLATION_VERSION {
-            self.answers.shrink(response.revision);
+            self.answers.shrink(response.revision, version);
         }
         // An entry adds at most one incarnation and one answer. Every incarnation has an answer, so forgetting one
         // incarnation makes room for both.
-        if self.incarnations.len() > MAX_INCARNATIONS || self.answers.rows.len() > MAX_ANSWERS {
+        if version >= SHARES_VERSION {
+            self.evict_above(MAX_INCARNATIONS, MAX_ANSWERS);
+        } else if self.incarnations.len() > MAX_INCARNATIONS || self.answers.rows.len() > MAX_ANSWERS {
             self.forget_oldest();
         }
+    }
+
+    /// Evicts a large response, or else an incarnation, of the token that has the most. Returns `false` if so little is left that
+    /// it is not worth it. Only from [`SHARES_VERSION`] on.
+    #[cfg_attr(not(test), allow(dead_code))]
+    pub(super) fn shed(&mut self) -> bool {
+        self.answers.shed() || self.evict_above(UNSHED_INCARNATIONS, UNSHED_ANSWERS)
+    }
+
+    /// Evicts one incarnation if there are more incarnations or responses than this.
+    fn evict_above(&mut self, incarnations: usize, responses: usize) -> bool {
+        let used = if self.incarnations.len() > incarnations {
+            self.shares.idlest_of_most_incarnations()
+        } else if self.answers.rows.len() > responses {
+            self.shares.idlest_of_most_responses()
+        } else {
+            return false;
+        };
+        // The incarnations of servers have no owner.
+        let Some(used) = used.or(self.by_use.get_min().map(|(used, _)| *used)) else { return false };
+        let Some(key) = self.by_use.get(&used).map(Key::as_bytes) else { return false };
+        if let Some(row) = self.incarnations.get(key) {
+            self.evicted.add(key, row.time, self.answers.of_client(key));
+        }
+        self.forget(used);
+        true
     }
 
     /// Forgets an incarnation that was idle for too long. An entry adds at most one incarnation, so forgetting one for
     /// each entry is enough.
     pub fn forget_due(&mut self, now: LogTime) {
+        self.evicted.remove_due(now);
         let oldest = self.by_use.get_min().and_then(|(_, key)| self.incarnations.get(key.as_bytes()));
         if oldest.is_some_and(|oldest| oldest.time + REQUEST_MEMORY <= now) {
             self.forget_oldest();
@@ -196,11 +253,34 @@ impl Requests {
     }
 
     fn forget_oldest(&mut self) {
-        let Some((used, incarnation)) = self.by_use.get_min().cloned() else { return };
-        self.by_use.remove(&used);
+        if let Some(&(used, _)) = self.by_use.get_min() {
+            self.forget(used);
+        }
+    }
+
+    /// Forgets the incarnation that this entry has used last.
+    fn forget(&mut self, used: u64) {
+        let Some(incarnation) = self.by_use.remove(&used) else { return };
+        self.shares.set(incarnation.as_bytes(), None);
         self.incarnations.remove(incarnation.as_bytes());
         self.answers.remove(incarnation.as_bytes(), None);
         self.forgotten_before = self.forgotten_before.max(used);
+    }
+
+    fn update_share(&mut self, incarnation: &[u8]) {
+        let share = self.answers.of_client(incarnation).next().and_then(|(_, owner)| {
+            let used = self.incarnations.get(incarnation)?.used;
+            Some(Share { owner, used, responses: self.answers.rows.count(incarnation) })
+        });
+        self.shares.set(incarnation, share);
+    }
+
+    /// The incarnations are loaded before.
+    pub fn load_answer(&mut self, key: Key, row: EncodedResponse) {
+        self.answers.insert(key.clone(), row);
+        if let Some(incarnation) = key.as_bytes().first_chunk::<16>() {
+            self.update_share(incarnation);
+        }
     }
 
     pub fn load_incarnation(&mut self, key: Key, row: Incarnation) {
@@ -243,6 +323,112 @@ mod tests {
         requests.remember(&id, Guard::default(), &DONE, 9);
     }
 
+    /// Writes as clients do whose ids have no `born`.
+    #[derive(Default)]
+    struct Clients {
+        requests: Requests,
+        entries: u64,
+        time: LogTime,
+        version: u8,
+    }
+
+    impl Clients {
+        fn at(version: u8) -> Clients {
+            Clients { version, ..Clients::default() }
+        }
+
+        fn write(&mut self, token: u128, (incarnation, sequence): (u64, u64), response: &TypedResponse) -> Admission {
+            let id = id(incarnation, self.entries, sequence);
+            let guard = Guard { token: Some(Uuid::from_u128(token)), fingerprint: Some(1) };
+            self.entries += 1;
+            let place = Place { entry: self.entries, time: self.time };
+            self.requests.forget_due(self.time);
+            let admission = self.requests.judge(&id, guard, place);
+            self.requests.admit(&id, place, &admission);
+            if admission == Admission::First {
+                self.requests.remember(&id, guard, response, self.version);
+            }
+            admission
+        }
+
+        fn assert_loads(&self) {
+            let (own, mut loaded) = (&self.requests, Requests::default());
+            for (key, row) in own.incarnations.prefix(b"", None) {
+                loaded.load_incarnation(key.clone(), Incarnation::clone(row));
+            }
+            for (key, row) in own.answers.rows.prefix(b"", None) {
+                loaded.load_answer(key.clone(), EncodedResponse::clone(row));
+            }
+            loaded.load_forgotten_before(own.forgotten_before);
+            loaded.evicted = own.evicted.clone();
+            assert!(loaded == *own, "the indexes differ after a restart");
+        }
+    }
+
+    fn sized(bytes: usize) -> TypedResponse {
+        TypedResponse { revision: 1, reply: Err(Refusal::Legacy("x".repeat(bytes))) }
+    }
+
+    #[test]
+    fn a_flood_of_incarnations_evicts_only_its_own_and_none_of_them_is_applied_again() {
+        for (version, bystander, evicted) in [
+            (ISOLATION_VERSION, Admission::First, Admission::First),
+            (SHARES_VERSION, Admission::Repeat(DONE), Admission::Forgotten),
+        ] {
+            let mut clients = Clients::at(version);
+            clients.write(1, (0, 1), &DONE);
+            for n in 1..MAX_INCARNATIONS as u64 + 10 {
+                assert_eq!(clients.write(2, (n, 1), &DONE), Admission::First);
+            }
+            assert_eq!(clients.requests.incarnations.len(), MAX_INCARNATIONS);
+            assert_eq!(clients.write(1, (0, 1), &DONE), bystander);
+            assert_eq!(clients.write(2, (1, 2), &DONE), Admission::First, "an evicted writer goes on");
+            assert_eq!(clients.write(2, (1, 1), &DONE), evicted);
+            clients.assert_loads();
+        }
+    }
+
+    #[test]
+    fn large_responses_evict_only_those_of_their_own_token() {
+        let mut clients = Clients::at(SHARES_VERSION);
+        clients.write(1, (0, 1), &sized(6_000_000));
+        (1..=16).for_each(|n| drop(clients.write(2, (n, 1), &sized(4_000_000))));
+        assert!(clients.requests.answers.rows.bytes() <= crate::limits::MAX_ANSWER_BYTES);
+        assert!(clients.write(1, (0, 1), &DONE) == Admission::Repeat(sized(6_000_000)));
+        clients.assert_loads();
+    }
+
+    #[test]
+    fn shedding_takes_large_responses_and_then_from_the_token_with_most_responses() {
+        let mut clients = Clients::at(SHARES_VERSION);
+        clients.write(1, (0, 1), &sized(1_000));
+        (1..10).for_each(|n| drop(clients.write(1, (n, 1), &DONE)));
+        for n in 0..UNSHED_ANSWERS as u64 {
+            clients.write(2, (100 + n / 4_000, 1 + n % 4_000), &DONE);
+        }
+        assert_eq!([(); 3].map(|()| clients.requests.shed()), [true, true, false]);
+        let forgotten = TypedResponse { revision: 1, reply: Ok(Reply::Forgotten) };
+        assert_eq!(clients.write(1, (0, 1), &DONE), Admission::Repeat(forgotten));
+        assert_eq!(clients.write(1, (1, 1), &DONE), Admission::Repeat(DONE));
+        clients.time = clients.time + REQUEST_MEMORY;
+        assert_eq!(clients.write(2, (100, 4_000), &DONE), Admission::Forgotten);
+        clients.assert_loads();
+        clients.time = clients.time + REQUEST_MEMORY;
+        assert_eq!(clients.write(2, (100, 4_000), &DONE), Admission::First);
+        assert_eq!(clients.requests.evicted.rows.len(), 0);
+    }
+
+    #[test]
+    fn a_token_whose_evicted_ids_have_no_room_fails_only_its_own_writes() {
+        let mut clients = Clients::at(SHARES_VERSION);
+        let last = crate::limits::EVICTED_ID_ROW_BYTES as u64 / 4 + 1;
+        let ids = (1..=last).map(|sequence| (sequence, Some(Uuid::from_u128(2))));
+        clients.requests.evicted.add(Uuid::from_u128(7).as_bytes(), LogTime(0), ids);
+        assert_eq!(clients.write(2, (7, last), &DONE), Admission::Forgotten);
+        assert_eq!(clients.write(1, (7, 1), &DONE), Admission::Forgotten);
+        assert!((8..1_000).all(|n| clients.write(1, (n, 1), &DONE) == Admission::First));
+    }
+
     #[test]
     fn an_answer_that_nearly_fills_a_row_is_remembered_only_beside_servers_of_format_8() {
         let large =
@@ -257,7 +443,6 @@ mod tests {
 
     #[test]
     fn beyond_the_bound_in_bytes_the_largest_answers_are_forgotten_and_never_executed_again() {
-        let sized = |bytes| TypedResponse { revision: 1, reply: Err(Refusal::Legacy("x".repeat(bytes))) };
         let mut requests = Requests::default();
         for (n, bytes) in (1..).zip([10, 1_000].into_iter().chain([6_000_000; 12])) {
             assert_eq!(admit(&mut requests, id(n, 0, 1), n), Admission::First);

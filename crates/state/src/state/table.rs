@@ -116,6 +116,8 @@ pub(super) mod id {
     pub const USER_ROLES: u8 = 80;
     /// One row while the clients of etcd's API must log in.
     pub const AUTHENTICATION: u8 = 81;
+    /// The hashes of request ids that were evicted early.
+    pub const EVICTED_IDS: u8 = 90;
 }
 
 pub(super) trait Row: Stored + Eq {

@@ -69,7 +69,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         name: "answers to request ids",
         kind: "Request",
         of: |state| &state.requests.answers.rows,
-        load: |state, key, row| state.requests.answers.insert(key, row),
+        load: |state, key, row| state.requests.load_answer(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Omitted(|state| state.requests = Default::default()),
             restore: Restore::Keep(|state, at| state.requests = at.own.requests.clone()),
@@ -634,6 +634,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &users::USERS,
     &users::ROLES,
     &users::AUTHENTICATION,
+    &super::requests::EVICTED_IDS,
 ];
 
 /// The tables of the catalog share their indexes.

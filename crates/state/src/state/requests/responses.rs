@@ -3,10 +3,14 @@
 //! The key of a row is the incarnation, the sequence, and then the fingerprint and the token of the [`Guard`], as far as it has
 //! them. The sequence is big-endian, so that the order of the keys is the order of the numbers.
 
+use std::cmp::Reverse;
+
 use uuid::Uuid;
 
+use super::shares::Owner;
 use crate::limits::{MAX_ANSWER_BYTES, SMALL_ANSWER};
-use crate::state::index::OrdSet;
+use crate::state::cluster::SHARES_VERSION;
+use crate::state::index::{OrdMap, OrdSet};
 use crate::state::refusal::{EncodedResponse, TypedResponse};
 use crate::state::table::Table;
 use crate::state::{Guard, ISOLATION_VERSION, Key, Reply, RequestId};
@@ -19,6 +23,11 @@ pub(in crate::state) struct Responses {
     pub rows: Table<EncodedResponse>,
     /// The rows above [`SMALL_ANSWER`], by size. Derived from the rows, not stored.
     large: OrdSet<(u64, Key)>,
+    /// The same rows by their token, with the largest first.
+    large_by_owner: OrdSet<(Owner, Reverse<u64>, Key)>,
+    /// The size of those rows for each token, and the tokens by that size.
+    large_bytes: OrdMap<Owner, u64>,
+    owners_by_bytes: OrdSet<(u64, Owner)>,
 }
 
 fn id_bytes(id: &RequestId) -> [u8; ID] {
@@ -34,15 +43,28 @@ pub(super) fn key(id: &RequestId, guard: Guard) -> Key {
     Key::from(&[&id_bytes(id)[..], &fingerprint.to_be_bytes(), token].concat()[..])
 }
 
+fn guard(key: &Key) -> Guard {
+    let guard = key.as_bytes().get(ID..).and_then(<[u8]>::split_first_chunk).map(|(fingerprint, token)| Guard {
+        token: Uuid::from_slice(token).ok(),
+        fingerprint: Some(u64::from_be_bytes(*fingerprint)),
+    });
+    guard.unwrap_or_default()
+}
+
 impl Responses {
     /// The response to the first request with this id, and the guard of that request.
     pub fn get(&self, id: &RequestId) -> Option<(Guard, &EncodedResponse)> {
         let (key, row) = self.rows.prefix(&id_bytes(id), None).next()?;
-        let guard = key.as_bytes()[ID..].split_first_chunk().map(|(fingerprint, token)| Guard {
-            token: Uuid::from_slice(token).ok(),
-            fingerprint: Some(u64::from_be_bytes(*fingerprint)),
-        });
-        Some((guard.unwrap_or_default(), row))
+        Some((guard(key), row))
+    }
+
+    /// The sequences and tokens of an incarnation's responses. None if the incarnation is a server's own.
+    pub(super) fn of_client(&self, incarnation: &[u8]) -> impl Iterator<Item = (u64, Owner)> {
+        self.rows.prefix(incarnation, None).map_while(|(key, _)| {
+            let sequence = key.as_bytes().get(..ID)?.last_chunk()?;
+            let Guard { token, fingerprint } = guard(key);
+            fingerprint.map(|_| (u64::from_be_bytes(*sequence), token))
+        })
     }
 
     /// Adds a row with a new key.
@@ -51,7 +73,10 @@ impl Responses {
         self.rows.insert(key.clone(), row);
         let size = self.rows.bytes().saturating_sub(before);
         if size > SMALL_ANSWER {
-            self.large.insert((size, key));
+            let owner = guard(&key).token;
+            self.large.insert((size, key.clone()));
+            self.large_by_owner.insert((owner, Reverse(size), key));
+            self.count(owner, |bytes| bytes + size);
         }
     }
 
@@ -62,17 +87,57 @@ impl Responses {
         for key in Vec::from_iter(keys.take_while(|key| below.is_none_or(|below| key.as_bytes() < &below[..]))) {
             let before = self.rows.bytes();
             self.rows.remove(key.as_bytes());
-            self.large.remove(&(before - self.rows.bytes(), key));
+            self.unindex(before - self.rows.bytes(), key);
         }
     }
 
-    /// Keeps the bound in bytes. The largest responses are forgotten first, so they never displace small ones. Their ids
+    /// Keeps the bound in bytes. Only large responses are forgotten, so they never displace small ones. Their ids
     /// stay, so their writes are not applied again.
-    pub fn shrink(&mut self, revision: u64) {
+    pub fn shrink(&mut self, revision: u64, version: u8) {
         while self.rows.bytes() > MAX_ANSWER_BYTES
-            && let Some((_, key)) = self.large.remove_max()
+            && let Some(row) =
+                if version < SHARES_VERSION { self.large.get_max().cloned() } else { self.next_to_forget() }
         {
-            self.rows.insert(key, TypedResponse { revision, reply: Ok(Reply::Forgotten) }.encode(ISOLATION_VERSION));
+            self.forget(row, revision);
+        }
+    }
+
+    /// Forgets one large response, if there is any.
+    pub fn shed(&mut self) -> bool {
+        let Some((size, key)) = self.next_to_forget() else { return false };
+        let revision = self.rows.get(key.as_bytes()).map_or(0, |row| EncodedResponse::clone(row).decode().revision);
+        self.forget((size, key), revision);
+        true
+    }
+
+    /// The largest response of the token whose large responses take the most.
+    fn next_to_forget(&self) -> Option<(u64, Key)> {
+        let (_, owner) = self.owners_by_bytes.get_max()?;
+        let (_, Reverse(size), key) =
+            self.large_by_owner.range((*owner, Reverse(u64::MAX), Key::default())..).next()?;
+        Some((*size, key.clone()))
+    }
+
+    fn forget(&mut self, (size, key): (u64, Key), revision: u64) {
+        self.unindex(size, key.clone());
+        self.rows.insert(key, TypedResponse { revision, reply: Ok(Reply::Forgotten) }.encode(ISOLATION_VERSION));
+    }
+
+    fn unindex(&mut self, size: u64, key: Key) {
+        if let Some((_, key)) = self.large.remove(&(size, key)) {
+            let owner = guard(&key).token;
+            self.large_by_owner.remove(&(owner, Reverse(size), key));
+            self.count(owner, |bytes| bytes - size);
+        }
+    }
+
+    fn count(&mut self, owner: Owner, change: impl FnOnce(u64) -> u64) {
+        let before = self.large_bytes.remove(&owner).unwrap_or(0);
+        self.owners_by_bytes.remove(&(before, owner));
+        let bytes = change(before);
+        if bytes > 0 {
+            self.large_bytes.insert(owner, bytes);
+            self.owners_by_bytes.insert((bytes, owner));
         }
     }
 }

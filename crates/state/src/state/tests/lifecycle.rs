@@ -234,6 +234,7 @@ pub(super) fn filled(mark: &str) -> State {
     let mut state = empty();
     commands(mark).into_iter().for_each(|(_, command)| must(&mut state, command));
     state.begin_trim(&mark.into());
+    state.requests.evicted.rows.insert(mark.into(), std::sync::Arc::default());
     copy(&mut state, &Dataset::Prefix(format!("{mark}/copy/").as_str().into()), mark, Vec::new());
     let request = Some(RequestId { incarnation: uuid(mark, 0), born: 0, sequence: 1, acknowledged_below: 0 });
     state.apply(1, &Entry { request, ..entry(set(mark, "again")) }, &mut Vec::new());
@@ -389,6 +390,7 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::INCIDENTS, "TRANSIENT_TABLE_BYTES, and MAX_INCIDENTS short rows"),
     (id::INCARNATIONS, "MAX_INCARNATIONS rows"),
     (id::ANSWERS, "MAX_ANSWER_BYTES"),
+    (id::EVICTED_IDS, "EVICTED_ID_BYTES"),
     (id::REVOCATIONS, "MAX_REVOCATIONS short rows"),
     (id::HISTORY, "history.bytes"),
     (id::ETCD_HISTORY, "the free quota, or etcd.history_bytes"),

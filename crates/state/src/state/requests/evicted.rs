@@ -1,0 +1,125 @@
+//! The hashes of request ids that were evicted before their time. A retry without `born` looks like a new write, and only its
+//! hash shows that it is none.
+//!
+//! The key of a row is a period of [`REQUEST_MEMORY`], and a byte of the incarnation's hash. A row ends with the period after its
+//! own, so a hash lasts at least as long as its id would have.
+//!
+//! If a hash has no room, its row gets a mark of the token instead. Then any unknown incarnation of that token in this row may
+//! be an evicted one. So a flood of ids fails its own writes, and never has one applied twice.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_128;
+
+use super::shares::Owner;
+use crate::codec::stored;
+use crate::limits::{EVICTED_ID_BYTES, EVICTED_ID_ROW_BYTES, EVICTED_ID_TOKENS, REQUEST_MEMORY};
+use crate::state::declared::Rows;
+use crate::state::digest::RowHash;
+use crate::state::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore};
+use crate::state::table::{self, Row, Table};
+use crate::state::{Key, LogTime};
+
+/// The hash of an id has its first bit set, and the mark of a token has not.
+type Hash = [u8; 4];
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(in crate::state) struct Hashes(Bytes);
+
+stored!(Hashes, "hashes of evicted request ids", version 1);
+
+impl Row for Hashes {
+    const TABLE: u8 = table::id::EVICTED_IDS;
+
+    fn fields(&self, hash: &mut RowHash) -> bool {
+        hash.bytes(&self.0);
+        true
+    }
+}
+
+pub(in crate::state) static EVICTED_IDS: Rows<Hashes> = Rows {
+    name: "hashes of evicted request ids",
+    kind: "Request",
+    of: |state| &state.requests.evicted.rows,
+    load: |state, key, row| drop(state.requests.evicted.rows.insert(key, row)),
+    lifecycle: Lifecycle {
+        backup: Backup::Omitted(|state| state.requests = Default::default()),
+        restore: Restore::Keep(|state, at| state.requests = at.own.requests.clone()),
+        rebuild: Rebuild::Nobody,
+        import: Import::Skipped,
+        replication: Replication::Local,
+        promotion: Promotion::Unchanged,
+        quota: AtQuota::Accepted,
+    },
+};
+
+#[derive(Debug, Clone, PartialEq, Default)]
+pub(in crate::state) struct Evicted {
+    pub rows: Table<Hashes>,
+}
+
+fn period(time: LogTime) -> u64 {
+    time.0 / REQUEST_MEMORY.as_millis() as u64
+}
+
+fn key(period: u64, incarnation: &[u8]) -> [u8; 9] {
+    let mut key = [XxHash3_128::oneshot(incarnation) as u8; 9];
+    key[..8].copy_from_slice(&period.to_be_bytes());
+    key
+}
+
+fn id_hash(incarnation: &[u8], sequence: u64) -> Hash {
+    (XxHash3_128::oneshot_with_seed(sequence, incarnation) as u32 | (1 << 31)).to_be_bytes()
+}
+
+fn token_mark(owner: Owner) -> Hash {
+    (XxHash3_128::oneshot(owner.unwrap_or_default().as_bytes()) as u32 % EVICTED_ID_TOKENS).to_be_bytes()
+}
+
+fn contains(hashes: &[u8], hash: Hash) -> bool {
+    hashes.as_chunks().0.contains(&hash)
+}
+
+impl Evicted {
+    /// Adds the sequences of an incarnation that was last used at this time, each with its token.
+    pub(super) fn add(&mut self, incarnation: &[u8], time: LogTime, ids: impl Iterator<Item = (u64, Owner)>) {
+        let key = key(period(time), incarnation);
+        let mut hashes = self.rows.get(&key).map_or_else(Vec::new, |row| row.0.to_vec());
+        let before = hashes.len();
+        for (sequence, owner) in ids {
+            if self.rows.bytes() < EVICTED_ID_BYTES && hashes.len() < EVICTED_ID_ROW_BYTES {
+                hashes.extend(id_hash(incarnation, sequence));
+            } else if !contains(&hashes, token_mark(owner)) {
+                hashes.extend(token_mark(owner));
+            }
+        }
+        if hashes.len() > before {
+            self.rows.insert(Key::from(&key[..]), Hashes(Bytes::copy_from_slice(&hashes)));
+        }
+    }
+
+    pub(super) fn has_id(&self, incarnation: &[u8], sequence: u64, now: LogTime) -> bool {
+        self.has(incarnation, now, || id_hash(incarnation, sequence))
+    }
+
+    /// Whether ids of this token were evicted without a hash, perhaps of this incarnation.
+    pub(super) fn has_overflowed(&self, incarnation: &[u8], owner: Owner, now: LogTime) -> bool {
+        self.has(incarnation, now, || token_mark(owner))
+    }
+
+    fn has(&self, incarnation: &[u8], now: LogTime, hash: impl Fn() -> Hash) -> bool {
+        let is_in = |period| self.rows.get(&key(period, incarnation)).is_some_and(|row| contains(&row.0, hash()));
+        self.rows.len() > 0 && (period(now).saturating_sub(1)..=period(now)).any(is_in)
+    }
+
+    /// Removes one row that has ended. An entry adds at most two, and a period has only 256.
+    pub(super) fn remove_due(&mut self, now: LogTime) {
+        if self.rows.len() == 0 {
+            return;
+        }
+        let oldest = self.rows.prefix(b"", None).next().map(|(key, _)| key.clone());
+        if let Some(key) = oldest.filter(|key| key.as_bytes() < &period(now).saturating_sub(1).to_be_bytes()[..]) {
+            self.rows.remove(key.as_bytes());
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! Which token has the most request ids. All of this is derived from the rows, and not stored.
+//!
+//! An incarnation belongs to the token of its first response. The incarnations of servers belong to nobody: there are few, and
+//! their writes should not pay for this index.
+
+use std::cmp::Reverse;
+
+use uuid::Uuid;
+
+use crate::state::Key;
+use crate::state::index::{OrdMap, OrdSet};
+
+/// The accessor id of a token. All writes without a token have one owner.
+pub(super) type Owner = Option<Uuid>;
+
+/// What one incarnation takes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Share {
+    pub owner: Owner,
+    /// The last entry that used it. No two incarnations have the same.
+    pub used: u64,
+    pub responses: usize,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+struct Totals {
+    incarnations: usize,
+    responses: usize,
+}
+
+/// For each owner, a count and the last use of its idlest incarnation. Among equal counts, the idlest one is the greatest.
+type Ranking = OrdSet<(usize, Reverse<u64>)>;
+
+#[derive(Debug, Clone, PartialEq, Default)]
+pub(super) struct Shares {
+    by_incarnation: OrdMap<Key, Share>,
+    by_owner: OrdSet<(Owner, u64)>,
+    totals: OrdMap<Owner, Totals>,
+    by_incarnations: Ranking,
+    by_responses: Ranking,
+}
+
+impl Shares {
+    pub fn set(&mut self, incarnation: &[u8], share: Option<Share>) {
+        let old = self.by_incarnation.get(incarnation).copied();
+        if old == share {
+            return;
+        }
+        if let Some(old) = old {
+            self.by_incarnation.remove(incarnation);
+            self.change(old.owner, |by_owner, totals| {
+                by_owner.remove(&(old.owner, old.used));
+                totals.incarnations -= 1;
+                totals.responses -= old.responses;
+            });
+        }
+        if let Some(new) = share {
+            self.by_incarnation.insert(incarnation.into(), new);
+            self.change(new.owner, |by_owner, totals| {
+                by_owner.insert((new.owner, new.used));
+                totals.incarnations += 1;
+                totals.responses += new.responses;
+            });
+        }
+    }
+
+    /// The last use of the idlest incarnation of the owner with the most incarnations.
+    pub fn idlest_of_most_incarnations(&self) -> Option<u64> {
+        self.by_incarnations.get_max().map(|(_, Reverse(used))| *used)
+    }
+
+    /// The same for the owner with the most responses.
+    pub fn idlest_of_most_responses(&self) -> Option<u64> {
+        self.by_responses.get_max().map(|(_, Reverse(used))| *used)
+    }
+
+    fn change(&mut self, owner: Owner, change: impl FnOnce(&mut OrdSet<(Owner, u64)>, &mut Totals)) {
+        let mut totals = self.totals.remove(&owner).unwrap_or_default();
+        if let Some(idlest) = self.idlest(owner) {
+            self.by_incarnations.remove(&(totals.incarnations, idlest));
+            self.by_responses.remove(&(totals.responses, idlest));
+        }
+        change(&mut self.by_owner, &mut totals);
+        if let Some(idlest) = self.idlest(owner) {
+            self.totals.insert(owner, totals);
+            self.by_incarnations.insert((totals.incarnations, idlest));
+            self.by_responses.insert((totals.responses, idlest));
+        }
+    }
+
+    fn idlest(&self, owner: Owner) -> Option<Reverse<u64>> {
+        self.by_owner.group(owner).next().copied().map(Reverse)
+    }
+}
