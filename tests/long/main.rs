@@ -111,6 +111,27 @@ fn disk_use_stays_bounded_under_a_days_overwrites() {
     assert!(most < 300 << 20, "{most} bytes on disk");
 }
 
+/// The data and its history take 215 MB, so a second checkpoint never fits.
+#[test]
+fn a_tight_disk_takes_rewrites_and_makes_room_after_deletions() {
+    let dir = tempfile::tempdir().unwrap();
+    let _mounted = Mounted::tmpfs(dir.path(), "size=480m");
+    let agent = start(&dir.path().join("data"));
+    let mut connection = Connection::open(agent.http).unwrap();
+    let value = vec![7; 500_000];
+    let mut send = |method, path: &str, body: &[u8]| connection.request(method, path, body).unwrap();
+    for number in 0..1_200 {
+        let put = send("PUT", &format!("/v1/kv/k/{}", number % 300), &value);
+        assert_eq!(put.status, 200, "write {number}: {}", put.text());
+    }
+    let refused = (300..1_000).map(|key| send("PUT", &format!("/v1/kv/k/{key}"), &value)).find(|put| put.status != 200);
+    assert!(refused.unwrap().text().contains("nearly full"));
+    for key in 0..300 {
+        assert_eq!(send("DELETE", &format!("/v1/kv/k/{key}"), b"").status, 200);
+    }
+    wait_until("writes to be taken again", || agent.put("/v1/kv/after", "again").status == 200);
+}
+
 #[test]
 fn a_full_disk_refuses_writes_serves_reads_and_recovers() {
     let dir = tempfile::tempdir().unwrap();
@@ -118,6 +139,8 @@ fn a_full_disk_refuses_writes_serves_reads_and_recovers() {
     let at = dir.path().to_str().unwrap();
     let agent = start(&dir.path().join("data"));
     agent.put("/v1/kv/before", "here");
+    agent.put("/v1/kv/deleted", "here");
+    agent.put("/v1/kv/fill/0", "here");
     let ballast = dir.path().join("ballast");
     let free = || {
         let output = Command::new("df").args(["--output=avail", "-B1", at]).output().unwrap();
@@ -129,7 +152,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_recovers() {
     // Uses up the reserved space, until the server refuses writes.
     let mut connection = Connection::open(agent.http).unwrap();
     let value = vec![7; 256 * 1024];
-    let mut written = 0;
+    let mut written = 1;
     let refused = loop {
         let put = connection.request("PUT", &format!("/v1/kv/fill/{written}"), &value).unwrap();
         if put.status != 200 {
@@ -142,6 +165,8 @@ fn a_full_disk_refuses_writes_serves_reads_and_recovers() {
     assert!(refused.text().contains("full") || refused.text().contains("space"), "{}", refused.text());
     assert_eq!(agent.get("/v1/kv/before?raw").text(), "here");
     assert_eq!(agent.get("/v1/kv/fill/?keys").json().as_array().unwrap().len(), written);
+
+    assert_eq!(connection.request("DELETE", "/v1/kv/deleted", b"").unwrap().status, 200);
 
     std::fs::remove_file(&ballast).unwrap();
     wait_until("writes to be taken again", || agent.put("/v1/kv/after", "again").status == 200);

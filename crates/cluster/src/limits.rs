@@ -172,7 +172,7 @@ pub(crate) const RETIRED_STATE: Duration = Duration::from_secs(2);
 pub(crate) const RESTORE_HEADROOM: u64 = 4_096;
 /// Pause before a failed step of a restore is retried.
 pub const RESTORE_RETRY: Duration = Duration::from_millis(100);
-/// Longest delay of each part of a restore while the log exceeds half of [`MAX_LOG_BYTES`]. Far below
+/// How long each part of a restore waits for checkpoints before it is proposed, in addition to [`LOG_ROOM_WAIT`]. Far below
 /// [`RESTORE_PATIENCE`].
 pub(crate) const BULK_WRITE_DELAY: Duration = Duration::from_secs(2);
 /// How often a server checks whether the cluster still waits for a restore.
@@ -209,8 +209,24 @@ pub(crate) const RETAINED_LOG_FACTOR: u64 = 4;
 pub(crate) const RETAINED_LOG_BYTES: u64 = 1024 * MIB as u64;
 /// A follower counts as catching up for this long after its last progress. Long enough to survive a reconnect.
 pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
-/// With more log in memory, writes are refused, because checkpoints must be failing. A follower accepts twice as much.
+/// Longest log since the last checkpoint, with 2 GiB of `limits.memory` or more. A follower accepts twice as much.
 pub const MAX_LOG_BYTES: u64 = 256 * MIB as u64;
+/// The log since the last checkpoint is also limited to `limits.memory` divided by this, because the rows that it has replaced
+/// stay in memory. [`CHECKPOINT_LOG_BYTES`] and [`KEEP_LOG_BYTES`] shrink with it.
+pub(crate) const LOG_LENGTH_DIVISOR: u64 = 8;
+/// Log entries take at most `limits.memory` divided by this, and at most [`MAX_LOG_BYTES`].
+pub(crate) const LOG_MEMORY_DIVISOR: u64 = 16;
+/// Applied entries may take that memory divided by this. Older ones are read from the disk when they are needed.
+pub(crate) const LOADED_LOG_DIVISOR: u64 = 4;
+/// A write of at least this size waits for a checkpoint once the log is three quarters full. A smaller one waits at seven eighths,
+/// and a deletion only when the log is full.
+pub(crate) const MEDIUM_WRITE_BYTES: usize = KIB;
+/// A write of at least this size waits once the log is five eighths full.
+pub(crate) const LARGE_WRITE_BYTES: usize = 16 * KIB;
+/// How long a write waits for room in the log before it is refused with 503.
+pub(crate) const LOG_ROOM_WAIT: Duration = Duration::from_secs(10);
+/// Replaces [`CHECKPOINT_POLL`] while writes wait for room in the log.
+pub(crate) const LOG_ROOM_POLL: Duration = Duration::from_millis(10);
 
 // --- The checkpoint --------------------------------------------------------------------------------------------------
 
@@ -242,6 +258,28 @@ pub const CHECKPOINT_BLOCK_BYTES: u32 = 32 * KIB as u32;
 pub const CHECKPOINT_POLL: Duration = Duration::from_millis(200);
 /// Pause after a failed checkpoint.
 pub const CHECKPOINT_RETRY: Duration = Duration::from_secs(1);
+/// A leader whose log makes writes wait hands over if no checkpoint ends within this time.
+pub(crate) const CHECKPOINT_STALL: Duration = Duration::from_secs(30);
+/// Runs are merged early once their largest rows add up to this, because a merge and a start hold a row of each run.
+pub(crate) const CHECKPOINT_MERGE_MEMORY: u64 = 16 * MIB as u64;
+/// A compaction in place copies this much in one step, or the checkpoint divided by [`COMPACTION_PIECES`] if that is more.
+pub(crate) const COMPACTION_PIECE_BYTES: u64 = 8 * MIB as u64;
+/// Each piece is a file, and costs several syncs.
+pub(crate) const COMPACTION_PIECES: u64 = 256;
+/// A compaction for lack of room must gain at least this much. After a failure, so much new room makes it try again.
+pub(crate) const COMPACTION_GAIN: u64 = 4 * MIB as u64;
+/// Pause after a failed compaction, unless there is new room. Each attempt can fill the disk for a moment.
+pub(crate) const COMPACTION_RETRY: Duration = Duration::from_secs(60);
+/// How often a server reads the free space of its disk, besides after each checkpoint. While it refuses growth for lack of
+/// space, it also writes checkpoints this often, so that deletions make room.
+pub(crate) const DISK_POLL: Duration = Duration::from_secs(1);
+/// Free space that growth leaves for deletions, besides a log segment and the old values that deletions add to the histories.
+pub(crate) const DELETION_RESERVE: u64 = 16 * MIB as u64;
+/// Free space that a byte of log can take until it is compacted: itself, its row and the row's old value in the checkpoint, and
+/// a copy of both during the compaction.
+pub(crate) const LOG_DISK_FACTOR: u64 = 5;
+/// A server refuses growth if its disk has room for less log than this between two checkpoints.
+pub(crate) const MIN_LOG_ROOM: u64 = 2 * MIB as u64;
 /// A checkpoint is rewritten when it takes more disk space than twice its data plus this margin.
 pub const CHECKPOINT_SLACK: u64 = 16 * MIB as u64;
 

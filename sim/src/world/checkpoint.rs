@@ -192,4 +192,12 @@ impl CheckpointStore for SimCheckpoint {
         (self.platter.on_step)(Step::Installing);
         self.replace(Checkpoint::default(), meta, rows.as_ref()).await
     }
+
+    /// A failing disk cannot always tell.
+    async fn meta(&self) -> Option<Vec<u8>> {
+        let _turn = self.turn.lock().await;
+        let mut kept = self.powered().ok()?;
+        let is_readable = kept.rng.chance(500);
+        kept.synced.as_ref().filter(|_| is_readable).map(|checkpoint| checkpoint.meta.clone())
+    }
 }

@@ -4,9 +4,9 @@
 //! skips the parts that they share. openraft deletes the log before a checkpoint only when the checkpoint is on disk.
 //!
 //! If a checkpoint fails, openraft would stop the node. But a full disk is no reason to stop. So a checkpoint is
-//! repeated until it succeeds. Meanwhile the log grows until its own limit refuses writes
-//! ([`crate::limits::MAX_LOG_BYTES`]).
+//! repeated until it succeeds. Meanwhile the log grows until its own limit refuses writes (`room.rs`).
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::Mutex;
 
 use super::Raft;
+use super::compaction::Compactor;
 use super::retention::Trimmer;
 use super::types::{SnapshotMeta, open_kept, seal_kept};
 use super::view::View;
@@ -44,13 +45,14 @@ impl Default for Checkpoints {
 
 pub(super) struct Checkpointer {
     world: World,
-    store: Arc<dyn CheckpointStore>,
+    pub(super) store: Arc<dyn CheckpointStore>,
     wal: Wal,
     /// The state that the store has on disk.
     stored: ArcSwap<View>,
-    /// Prevents an install and a checkpoint at the same time. It guards by how much the last compacted checkpoint was
-    /// larger than its rows.
-    turn: Mutex<u64>,
+    /// Allows only one install, checkpoint or compaction at a time.
+    turn: Mutex<()>,
+    /// Whether the last attempt to write has failed.
+    is_failing: AtomicBool,
     /// How long the changes of each checkpoint took to reach the disk.
     pub(super) times: Arc<Meter>,
 }
@@ -82,7 +84,8 @@ impl Checkpointer {
             }
         };
         let stored = ArcSwap::from_pointee(stored);
-        Ok(Checkpointer { world: world.clone(), store, wal, stored, turn: Mutex::new(0), times: Arc::default() })
+        let (turn, is_failing, times) = Default::default();
+        Ok(Checkpointer { world: world.clone(), store, wal, stored, turn, is_failing, times })
     }
 
     /// The state that the store has on disk. It survives a crash.
@@ -90,20 +93,25 @@ impl Checkpointer {
         self.stored.load_full()
     }
 
-    /// Writes `view`, unless the store already has a newer state. Returns the state that the store has on disk then.
+    /// Writes `view`, unless the store already has a newer state. Returns the state that the store has on disk then,
+    /// which can be the old one after a failure.
     pub(super) async fn checkpoint(&self, view: &View) -> Arc<View> {
-        let mut overhead = self.turn.lock().await;
+        let _turn = self.turn.lock().await;
         self.rewrite_if_obsolete(view).await;
         let stored = self.stored();
         // A snapshot may have been installed since this view was taken. Never replace a newer state with an older one.
         if stored.applied < view.applied {
             let rows = Changes { older: stored.state.clone(), newer: view.state.clone() };
             let began = self.world.clock.now();
-            self.persist(view, |meta| self.store.write(meta, Box::new(rows.clone()))).await;
+            while !self.attempt(view, |meta| self.store.write(meta, Box::new(rows.clone()))).await {
+                // A newer view may fit, because clients delete data. But its changes are right only for the old rows.
+                if self.is_on_disk(&stored).await {
+                    return stored;
+                }
+            }
             self.times.add(self.world.clock.now().since(began));
             drop((rows, stored));
             self.replace(view).await;
-            self.compact(view, &mut overhead).await;
         }
         self.stored()
     }
@@ -113,8 +121,7 @@ impl Checkpointer {
         if self.stored().applied >= view.applied || !is_obsolete(&self.stored().state, &view.state) {
             return;
         }
-        let meta = SnapshotMeta { last_log_id: view.applied, last_membership: view.membership.clone() };
-        let Ok(meta) = seal_kept(&meta, self.wal.durable().batch) else { return };
+        let Ok(meta) = self.meta(view) else { return };
         match self.store.install(meta, Box::new(Everything(view.state.clone()))).await {
             Ok(()) => self.replace(view).await,
             // The store has the old rows or the new ones. The changes turn both into the new ones.
@@ -122,61 +129,60 @@ impl Checkpointer {
         }
     }
 
-    /// Writes the checkpoint anew if most of its room is taken by replaced rows. That at most doubles what is written.
-    async fn compact(&self, view: &View, overhead: &mut u64) {
-        let rows = view.state.total_bytes();
-        if self.store.disk_bytes().await.is_none_or(|bytes| bytes <= 2 * (rows + *overhead) + limits::CHECKPOINT_SLACK)
-        {
-            return;
-        }
-        let meta = SnapshotMeta { last_log_id: view.applied, last_membership: view.membership.clone() };
-        let Ok(meta) = seal_kept(&meta, self.wal.durable().batch) else { return };
-        // After an error, the store has the same rows, as the old checkpoint or as the new one.
-        match self.store.install(meta, Box::new(Everything(view.state.clone()))).await {
-            Ok(()) => *overhead = self.store.disk_bytes().await.unwrap_or_default().saturating_sub(rows),
-            Err(error) => {
-                // The next attempt comes when it has doubled.
-                *overhead = self.store.disk_bytes().await.unwrap_or_default();
-                tracing::warn!(%error, "cannot compact the checkpoint");
-            }
-        }
+    /// Writes the stored state anew, beside the old checkpoint. After an error, the store has the same rows either way.
+    pub(super) async fn rewrite(&self) -> Result<()> {
+        let view = self.stored();
+        self.store.install(self.meta(&view)?, Box::new(Everything(view.state.clone()))).await
+    }
+
+    /// Whether the store is known to have exactly this view.
+    async fn is_on_disk(&self, view: &View) -> bool {
+        let meta = self.store.meta().await.and_then(|meta| open_kept(&meta).ok());
+        meta.is_some_and(|(meta, _)| meta.last_log_id == view.applied)
     }
 
     /// Replaces the state in the store with `view`. It is on disk when this returns.
     pub(super) async fn install(&self, view: &View) {
         let _turn = self.turn.lock().await;
         let rows = Everything(view.state.clone());
-        self.persist(view, |meta| self.store.install(meta, Box::new(rows.clone()))).await;
+        if self.store.space().await.is_some_and(|(free, _)| free < view.state.total_bytes() * 3 / 2) {
+            // It may fit without that, and the next step reports it otherwise.
+            let _ = self.store.compact().await;
+        }
+        while !self.attempt(view, |meta| self.store.install(meta, Box::new(rows.clone()))).await {}
         drop(rows);
         self.replace(view).await;
     }
 
     async fn replace(&self, view: &View) {
+        self.is_failing.store(false, Relaxed);
+        self.world.problems().resolve(ProblemKind::WriteFailed, "checkpoint");
         let older = self.stored.swap(Arc::new(view.clone()));
         debug_assert!(older.applied <= view.applied, "a checkpoint is replaced by an older one");
         // Freeing the rows that only the old state holds can take long. This fails only while the process ends.
         let _ = self.world.blocking(move || drop(older)).await;
     }
 
-    /// Repeats an attempt until it succeeds.
-    async fn persist<F>(&self, view: &View, attempt: impl Fn(Vec<u8>) -> F)
+    /// Encoding fails only if the membership has megabytes, which is impossible.
+    fn meta(&self, view: &View) -> Result<Vec<u8>> {
+        let meta = SnapshotMeta { last_log_id: view.applied, last_membership: view.membership.clone() };
+        seal_kept(&meta, self.wal.durable().batch).map_err(|e| Error::Bug(e.to_string()))
+    }
+
+    /// Tries to write once. After a failure it reports the problem, pauses, and returns `false`.
+    async fn attempt<F>(&self, view: &View, write: impl FnOnce(Vec<u8>) -> F) -> bool
     where
         F: Future<Output = Result<()>>,
     {
-        let meta = SnapshotMeta { last_log_id: view.applied, last_membership: view.membership.clone() };
-        loop {
-            // Encoding fails only if the membership has megabytes, which is impossible. Then it is repeated as well.
-            let result = match seal_kept(&meta, self.wal.durable().batch) {
-                Ok(meta) => attempt(meta).await,
-                Err(e) => Err(Error::Bug(e.to_string())),
-            };
-            let result = result.map_err(|error| format!("checkpoint failed: {error}"));
-            self.world.problems().observe(ProblemKind::WriteFailed, "checkpoint", &result);
-            if result.is_ok() {
-                return;
-            }
-            self.world.sleep(limits::CHECKPOINT_RETRY).await;
-        }
+        let result = match self.meta(view) {
+            Ok(meta) => write(meta).await,
+            Err(error) => Err(error),
+        };
+        let Err(error) = result else { return true };
+        self.is_failing.store(true, Relaxed);
+        self.world.problems().report(ProblemKind::WriteFailed, "checkpoint", format!("checkpoint failed: {error}"));
+        self.world.sleep(limits::CHECKPOINT_RETRY).await;
+        false
     }
 }
 
@@ -186,56 +192,55 @@ fn is_obsolete(stored: &State, newer: &State) -> bool {
     stored.total_bytes() > 2 * remaining + limits::CHECKPOINT_SLACK
 }
 
-impl Raft {
-    /// Waits while checkpoints are far behind the log. A bulk writer calls this before each entry, so that it does not fill
-    /// the log until all writes are refused.
-    pub(crate) async fn throttle_bulk_write(&self) {
-        let super::Inner { world, wal, links, .. } = &*self.inner;
-        let deadline = world.clock.now() + limits::BULK_WRITE_DELAY;
-        while wal.bytes() > links.retention.limits.max / 2 && world.clock.now() < deadline {
-            world.sleep(limits::CHECKPOINT_POLL).await;
-        }
-    }
-}
-
 /// Writes checkpoints when the log grows, and deletes the log before them. Runs until the node stops.
 ///
 /// The sizes come from the log and the newest checkpoint, not from a counter. A counter would start again with each
 /// restart. A server that restarts often would then never write a checkpoint.
 pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Checkpoints) {
-    let super::Inner { world, raft, wal, links, .. } = &*server.inner;
-    let bounds = links.retention.limits;
+    let inner = &*server.inner;
+    let super::Inner { world, raft, room, .. } = inner;
     let mut asked = world.clock.now();
     let mut epoch = server.view().state.epoch();
-    let mut restored_by = None;
     let mut trimmer = Trimmer::new(&server, due.trailing);
+    let mut compactor = Compactor::default();
+    // The newest checkpoint, and since when the log has been long with it.
+    let mut long_since = (None, asked);
     loop {
-        world.sleep(limits::CHECKPOINT_POLL).await;
-        let (snapshot, applied) = {
-            let metrics = raft.data_metrics();
-            let metrics = metrics.borrow_watched();
-            (metrics.snapshot, metrics.last_applied)
-        };
-        let large = wal.index_keeping(bounds.checkpoint) > snapshot.map(|log_id| log_id.index);
-        let old = world.clock.now().since(asked) >= due.interval;
+        room.pause(world).await;
+        let Some(checkpointer) = checkpointer.upgrade() else { return };
+        let snapshot = raft.data_metrics().borrow_watched().snapshot;
+        if let Some(checkpoint) = snapshot
+            && !trimmer.trim(checkpoint).await
+        {
+            return;
+        }
+        let now = world.clock.now();
+        if long_since.0 != snapshot || !inner.has_long_log() {
+            long_since = (snapshot, now);
+        }
+        let is_failing = checkpointer.is_failing.load(Relaxed);
+        inner.check_log(is_failing || now.since(long_since.1) >= limits::CHECKPOINT_STALL);
+
+        let Ok(turn) = checkpointer.turn.try_lock() else { continue };
+        compactor.run(inner, &checkpointer, is_failing).await;
+        drop(turn);
+
         // The content from before a restore stays in memory until the next checkpoint.
         if server.view().state.epoch() != epoch {
             epoch = server.view().state.epoch();
-            restored_by = server.view().applied;
+            server.request_checkpoint();
         }
         // So do deleted rows.
-        let has_shrunk = checkpointer.upgrade().is_some_and(|it| is_obsolete(&it.stored().state, &server.view().state));
-        if applied > snapshot && (large || old || has_shrunk || restored_by > snapshot) {
+        let (stored, view) = (checkpointer.stored(), server.view());
+        let has_shrunk = is_obsolete(&stored.state, &view.state);
+        let waited = world.clock.now().since(asked);
+        let is_needed = inner.needs_checkpoint(stored.applied_index(), waited);
+        if view.applied > stored.applied && (is_needed || waited >= due.interval || has_shrunk || is_failing) {
             asked = world.clock.now();
             // openraft ignores this while it writes a checkpoint.
             if raft.trigger().snapshot().await.is_err() {
                 return;
             }
-        }
-        if let Some(checkpoint) = snapshot
-            && !trimmer.trim(checkpoint).await
-        {
-            return;
         }
     }
 }

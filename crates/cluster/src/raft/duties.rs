@@ -100,9 +100,9 @@ impl Raft {
         }
     }
 
-    /// Whether the log accepts writes. It does not if the disk is full.
+    /// Whether the log accepts writes. It does not once a full disk has no room even for deletions.
     pub fn is_writable(&self) -> bool {
-        self.inner.writable().is_ok()
+        self.inner.takes_deletions()
     }
 
     /// Writes a command to the log only if this server still leads in `term`, and waits as long as necessary. The

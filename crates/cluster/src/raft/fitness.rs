@@ -60,24 +60,31 @@ impl fmt::Display for Unfit {
 }
 
 impl Inner {
-    /// Refuses a write that would not reach the disk.
+    /// Refuses growth that would not reach the disk, or would leave no room for checkpoints.
     pub(super) fn writable(&self) -> Result<()> {
-        self.wal.writable()?;
-        self.has_room(self.links.retention.limits.max)
+        self.has_room()?;
+        self.is_moving()
     }
 
-    /// Refuses the entries of a leader that would only pile up in memory.
+    /// Refuses a deletion of this size that would not reach the disk.
+    pub(super) fn writable_by_deletion(&self, size: u64) -> Result<()> {
+        self.wal.writable_by_deletion(size)?;
+        self.is_moving()
+    }
+
+    /// Refuses the entries of a leader that would only pile up.
     pub(super) fn appendable(&self) -> Result<()> {
-        self.has_room(2 * limits::MAX_LOG_BYTES)
+        self.has_room_as_follower()?;
+        self.is_moving()
     }
 
-    fn has_room(&self, max_log_bytes: u64) -> Result<()> {
-        let (bytes, stall) = (self.wal.bytes(), self.wal.stall());
-        if bytes > max_log_bytes {
-            return Err(Error::Retry(format!(
-                "write refused: the log holds {bytes} bytes because no checkpoint succeeds; see this server's log for why"
-            )));
-        }
+    fn has_room(&self) -> Result<()> {
+        self.wal.writable()?;
+        self.room.fault().map_or(Ok(()), Err)
+    }
+
+    fn is_moving(&self) -> Result<()> {
+        let stall = self.wal.stall();
         if stall >= limits::DISK_STALL {
             return Err(Error::Retry(format!(
                 "write refused: the disk of this server has not finished a write for {} s; see whether it is full or stuck",
@@ -108,11 +115,7 @@ impl Inner {
     fn successor_latency(&self, fault: &Unfit) -> Duration {
         match fault {
             // It has no room, so a slow disk is better.
-            Unfit::Unwritable(_)
-                if self.wal.writable().is_err() || self.wal.bytes() > self.links.retention.limits.max =>
-            {
-                Duration::MAX
-            }
+            Unfit::Unwritable(_) if self.has_room().is_err() => Duration::MAX,
             _ => self.wal.latency() / limits::SUCCESSOR_SPEEDUP,
         }
     }
@@ -131,9 +134,9 @@ impl Raft {
     }
 
     /// Refuses a write on a leader that cannot store it. While another server may take over, the writer waits for that.
-    pub(super) fn accepts_writes(&self) -> Result<()> {
+    pub(super) fn accepts(&self, writable: Result<()>) -> Result<()> {
         let is_last = || self.inner.fitness.stays.load(Relaxed) || self.inner.raft.voter_ids().count() < 3;
-        self.inner.writable().map_err(|error| if is_last() { error } else { no_leader() })
+        writable.map_err(|error| if is_last() { error } else { no_leader() })
     }
 
     /// Whether a write that this server forwarded to the leader has stalled recently. Then its link may be too slow.
@@ -167,9 +170,9 @@ impl Raft {
             }
             None => 0,
         };
-        let Inner { wal, links, read_replica, .. } = &*self.inner;
+        let Inner { wal, read_replica, .. } = &*self.inner;
         // If its checkpoints fall behind too, it would soon hand over again.
-        let has_long_log = wal.bytes() > links.retention.limits.max / 2;
+        let has_long_log = self.inner.has_long_log();
         let unfit = self.inner.disk_fault().is_some() || wal.stall() >= limits::SUCCESSOR_STALL || has_long_log;
         let is_understood = self.view().state.cluster_version() >= ISOLATION_VERSION;
         let peak_sync = if is_understood { wal.peak_latency().as_millis() as u64 } else { 0 };
@@ -317,7 +320,7 @@ impl NetworkMonitor {
         }
         // Then forwarded writes have another reason to stall.
         let is_slow = wait.max(self.applies.wait(last, applied, now)) >= limits::FORWARD_STALL / 2;
-        if !has_majority || is_slow || raft.inner.backlog.is_waiting() {
+        if !has_majority || is_slow || raft.inner.backlog.is_waiting() || raft.inner.room.is_waiting() {
             self.postpone_survey(now);
         }
         if now < self.paused {

@@ -56,16 +56,35 @@ impl LogStore {
         }
     }
 
+    /// Reads entries of which the first ones are unloaded, as for the replay at a start.
+    async fn read_unloaded(&mut self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
+        let mut entries: Vec<LogEntry> = Vec::new();
+        loop {
+            let next = entries.last().map_or(start, |last| last.at.index + 1);
+            let count = entries.len();
+            if next < end && self.wal.is_absent(next) {
+                entries.extend(self.read_disk(next, end).await.map_err(io::Error::other)?);
+            }
+            if entries.len() == count {
+                entries.extend(self.wal.read(next, end).await.map_err(io::Error::other)?);
+                return Ok(entries);
+            }
+        }
+    }
+
+    async fn read_disk(&mut self, start: u64, end: u64) -> Result<Vec<LogEntry>> {
+        self.read_ahead.drain(..self.read_ahead.partition_point(|entry| entry.at.index < start));
+        if self.read_ahead.front().is_none_or(|first| first.at.index != start) {
+            self.read_ahead = self.wal.read_evicted(start).await?.into();
+        }
+        Ok(self.read_ahead.iter().take_while(|entry| entry.at.index < end).cloned().collect())
+    }
+
     /// Reads entries that are only on disk. An error would stop this server, although only a follower needs them. So
     /// there are no entries then, until [`Retention`] has purged them and the follower gets a snapshot.
     async fn read_evicted(&mut self, start: u64, end: u64) -> Vec<LogEntry> {
-        self.read_ahead.drain(..self.read_ahead.partition_point(|entry| entry.at.index < start));
-        if self.read_ahead.front().is_none_or(|first| first.at.index != start) {
-            let read = self.wal.read_evicted(start).await;
-            self.read_ahead =
-                read.inspect_err(|error| self.retention.read_failed(start, error)).unwrap_or_default().into();
-        }
-        self.read_ahead.iter().take_while(|entry| entry.at.index < end).cloned().collect()
+        let read = self.read_disk(start, end).await;
+        read.inspect_err(|error| self.retention.read_failed(start, error)).unwrap_or_default()
     }
 
     /// Must run before openraft reads the vote. See [`terms::remembered`].
@@ -105,12 +124,17 @@ impl RaftLogReader<TypeConfig> for LogStore {
             Bound::Excluded(index) => *index,
             Bound::Unbounded => u64::MAX,
         };
-        self.read(start, end)?.into_iter().map(|entry| self.decode(entry)).collect()
+        let mut entries = self.read(start, end)?;
+        if entries.is_empty() {
+            let start = start.max(self.wal.purged().map_or(0, |purged| purged.index.saturating_add(1)));
+            entries = Box::pin(self.read_unloaded(start, end)).await?;
+        }
+        entries.into_iter().map(|entry| self.decode(entry)).collect()
     }
 
     /// Returns as many entries as fit into a message, and at least one. Only this reads entries before the checkpoint.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
-        let mut entries = if self.wal.purged().is_some_and(|evicted| start <= evicted.index) {
+        let mut entries = if self.wal.is_absent(start) {
             self.read_evicted(start, end).await
         } else {
             self.read_ahead = VecDeque::new();

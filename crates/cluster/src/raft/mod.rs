@@ -15,6 +15,7 @@
 //! servers, `message.rs` has the messages, `network.rs` sends them, and `service.rs` answers them. `membership`
 //! changes the cluster. `duties.rs` has the other tasks of a leader. `integrity` stops a server with bad data.
 //! `fitness.rs` keeps a server with a lasting fault from leading, and `retention.rs` keeps the log for a slow one.
+//! `room.rs` makes writers wait for checkpoints, and `compaction.rs` keeps room for those on the disk.
 //! `upgrade.rs` raises the cluster version, and `recovery` continues without a majority. `profiles.rs` compares
 //! the settings and the clocks of the servers. `failover.rs` replaces a dead leader at once, and `lease.rs` lets a leader
 //! read alone. `lag.rs` says whether this server is current. `offload.rs` runs heavy entries on another thread, and
@@ -24,6 +25,7 @@ mod backlog;
 mod campaign;
 mod changes;
 mod checkpointer;
+mod compaction;
 mod contact;
 mod diagnostics;
 mod duties;
@@ -49,6 +51,7 @@ mod profiles;
 mod reads;
 pub mod recovery;
 mod retention;
+mod room;
 mod runtime;
 mod service;
 mod snapshot;
@@ -158,6 +161,7 @@ struct Inner {
     activity: Arc<Activity>,
     diagnostics: diagnostics::Recorder,
     fitness: fitness::Fitness,
+    room: room::Room,
     lag: lag::Signal,
     offload: Arc<offload::Offload>,
     lookahead: lookahead::Lookahead,
@@ -269,6 +273,7 @@ impl Raft {
             activity,
             diagnostics: diagnostics::Recorder::new(checkpointer.times.clone()),
             fitness: Default::default(),
+            room: Default::default(),
             lag: Default::default(),
             offload,
             lookahead: Default::default(),
@@ -329,9 +334,9 @@ impl Raft {
     /// [`Raft::submit`] on the leader.
     async fn propose_here(&self, origin: GuardedOrigin, command: &Command) -> Result<TypedResponse> {
         let inner = &*self.inner;
-        self.accepts_writes()?;
         let proposal = inner.seal(self.log_clock().await?, origin, command.clone())?;
         inner.admit_growth(command, proposal.0.len())?;
+        let _room = self.reserve_log(command, proposal.0.len()).await?;
         let _admitted = inner.admit(proposal.0.len()).await?;
         let began = inner.world.clock.now();
         let write = async {

@@ -15,8 +15,10 @@ use uuid::Uuid;
 
 use super::Raft;
 use super::types::{LogId, to_position};
+use crate::budget::Memory;
 use crate::error::Error;
 use crate::limits;
+use crate::storage::wal;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
 
@@ -28,20 +30,24 @@ pub(super) struct LogLimits {
     pub follower: u64,
     pub retained: u64,
     pub max: u64,
+    pub memory: u64,
 }
 
 impl LogLimits {
-    /// A simulated world makes all of them smaller by one factor, but leaves room for the writes during a checkpoint.
+    /// A small memory or a simulated world makes them smaller by one factor, but leaves room for the writes during a checkpoint.
     fn new(world: &World) -> Self {
         const WHOLE: usize = 1024;
         let share = world.entropy.portion(WHOLE).max(WHOLE / 64) as u64;
-        let scaled = |bytes: u64| bytes / WHOLE as u64 * share;
+        let simulated = |bytes: u64| bytes / WHOLE as u64 * share;
+        let max = (Memory::of(world).bytes() / limits::LOG_LENGTH_DIVISOR).min(limits::MAX_LOG_BYTES);
+        let scaled = |bytes: u64| simulated(bytes * max / limits::MAX_LOG_BYTES);
         LogLimits {
             keep: scaled(limits::KEEP_LOG_BYTES),
             checkpoint: scaled(limits::CHECKPOINT_LOG_BYTES),
-            follower: scaled(limits::FOLLOWER_LOG_BYTES),
-            retained: scaled(limits::RETAINED_LOG_BYTES),
-            max: scaled(limits::MAX_LOG_BYTES),
+            follower: simulated(limits::FOLLOWER_LOG_BYTES),
+            retained: simulated(limits::RETAINED_LOG_BYTES),
+            max: simulated(max),
+            memory: simulated(wal::memory_limit(world)),
         }
     }
 
@@ -174,6 +180,9 @@ impl<'a> Trimmer<'a> {
             // On a full disk, new entries come first.
             Err(_) => self.plan.purge.max(self.plan.evict).unwrap_or(0),
         };
+        // The next checkpoints come before followers.
+        let excess = self.raft.inner.room.retainable().and_then(|bytes| wal.index_keeping_on_disk(bytes));
+        let unneeded = unneeded.max(excess.min(self.plan.evict).unwrap_or(0));
         let upto = unneeded.max(links.retention.unreadable.load(Ordering::Relaxed)).min(checkpoint.index);
         upto <= links.retention.purged.fetch_max(upto, Ordering::Relaxed)
             || raft.trigger().purge_log(upto).await.is_ok()
@@ -233,7 +242,7 @@ mod tests {
 
     #[test]
     fn the_budget_follows_the_state_and_the_free_space() {
-        let limits = LogLimits { keep: 8, checkpoint: 32, follower: 48, retained: 1_000, max: 256 };
+        let limits = LogLimits { keep: 8, checkpoint: 32, follower: 48, retained: 1_000, max: 256, memory: 256 };
         assert_eq!([1, 2_000].map(|state| limits.budget(state, None)), [1_000, 8_000]);
         assert_eq!([100_000, 6_000, 1_000].map(|room| limits.budget(2_000, Some(room))), [8_000, 2_000, 48]);
     }

@@ -2,6 +2,7 @@
 //!
 //! The disk and the checkpoint survive the server, so a new start is like a restart after `kill -9`.
 
+mod room;
 mod several;
 mod upgrade;
 
@@ -20,7 +21,7 @@ fn run<F: Future<Output = ()>>(test: impl FnOnce(Machine) -> F) {
     real::block_on(|mut world| {
         world.disk = Arc::new(MemoryDisk::default());
         let (store, seen) = (Arc::new(MemoryCheckpoint::new()), Arc::default());
-        test(Machine { world, store, seen, checkpoints: Checkpoints::default() })
+        test(Machine { world, store, seen, checkpoints: Checkpoints::default(), segment_bytes: limits::SEGMENT_BYTES })
     })
     .unwrap();
 }
@@ -32,6 +33,7 @@ struct Machine {
     store: Arc<dyn CheckpointStore>,
     seen: Arc<Seen>,
     checkpoints: Checkpoints,
+    segment_bytes: usize,
 }
 
 /// Records every published change.
@@ -46,7 +48,7 @@ impl Observer for Seen {
 
 impl Machine {
     async fn start(&self) -> Result<Raft> {
-        let wal = Wal::open(&self.world, Path::new("wal"), limits::SEGMENT_BYTES).await?;
+        let wal = Wal::open(&self.world, Path::new("wal"), self.segment_bytes).await?;
         let member = Member { name: "one".into(), address: "127.0.0.1:8300".into() };
         let cluster = Cluster::open(&self.world, Path::new(""), Uuid::from_u128(1)).await?;
         let (checkpoints, discovery) = (self.checkpoints, Discovery::default());

@@ -18,9 +18,16 @@ pub trait StoreExt {
         origin: impl Into<GuardedOrigin>,
         command: impl Borrow<Command>,
     ) -> impl Future<Output = Result<TypedResponse>>;
+
+    /// The room on the disk that this server frees by itself when it needs it.
+    fn reclaimable_disk_bytes(&self) -> u64;
 }
 
 impl StoreExt for Store {
+    fn reclaimable_disk_bytes(&self) -> u64 {
+        self.inner.raft.reclaimable_disk_bytes()
+    }
+
     // Not an `async fn`, which would hold the arguments twice.
     fn submit(
         &self,

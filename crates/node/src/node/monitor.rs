@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_cluster::internal::StoreExt;
 use tokio::sync::watch;
 
 use super::unsafe_settings::ExposedPort;
@@ -134,8 +135,9 @@ impl Monitor {
         let Some((store, dir)) = self.context.backend.store().zip(self.data_dir.as_ref()) else { return };
         let world = &self.context.world;
         loop {
-            // A new checkpoint is written beside the old one.
-            let needed = store.here(State::stored_bytes) + limits::DISK_HEADROOM;
+            // A snapshot from the leader is written beside the old checkpoint.
+            let needed = store.here(State::total_bytes) + limits::DISK_HEADROOM;
+            let needed = needed.saturating_sub(store.reclaimable_disk_bytes());
             let low = world.disk.available_bytes(dir).await.ok().flatten().filter(|free| *free < needed);
             let cause = |free| format!("{} MiB are free, and this server should have {}", free / MIB, needed / MIB);
             world

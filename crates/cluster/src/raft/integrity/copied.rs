@@ -14,7 +14,6 @@ use crate::raft::types::{Membership, to_raft_entry};
 use crate::raft::view::View;
 use crate::state::Command;
 use crate::state::restore::Stage;
-use crate::storage::wal::EntryKind;
 use crate::storage::{CURE, Wal};
 
 /// Refuses to start if the cluster has other servers. `mark` is the file that shows that the data is a copy.
@@ -33,8 +32,7 @@ pub(crate) fn check(own: Uuid, wal: &Wal, stored: &View, mark: &Path) -> Result<
 
 /// The newest membership in the log or the checkpoint, committed or not.
 fn newest(wal: &Wal, stored: &View) -> Membership {
-    let entries = wal.entries(0, u64::MAX).into_iter().rev();
-    let entry = entries.into_iter().find(|entry| entry.kind == EntryKind::Membership).map(to_raft_entry);
+    let entry = wal.last_membership().map(to_raft_entry);
     match entry.map(|entry| entry.map(|entry| entry.payload)) {
         Some(Ok(openraft::EntryPayload::Membership(membership))) => membership,
         _ => stored.membership.membership().clone(),

@@ -52,7 +52,7 @@ impl Survivor {
         let checkpointer = Checkpointer::open(world, store, wal.clone()).await?;
         let mut view = View::clone(&checkpointer.stored());
         super::check_contiguous(wal, &view)?;
-        for entry in wal.entries(view.applied_index().map_or(0, |index| index + 1), u64::MAX) {
+        for entry in wal.read(view.applied_index().map_or(0, |index| index + 1), u64::MAX).await? {
             let Position { term, index } = entry.at;
             let unreadable = |why: String| Error::Operator(format!("raft entry {index} cannot be read: {why}"));
             let entry = to_raft_entry(entry).map_err(|error| unreadable(error.to_string()))?;

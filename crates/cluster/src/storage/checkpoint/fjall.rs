@@ -16,6 +16,12 @@
 //! **Merges.** Each ingestion adds a *run* to level 0, and fjall's format has room for 255. fjall's worker would merge
 //! them, but no ingestion waits for it or learns of its errors. So fjall gets no worker, and `write` merges first when
 //! there are many runs. If the merge fails, the checkpoint is still written, up to a limit far below that of the format.
+//! A merge holds a block of each run in memory, and a block is at least one row. So large rows make it come sooner.
+//!
+//! **Compaction in place.** A merge or an install can need as much room as all rows. `compact` copies the live rows in the order
+//! of their keys instead, in small *pieces*, each an ingestion. After each piece it removes the old tables that the pieces
+//! cover. A table with tombstones stays to the end, because they may hide rows in a table that is not covered yet. So
+//! every step leaves an ordinary database with the same rows, and a crash needs no repair.
 //!
 //! **Why not one keyspace for each generation?** When fjall 3.1 opens a database, it ignores the sequence numbers in
 //! its list of keyspaces. A new keyspace can get the id of a removed one, and a number below that of the removal. Then
@@ -27,15 +33,17 @@
 //! fjall opens files itself. So this file and `verify.rs` are the only ones outside `world::real` that use the
 //! operating system directly. They do so on [`World::blocking`] threads.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io;
+use std::ops::Bound;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use fjall::config::{BlockSizePolicy, FilterPolicy};
-use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, SeqNo};
+use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, SeqNo, Slice};
 use serde::{Deserialize, Serialize};
 
 use super::verify::{self, Depth};
@@ -120,13 +128,21 @@ impl FjallCheckpoint {
 
     /// Merges the runs if that is due. Fails only if there must not be another run.
     async fn limit_runs(&self) -> Result<()> {
-        let runs = self.with_open("write", |open| Ok(open.current.as_ref().map_or(0, Generation::runs))).await?;
+        let unmerged =
+            |open: &mut Generations| Ok((open.current.as_ref().map_or(0, Generation::runs), open.largest_rows));
+        let (runs, largest_rows) = self.with_open("write", unmerged).await?;
         let is_required = runs >= limits::CHECKPOINT_MAX_RUNS;
         let is_due = runs >= limits::CHECKPOINT_MERGE_RUNS && runs.is_multiple_of(limits::CHECKPOINT_MERGE_RETRY_RUNS);
-        if !is_required && !is_due {
+        if !is_required && !is_due && largest_rows < limits::CHECKPOINT_MERGE_MEMORY {
             return Ok(());
         }
-        match self.with_open("merge the files of", Generations::merge).await {
+        // The log goes on growing meanwhile.
+        let needed = self.disk_bytes().await.unwrap_or(0) + 2 * limits::MAX_LOG_BYTES;
+        let is_tight = self.free_bytes().await.is_some_and(|free| free < needed);
+        match self
+            .with_open("merge the files of", if is_tight { Generations::compact } else { Generations::merge })
+            .await
+        {
             Err(error) if !is_required => {
                 let remaining = limits::CHECKPOINT_MAX_RUNS - runs;
                 tracing::warn!(%error, remaining, "without a merge, only a limited number of checkpoints can follow");
@@ -134,6 +150,10 @@ impl FjallCheckpoint {
             }
             merged => merged,
         }
+    }
+
+    async fn free_bytes(&self) -> Option<u64> {
+        self.world.disk.available_bytes(&self.dir).await.ok()?
     }
 }
 
@@ -146,7 +166,7 @@ impl CheckpointStore for FjallCheckpoint {
     async fn write(&self, meta: Vec<u8>, changes: Box<dyn Rows>) -> Result<()> {
         self.limit_runs().await?;
         self.with_open("write", move |open| match &open.current {
-            Some(current) => current.ingest(meta, changes.as_ref()),
+            Some(current) => current.ingest(meta, changes.as_ref()).map(|largest| open.largest_rows += largest),
             None => open.install(meta, changes.as_ref()),
         })
         .await
@@ -159,6 +179,26 @@ impl CheckpointStore for FjallCheckpoint {
     async fn disk_bytes(&self) -> Option<u64> {
         let dir = self.dir.clone();
         self.world.blocking(move || size_of_dir(&dir)).await.ok()
+    }
+
+    async fn space(&self) -> Option<(u64, u64)> {
+        let needed = |open: &mut Generations| Ok(open.current.as_ref().map_or(0, Generation::compaction_bytes));
+        let needed = self.with_open("read", needed).await.ok()?;
+        Some((self.free_bytes().await?, needed))
+    }
+
+    async fn compact(&self) -> Result<()> {
+        self.with_open("compact", Generations::compact).await
+    }
+
+    async fn meta(&self) -> Option<Vec<u8>> {
+        // Opening syncs what a failed call has made visible.
+        let read = |open: &mut Generations| match &open.current {
+            Some(current) => Ok(current.rows.get(META)?),
+            None => Ok(None),
+        };
+        let sealed = self.with_open("read", read).await.ok()??;
+        codec::open::<Meta>(&sealed).ok().map(|meta| meta.bytes)
     }
 
     fn failures(&self) -> u64 {
@@ -192,6 +232,16 @@ fn size_of_dir(dir: &Path) -> u64 {
 struct Generations {
     dir: PathBuf,
     current: Option<Generation>,
+    /// The sum of the largest rows of the runs that were added since the last merge, and since this was opened.
+    largest_rows: u64,
+}
+
+/// What a compaction must know about a table.
+struct TableInfo {
+    id: u64,
+    bytes: u64,
+    last_key: Slice,
+    has_tombstones: bool,
 }
 
 struct Generation {
@@ -223,7 +273,7 @@ impl Generations {
         for name in old.map(|number| number.to_string()).chain(leftovers) {
             std::fs::remove_dir_all(dir.join(name))?;
         }
-        Ok(Generations { dir: dir.to_path_buf(), current })
+        Ok(Generations { dir: dir.to_path_buf(), current, largest_rows: 0 })
     }
 
     fn merge(&mut self) -> Result<(), Failure> {
@@ -233,6 +283,40 @@ impl Generations {
         let number = current.number;
         drop(current);
         self.current = Some(Generation::open(&self.dir, number, Depth::Manifests)?);
+        self.largest_rows = 0;
+        Ok(())
+    }
+
+    fn compact(&mut self) -> Result<(), Failure> {
+        let piece_bytes = self.current.as_ref().map_or(0, Generation::piece_bytes);
+        self.compact_in_pieces(piece_bytes, &mut || Ok(()))
+    }
+
+    /// See the module's documentation. Tests look at each step, and interrupt it.
+    fn compact_in_pieces(
+        &mut self,
+        piece_bytes: u64,
+        step: &mut dyn FnMut() -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let Some(mut current) = self.current.take() else { return Ok(()) };
+        let mut old = Vec::from_iter(current.tables().into_iter().flatten());
+        let mut copied = None;
+        while !old.is_empty() {
+            copied = current.copy_piece(copied, piece_bytes)?;
+            step()?;
+            let is_covered = |table: &mut TableInfo| {
+                copied.as_ref().is_none_or(|last| !table.has_tombstones && table.last_key <= *last)
+            };
+            let covered = BTreeSet::from_iter(old.extract_if(.., is_covered).map(|table| table.id));
+            if !covered.is_empty() {
+                let number = current.number;
+                drop(current);
+                verify::remove_tables(&self.dir.join(number.to_string()), &covered)?;
+                step()?;
+                current = Generation::open(&self.dir, number, Depth::Manifests)?;
+            }
+        }
+        (self.current, self.largest_rows) = (Some(current), 0);
         Ok(())
     }
 
@@ -267,6 +351,7 @@ impl Generations {
         sync_dir(&self.dir)?;
         // From here on this generation is the checkpoint, also after a power loss.
         let next = Generation::open(&self.dir, number, Depth::Manifests)?;
+        self.largest_rows = 0;
         if let Some(old) = self.current.replace(next) {
             let path = self.dir.join(old.number.to_string());
             drop(old);
@@ -303,6 +388,58 @@ impl Generation {
         self.rows.tree.l0_run_count()
     }
 
+    /// The tables of each run.
+    fn tables(&self) -> Vec<Vec<TableInfo>> {
+        let mut runs = Vec::new();
+        for level in self.rows.tree.current_version().iter_levels() {
+            for run in level.iter() {
+                runs.push(Vec::from_iter(run.iter().map(|table| TableInfo {
+                    id: table.id(),
+                    bytes: table.metadata.file_size,
+                    last_key: table.metadata.key_range.max().clone(),
+                    has_tombstones: table.tombstone_count() > 0,
+                })));
+            }
+        }
+        runs
+    }
+
+    fn piece_bytes(&self) -> u64 {
+        let share = self.rows.disk_space() / limits::COMPACTION_PIECES;
+        share.clamp(limits::COMPACTION_PIECE_BYTES, limits::CHECKPOINT_TABLE_BYTES)
+    }
+
+    /// The most room that a compaction takes: a piece, and a copy of the tables that it has begun and cannot remove yet.
+    fn compaction_bytes(&self) -> u64 {
+        let lingering = |run: Vec<TableInfo>| {
+            let sizes = |tombstones| run.iter().filter(move |it| it.has_tombstones == tombstones).map(|it| it.bytes);
+            sizes(true).sum::<u64>() + sizes(false).max().unwrap_or(0)
+        };
+        self.tables().into_iter().map(lingering).sum::<u64>() + self.piece_bytes()
+    }
+
+    /// Ingests the next live rows again. Returns the last key, or `None` if no rows follow it.
+    fn copy_piece(&self, after: Option<Slice>, piece_bytes: u64) -> Result<Option<Slice>, Failure> {
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut rows = self.rows.range::<Slice, _>((start, Bound::Unbounded)).peekable();
+        let mut ingestion = self.rows.start_ingestion()?;
+        let (mut bytes, mut last) = (0, None);
+        while bytes < piece_bytes
+            && let Some(row) = rows.next()
+        {
+            let (key, value) = row.into_inner()?;
+            bytes += (key.len() + value.len()) as u64;
+            // A key can share its memory with a whole block.
+            last = Some(Slice::from(&key[..]));
+            ingestion.write(key, value)?;
+        }
+        let last = last.filter(|_| rows.peek().is_some());
+        drop(rows);
+        ingestion.finish()?;
+        sync_dirs(self.rows.path())?;
+        Ok(last)
+    }
+
     /// Merges until fjall's strategy finds nothing to do.
     fn merge(&self) -> Result<(), Failure> {
         let tree = &self.rows.tree;
@@ -329,7 +466,8 @@ impl Generation {
     }
 
     /// Writes the meta bytes and ascending rows. They become visible together, and are on disk when this returns.
-    fn ingest(&self, meta: Vec<u8>, rows: &dyn Rows) -> Result<(), Failure> {
+    /// Returns the size of the largest row.
+    fn ingest(&self, meta: Vec<u8>, rows: &dyn Rows) -> Result<u64, Failure> {
         let meta = codec::seal(&Meta { bytes: meta })?;
         let mut ingestion = self.rows.start_ingestion()?;
         ingestion.write(META, meta)?;
@@ -337,8 +475,9 @@ impl Generation {
             Some(row) => ingestion.write(key, row),
             None => ingestion.write_tombstone(key),
         };
-        let (mut last, mut result) = (META.to_vec(), Ok(()));
+        let (mut last, mut largest, mut result) = (META.to_vec(), 0, Ok(()));
         rows.each(&mut |row| {
+            largest = largest.max(row.row.as_ref().map_or(0, Vec::len));
             // The visit cannot be stopped, but it can skip the remaining rows.
             if result.is_ok() {
                 result = put_row(&mut put, &mut last, row);
@@ -346,7 +485,8 @@ impl Generation {
         });
         result?;
         ingestion.finish()?;
-        Ok(sync_dirs(self.rows.path())?)
+        sync_dirs(self.rows.path())?;
+        Ok(largest as u64)
     }
 }
 
@@ -501,6 +641,89 @@ mod tests {
                 assert_eq!(open.current.as_ref().unwrap().runs(), 0);
             }
         }
+    }
+
+    /// 200 rows of 5 kB in 20 pieces, and above them runs that replace, delete and bring back rows.
+    fn layered(dir: &Path) -> (Generations, Vec<CheckpointRow>) {
+        let row = |key: u8, value: Option<u8>| CheckpointRow {
+            table: 1,
+            key: vec![key],
+            row: value.map(|it| vec![it; 5_000]),
+        };
+        let mut open = succeeds(Generations::open(dir, Depth::Blocks));
+        succeeds(open.install(Vec::new(), &Vec::from_iter((0..200).map(|key| row(key, Some(0))))));
+        succeeds(open.compact_in_pieces(PIECE, &mut || Ok(())));
+        let runs = [
+            vec![row(3, Some(1)), row(4, Some(1)), row(190, Some(1))],
+            // It is covered long before the run with the rows that it hides.
+            vec![row(3, None), row(5, None)],
+            vec![row(5, Some(3)), row(100, None), row(199, None)],
+        ];
+        for run in runs {
+            succeeds(open.current.as_ref().unwrap().ingest(vec![7], &run));
+        }
+        let rows = loaded(&open);
+        assert_eq!(rows.len(), 197);
+        (open, rows)
+    }
+
+    const PIECE: u64 = 50_000;
+
+    fn loaded(open: &Generations) -> Vec<CheckpointRow> {
+        let mut rows = Vec::new();
+        assert_eq!(succeeds(open.load(&mut |row| rows.push(row))), Some(vec![7]));
+        rows
+    }
+
+    #[test]
+    fn a_compaction_needs_room_for_a_few_pieces_and_no_more_than_it_says() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut open, rows) = layered(dir.path());
+        let announced = open.current.as_ref().unwrap().compaction_bytes() - limits::COMPACTION_PIECE_BYTES + PIECE;
+        let before = size_of_dir(dir.path());
+        let mut peak = 0;
+        succeeds(open.compact_in_pieces(PIECE, &mut || {
+            peak = size_of_dir(dir.path()).max(peak);
+            Ok(())
+        }));
+        // Manifests and the indexes of tables come on top.
+        assert!(peak - before < announced + 20_000 && announced < before / 5, "{before} {peak} {announced}");
+        assert!(size_of_dir(dir.path()) < before);
+        assert_eq!(open.current.as_ref().unwrap().runs(), 0);
+        assert!(loaded(&open) == rows);
+    }
+
+    #[test]
+    fn an_interrupted_compaction_keeps_the_rows_and_takes_later_changes() {
+        for steps in [0, 1, 2, 3, 20, 37, 38, 39] {
+            let dir = tempfile::tempdir().unwrap();
+            let (mut open, mut rows) = layered(dir.path());
+            let mut left = 0..steps;
+            let _ = open.compact_in_pieces(PIECE, &mut || left.next().map(drop).ok_or(Failure::Lost));
+            drop(open);
+            let mut open = succeeds(Generations::open(dir.path(), Depth::Blocks));
+            assert!(loaded(&open) == rows, "after {steps} steps");
+            let removal = CheckpointRow { row: None, ..rows.remove(0) };
+            succeeds(open.current.as_ref().unwrap().ingest(vec![7], &vec![removal]));
+            succeeds(if steps % 2 == 0 { open.merge() } else { open.compact() });
+            assert!(loaded(&open) == rows, "after {steps} steps and a change");
+        }
+    }
+
+    #[test]
+    fn runs_with_large_rows_are_merged_before_their_blocks_fill_the_memory() {
+        let dir = tempfile::tempdir().unwrap();
+        let testing = async |world: World| {
+            let store = FjallCheckpoint::open(&world, dir.path()).await.unwrap();
+            let size = limits::CHECKPOINT_MERGE_MEMORY as usize / 5 + 1;
+            for number in 0..8 {
+                let row = CheckpointRow { table: 1, key: Vec::new(), row: Some(vec![number; size]) };
+                store.write(vec![number], Box::new(vec![row])).await.unwrap();
+                assert!(store.slot.locked().as_ref().unwrap().current.as_ref().unwrap().runs() <= 5);
+                assert_eq!(store.meta().await, Some(vec![number]));
+            }
+        };
+        crate::world::real::block_on(testing).unwrap();
     }
 
     #[test]

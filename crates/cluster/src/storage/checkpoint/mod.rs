@@ -69,9 +69,24 @@ pub trait CheckpointStore: Send + Sync {
     /// Replaces the whole checkpoint. Atomic, and on disk when it returns. Until then the old one stays current, so
     /// both need room on the disk.
     async fn install(&self, meta: Vec<u8>, rows: Box<dyn Rows>) -> Result<()>;
-    /// The room that the checkpoint takes, with replaced rows that only [`CheckpointStore::install`] removes for
+    /// The room that the checkpoint takes, with replaced rows that only an install or a compaction removes for
     /// certain. `None` if the store has no such rows, or does not know.
     async fn disk_bytes(&self) -> Option<u64> {
+        None
+    }
+    /// The free bytes on the store's disk, and how many of them [`CheckpointStore::compact`] needs at most. `None` if the store
+    /// cannot compact itself, or does not know.
+    async fn space(&self) -> Option<(u64, u64)> {
+        None
+    }
+    /// Removes replaced rows without room for a second checkpoint. Rows and meta bytes stay the same, also if it fails or is
+    /// interrupted.
+    async fn compact(&self) -> Result<()> {
+        Ok(())
+    }
+    /// The meta bytes of the checkpoint that is on disk, which show whether a failed change was done. `None` if there is no
+    /// checkpoint, or if the store cannot tell.
+    async fn meta(&self) -> Option<Vec<u8>> {
         None
     }
     /// How often the store has failed since it was opened, also in work of its own that no call has reported.

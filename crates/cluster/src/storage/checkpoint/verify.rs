@@ -1,4 +1,4 @@
-//! Verifies the files of a generation before fjall opens them.
+//! Verifies the files of a generation before fjall opens them, and changes its list of tables where fjall has no way to.
 //!
 //! fjall trusts its *manifest*, the list of its tables, without looking at its checksum. When it opens a database, it
 //! deletes the tables that the manifest does not name and all older manifests, and it takes a missing file for a
@@ -16,6 +16,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "fjall's files are not on a world's disk")]
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Cursor, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
@@ -30,6 +31,7 @@ use crate::world::real::sync_dir;
 const KEYSPACES: [&str; 2] = ["keyspaces/0", "keyspaces/1"];
 /// The sections of a table that consist of blocks.
 const BLOCK_SECTIONS: [&[u8]; 6] = [b"data", b"tli", b"index", b"filter", b"filter_tli", b"meta"];
+const TRAILER_MAGIC: &[u8; 6] = b"SFA!\x01\x00";
 const TRAILER_BYTES: u64 = 38;
 const BLOCK_HEADER_BYTES: usize = 33;
 /// A table in a run: its id, a checksum with its type, and a sequence number.
@@ -71,6 +73,26 @@ pub(super) fn prepare(dir: &Path, depth: Depth) -> io::Result<()> {
     manifests.into_iter().filter(Manifest::has_overflowed).try_for_each(Manifest::repair)
 }
 
+/// Takes tables out of the rows of the closed generation in `dir`, in one atomic step. fjall deletes their files when it opens
+/// the database. If a single run is left, it goes to the last level, where later merges need not rewrite all of it.
+pub(super) fn remove_tables(dir: &Path, ids: &BTreeSet<u64>) -> io::Result<()> {
+    let _lock = Lock::acquire(&dir.join("lock"))?;
+    let mut manifest = Manifest::read(dir.join(KEYSPACES[1]))?;
+    let stays = |entry: &&[u8]| table_id(entry).is_none_or(|id| !ids.contains(&id));
+    for runs in &mut manifest.levels {
+        runs.iter_mut().for_each(|run| *run = run.chunks(TABLE_ENTRY_BYTES).filter(stays).flatten().copied().collect());
+        runs.retain(|run| !run.is_empty());
+    }
+    if manifest.levels.iter().flatten().count() == 1 {
+        manifest.levels.sort_by_key(Vec::len);
+    }
+    manifest.write_next()
+}
+
+fn table_id(entry: &[u8]) -> Option<u64> {
+    entry.first_chunk().copied().map(u64::from_le_bytes)
+}
+
 /// fjall's own lock. While another process holds it, the files can change.
 struct Lock(File);
 
@@ -103,8 +125,6 @@ struct Manifest {
     dir: PathBuf,
     number: u64,
     bytes: Vec<u8>,
-    /// Where `levels` is in `bytes`.
-    section: Range<usize>,
     levels: Vec<Vec<Run>>,
 }
 
@@ -119,28 +139,33 @@ impl Manifest {
             verify_checksum(&bytes, checksum)?;
             let tables = sections(&mut Cursor::new(&bytes))?.into_iter().find(|(name, _)| name == b"tables");
             let (_, section) = tables.ok_or_else(|| invalid("it has no list of tables"))?;
-            let section = section.start as usize..section.end as usize;
-            let list = &bytes[section.clone()];
+            let list = &bytes[section.start as usize..section.end as usize];
             // Earlier releases let level 0 grow beyond `MAX_RUNS`, and only the low byte of the count was stored.
             let mut hidden_runs = (0..list.len() / TABLE_ENTRY_BYTES + 1).step_by(MAX_RUNS + 1);
             let levels = hidden_runs.find_map(|hidden| decode_levels(list, hidden));
             let levels = levels.ok_or_else(|| invalid("its list of tables is unreadable"))?;
-            Ok(Manifest { dir, number, bytes, section, levels })
+            Ok(Manifest { dir, number, bytes, levels })
         })
     }
 
     fn tables(&self) -> impl Iterator<Item = u64> {
         let entries = self.levels.iter().flatten().flat_map(|run| run.chunks(TABLE_ENTRY_BYTES));
-        entries.filter_map(|entry| entry.first_chunk().copied().map(u64::from_le_bytes))
+        entries.filter_map(table_id)
     }
 
     fn has_overflowed(&self) -> bool {
         self.levels.iter().any(|runs| runs.len() > MAX_RUNS)
     }
 
+    fn repair(self) -> io::Result<()> {
+        self.write_next()?;
+        tracing::warn!(dir = %self.dir.display(), "repaired a checkpoint with too many unmerged files; no data is lost");
+        Ok(())
+    }
+
     /// Writes the next manifest, with the oldest runs of a level that overflows in the level below. The order of all runs
-    /// and the length of the section stay the same.
-    fn repair(mut self) -> io::Result<()> {
+    /// stays the same.
+    fn write_next(&self) -> io::Result<()> {
         let (mut list, mut runs) = (vec![self.levels.len() as u8], Vec::new());
         for level in &self.levels {
             runs.extend(level);
@@ -154,19 +179,34 @@ impl Manifest {
         if !runs.is_empty() {
             return Err(invalid("it has more runs than its levels can hold"));
         }
-        self.bytes[self.section].copy_from_slice(&list);
+        let bytes = replace_section(&self.bytes, b"tables", &list)?;
         let number = self.number + 1;
-        let current = [&number.to_le_bytes()[..], &XxHash3_128::oneshot(&self.bytes).to_le_bytes(), &[0]].concat();
-        for (name, bytes) in [(&*format!("v{number}"), &self.bytes), ("current.new", &current)] {
+        let current = [&number.to_le_bytes()[..], &XxHash3_128::oneshot(&bytes).to_le_bytes(), &[0]].concat();
+        for (name, bytes) in [(&*format!("v{number}"), &bytes), ("current.new", &current)] {
             let mut file = File::create(self.dir.join(name))?;
             file.write_all(bytes)?;
             file.sync_all()?;
         }
         sync_dir(&self.dir)?;
-        fs::rename(self.dir.join("current.new"), self.dir.join("current"))?;
-        tracing::warn!(dir = %self.dir.display(), "repaired a checkpoint with too many unmerged files; no data is lost");
-        Ok(())
+        fs::rename(self.dir.join("current.new"), self.dir.join("current"))
     }
+}
+
+/// The same file with another content in one section.
+fn replace_section(file: &[u8], replaced: &[u8], content: &[u8]) -> io::Result<Vec<u8>> {
+    let sections = sections(&mut Cursor::new(file))?;
+    let mut bytes = Vec::new();
+    let mut list = [&b"TOC!"[..], &(sections.len() as u32).to_le_bytes()].concat();
+    for (name, range) in sections {
+        let section = if name == replaced { content } else { &file[range.start as usize..range.end as usize] };
+        list.extend((bytes.len() as u64).to_le_bytes());
+        list.extend((section.len() as u64).to_le_bytes());
+        list.extend((name.len() as u16).to_le_bytes());
+        list.extend(name);
+        bytes.extend(section);
+    }
+    let (start, len) = ((bytes.len() as u64).to_le_bytes(), (list.len() as u64).to_le_bytes());
+    Ok([&bytes[..], &list, TRAILER_MAGIC, &XxHash3_128::oneshot(&list).to_le_bytes(), &start, &len].concat())
 }
 
 /// `None` unless level 0 has `hidden` runs more than its count says.
@@ -213,7 +253,7 @@ fn sections(file: &mut (impl Read + Seek)) -> io::Result<Vec<(Vec<u8>, Range<u64
     file.seek(SeekFrom::Start(trailer))?;
     let (magic, checksum) = (array(file)?, array(file)?);
     let (start, len) = (u64::from_le_bytes(array(file)?), u64::from_le_bytes(array(file)?));
-    if &magic != b"SFA!\x01\x00" || start.checked_add(len) != Some(trailer) {
+    if &magic != TRAILER_MAGIC || start.checked_add(len) != Some(trailer) {
         return Err(no_trailer());
     }
     let mut list = vec![0; len as usize];

@@ -1,7 +1,7 @@
 //! The write-ahead log. It stores entries, the vote, and the positions of the last purged and the last committed entry,
 //! and survives any crash.
 //!
-//! The log is in memory and on disk, and only evicted entries are read from the disk. A change is visible at once. Its
+//! The log is in memory and on disk, and only evicted and unloaded entries are read from the disk. A change is visible at once. Its
 //! callback is called when the change is on disk, in the order of the calls.
 //!
 //! The log never interprets an entry, never retries a failed sync, and never guesses: if recovery cannot prove that the
@@ -64,10 +64,14 @@
 //! eviction is a purge whose files are removed later. So recovery never reads them: they cost a restart neither time
 //! nor memory, and do not survive it.
 //!
+//! # Unloaded entries
+//! If checkpoints are slow, committed entries after the checkpoint leave the memory too, also during recovery. That changes
+//! nothing on disk: they are still a part of the log, and are read like evicted ones.
+//!
 //! # When the disk is full
 //! The next segment is ready before the current one is full. If the disk has no room for the next segment,
-//! [`Wal::writable`] returns an error, and the server refuses new writes. Accepted writes still have room. A batch that
-//! has no room waits until there is some.
+//! [`Wal::writable`] returns an error, and the server refuses growth. Accepted writes still have room, and deletions get
+//! the rest of the segment. A batch that has no room waits until there is some.
 
 mod extents;
 mod frame;
@@ -98,6 +102,7 @@ use self::segment::{Keeper, MIN_CAPACITY, Order};
 use self::shared::Shared;
 use self::tail::Tail;
 use self::writer::Writer;
+use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::meter::{Distribution, Measured};
@@ -130,6 +135,23 @@ pub struct Durable {
     pub vote: Option<Vote>,
     /// The index of the last entry, even if it is purged.
     pub last: Option<u64>,
+}
+
+/// The sizes of the log at one moment, counted as in [`Wal::bytes`].
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Usage {
+    /// The entries that are not evicted, and those of them that are not unloaded either.
+    pub total: u64,
+    pub loaded: u64,
+    /// The memory that they take.
+    pub memory: u64,
+    /// The entries after the index that the caller has named.
+    pub recent: u64,
+}
+
+/// The most memory for the entries of a log.
+pub(crate) fn memory_limit(world: &World) -> u64 {
+    (Memory::of(world).bytes() / limits::LOG_MEMORY_DIVISOR).min(limits::MAX_LOG_BYTES)
 }
 
 /// What the bytes of an entry contain. The log only stores this.
@@ -286,7 +308,8 @@ impl Wal {
         self.shared().lock().durable
     }
 
-    /// The entries with start <= index < end, also those that are not on disk yet.
+    /// The entries with start <= index < end, also those that are not on disk yet. None if some of them have left the
+    /// memory because the log is very long.
     pub fn entries(&self, start: u64, end: u64) -> Vec<LogEntry> {
         self.shared().lock().tail.range(start, end)
     }
@@ -343,23 +366,61 @@ impl Wal {
     /// they are purged, [`Wal::read_evicted`] returns them.
     pub(crate) fn evict(&self, upto: u64, checkpoint: Position) {
         let state = self.shared().lock();
-        // A snapshot can be of another log than this one, and so can the files while a truncation is queued.
-        let is_in_log = |at: Position| state.tail.position(at.index) == Some(at);
-        let written = state.extents.written.filter(|written| is_in_log(*written) && is_in_log(checkpoint));
-        let upto = written.and_then(|written| state.tail.position(upto.min(written.index).min(checkpoint.index)));
+        let upto = state.written_upto(checkpoint).and_then(|written| state.tail.position(upto.min(written)));
         drop(state);
         if upto.is_some() {
             self.shared().change([Record::Purge { upto, oldest: 0 }], Box::new(|_| ()));
         }
     }
 
-    /// Some evicted entries from this index on. None if that entry is in memory or purged.
+    /// Frees the memory of the entries up to an `applied` one, as far as they are on disk, until `keep` bytes are left.
+    pub(crate) fn unload(&self, applied: Position, keep: u64) {
+        let mut state = self.shared().lock();
+        if let Some(upto) = state.written_upto(applied) {
+            state.tail.unload(upto, keep);
+        }
+    }
+
+    /// Whether this entry has left the memory.
+    pub(crate) fn is_absent(&self, index: u64) -> bool {
+        self.shared().lock().tail.last_absent().is_some_and(|absent| index <= absent.index)
+    }
+
+    /// The entries with start <= index < end that are not evicted, also unloaded ones.
+    ///
+    /// # Errors
+    /// As [`Wal::read_evicted`].
+    pub(crate) async fn read(&self, start: u64, end: u64) -> Result<Vec<LogEntry>> {
+        let mut entries = Vec::new();
+        let mut next = start;
+        loop {
+            {
+                let tail = &self.shared().lock().tail;
+                next = next.max(tail.purged.map_or(0, |purged| purged.index.saturating_add(1)));
+                if next >= end || tail.last_absent().is_none_or(|absent| absent.index < next) {
+                    entries.append(&mut tail.range(next, end));
+                    return Ok(entries);
+                }
+            }
+            let read = self.read_evicted(next).await?;
+            let Some(last) = read.last() else { return Ok(entries) };
+            next = last.at.index + 1;
+            entries.extend(read.into_iter().take_while(|entry| entry.at.index < end));
+        }
+    }
+
+    /// The newest entry with a membership, unless it is evicted.
+    pub(crate) fn last_membership(&self) -> Option<LogEntry> {
+        self.shared().lock().tail.last_membership()
+    }
+
+    /// Some evicted or unloaded entries from this index on. None if that entry is in memory or purged.
     ///
     /// # Errors
     /// [`Error::Operator`] if they cannot be read. The log itself still works then.
     pub(crate) async fn read_evicted(&self, start: u64) -> Result<Vec<LogEntry>> {
         let find = || self.shared().lock().extents.find(start);
-        let evicted = self.purged().filter(|evicted| start <= evicted.index);
+        let evicted = self.shared().lock().tail.last_absent().filter(|evicted| start <= evicted.index);
         let Some((evicted, extent)) = evicted.zip(find()) else { return Ok(Vec::new()) };
         match extent.read(&self.handle.world, &self.handle.dir, start..evicted.index + 1).await {
             // A purge has taken the file away meanwhile.
@@ -385,10 +446,16 @@ impl Wal {
 
     /// The size of the entries in memory: their payloads, and 38 bytes for each.
     pub fn bytes(&self) -> u64 {
-        self.shared().lock().tail.bytes()
+        self.shared().lock().tail.loaded_bytes()
     }
 
-    /// The same for the entries after this index.
+    pub(crate) fn usage(&self, recent_after: u64) -> Usage {
+        let tail = &self.shared().lock().tail;
+        let (total, loaded, memory) = (tail.bytes(), tail.loaded_bytes(), tail.memory());
+        Usage { total, loaded, memory, recent: tail.bytes_after(recent_after) }
+    }
+
+    /// The size of the entries after this index, also of unloaded ones.
     pub(crate) fn bytes_after(&self, index: u64) -> u64 {
         self.shared().lock().tail.bytes_after(index)
     }
@@ -432,6 +499,17 @@ impl Wal {
     pub fn writable(&self) -> Result<()> {
         let state = self.shared().lock();
         state.failure.clone().or_else(|| state.full.clone()).map_or(Ok(()), Err)
+    }
+
+    /// [`Wal::writable`] for a deletion of this size, which can use what is left of the last segment. A part of that stays
+    /// for votes, purges and the entries of new leaders.
+    pub(crate) fn writable_by_deletion(&self, size: u64) -> Result<()> {
+        let state = self.shared().lock();
+        let is_exhausted = |_: &Error| {
+            let queued = state.tail.bytes_after(state.durable.last.unwrap_or(0));
+            state.segment_room < queued + size + self.handle.segment_bytes as u64 / 8
+        };
+        state.failure.clone().or_else(|| state.full.clone().filter(is_exhausted)).map_or(Ok(()), Err)
     }
 
     /// Waits until the log has failed.

@@ -113,6 +113,9 @@ impl Reader<'_> {
             contents.follows(before.as_ref())?;
             contents.replay(&mut tail, &mut ledger, &mut extents)?;
             before = Some(contents.without_records());
+            if let Some(committed) = tail.committed {
+                tail.unload(committed.index, super::memory_limit(self.world) / limits::LOADED_LOG_DIVISOR);
+            }
         }
         newest.follows(before.as_ref())?;
         newest.replay(&mut tail, &mut ledger, &mut extents)?;

@@ -45,6 +45,8 @@ pub(super) struct State {
     pub(super) appended: u64,
     pub(super) failure: Option<Error>,
     pub(super) full: Option<Error>,
+    /// The bytes that are left in the segment that is being written.
+    pub(super) segment_room: u64,
     /// These entries are also in `tail` and share their bytes, so the limit of the log in memory also limits the queue.
     queue: VecDeque<Item>,
     closing: bool,
@@ -59,6 +61,7 @@ impl Shared {
             appended: 0,
             failure: None,
             full: None,
+            segment_room: 0,
             queue: VecDeque::new(),
             closing: false,
         };
@@ -181,6 +184,14 @@ impl Shared {
 }
 
 impl State {
+    /// The last index up to this entry that is on disk.
+    pub(super) fn written_upto(&self, at: Position) -> Option<u64> {
+        // A snapshot can be of another log than this one, and so can the files while a truncation is queued.
+        let is_in_log = |at: Position| self.tail.position(at.index) == Some(at);
+        let written = self.extents.written.filter(|written| is_in_log(*written) && is_in_log(at))?;
+        Some(written.index.min(at.index))
+    }
+
     /// Why the log accepts no change.
     fn refusal(&self) -> Option<Error> {
         let closed = || self.closing.then(|| Error::Retry("the log is closed: this node is stopping".into()));

@@ -5,13 +5,15 @@
 use std::collections::VecDeque;
 
 use super::record::{ENTRY_OVERHEAD, Record};
-use super::{LogEntry, Position, Vote};
+use super::{EntryKind, LogEntry, Position, Vote};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Tail {
     entries: VecDeque<Held>,
     /// `through` of the last purged entry.
     base: u64,
+    /// So many of the first entries have their bytes only on disk.
+    unloaded: usize,
     pub(super) vote: Option<Vote>,
     pub(super) purged: Option<Position>,
     pub(super) committed: Option<Position>,
@@ -48,12 +50,14 @@ impl Tail {
             Record::Truncate(after) => {
                 let keep = after.map_or(0, |index| self.count_through(index));
                 self.entries.truncate(keep);
+                self.unloaded = self.unloaded.min(keep);
             }
             Record::Purge { upto: Some(upto), .. } if self.purged.is_none_or(|purged| purged.index < upto.index) => {
                 let gone = self.count_through(upto.index);
                 if let Some(last) = self.entries.drain(..gone).next_back() {
                     self.base = last.through;
                 }
+                self.unloaded = self.unloaded.saturating_sub(gone);
                 self.purged = Some(*upto);
             }
             Record::Purge { .. } => {}
@@ -76,10 +80,35 @@ impl Tail {
         self.entries.get(offset).map(|held| held.entry.at)
     }
 
-    /// The entries with `start <= index < end`.
+    /// Frees the bytes of entries up to this index, until at most `keep` are left. They must be committed and on disk.
+    pub(super) fn unload(&mut self, upto: u64, keep: u64) {
+        let count = self.count_through(upto);
+        while self.unloaded < count && self.loaded_bytes() > keep {
+            let entry = &mut self.entries[self.unloaded].entry;
+            // A start looks for the newest one.
+            if entry.kind != EntryKind::Membership {
+                entry.bytes = bytes::Bytes::new();
+            }
+            self.unloaded += 1;
+        }
+    }
+
+    /// The last entry that is not in memory.
+    pub(super) fn last_absent(&self) -> Option<Position> {
+        self.unloaded.checked_sub(1).map(|last| self.entries[last].entry.at).or(self.purged)
+    }
+
+    pub(super) fn last_membership(&self) -> Option<LogEntry> {
+        self.entries.iter().map(|held| &held.entry).rfind(|entry| entry.kind == EntryKind::Membership).cloned()
+    }
+
+    /// The entries with `start <= index < end`. None if one of them is unloaded.
     pub(super) fn range(&self, start: u64, end: u64) -> Vec<LogEntry> {
         let from = start.checked_sub(1).map_or(0, |before| self.count_through(before));
         let to = end.checked_sub(1).map_or(0, |last| self.count_through(last));
+        if from < self.unloaded {
+            return Vec::new();
+        }
         self.entries.range(from..to.max(from)).map(|held| held.entry.clone()).collect()
     }
 
@@ -88,8 +117,22 @@ impl Tail {
         self.through() - self.base
     }
 
+    /// The size of the entries that are not unloaded.
+    pub(super) fn loaded_bytes(&self) -> u64 {
+        self.bytes_after_first(self.unloaded)
+    }
+
+    /// About how much memory the entries take. An unloaded one keeps its place.
+    pub(super) fn memory(&self) -> u64 {
+        self.loaded_bytes() + (self.entries.len() * size_of::<Held>()) as u64
+    }
+
     pub(super) fn bytes_after(&self, index: u64) -> u64 {
-        self.through() - self.count_through(index).checked_sub(1).map_or(self.base, |last| self.entries[last].through)
+        self.bytes_after_first(self.count_through(index))
+    }
+
+    fn bytes_after_first(&self, count: usize) -> u64 {
+        self.through() - count.checked_sub(1).map_or(self.base, |last| self.entries[last].through)
     }
 
     pub(super) fn index_keeping(&self, bytes: u64) -> Option<u64> {
@@ -113,7 +156,6 @@ impl Tail {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::wal::EntryKind;
 
     fn entry(index: u64, len: usize) -> Record {
         let at = Position { term: 1, index };

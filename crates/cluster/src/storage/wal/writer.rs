@@ -64,7 +64,7 @@ impl Writer {
             writer.write(&[], None).await?;
         } else {
             // Recovery has synced everything that it found.
-            writer.shared.lock().durable = writer.ledger.durable(writer.batch - 1);
+            writer.note_durable(writer.batch - 1);
             writer.order_next(0);
         }
         Ok(writer)
@@ -122,9 +122,9 @@ impl Writer {
             ))
         })?;
         self.shared.syncs.add(self.clock.now().since(begun));
-        self.shared.lock().durable = self.ledger.durable(self.batch);
         self.shared.lock().extents.add(self.segment.header, self.end..self.end + len, records);
         self.end += len;
+        self.note_durable(self.batch);
         self.batch += 1;
         if first {
             self.order_next(next_capacity);
@@ -135,6 +135,12 @@ impl Writer {
             self.order(Order::Retire(sequence));
         }
         Ok(())
+    }
+
+    fn note_durable(&self, batch: u64) {
+        let mut state = self.shared.lock();
+        state.durable = self.ledger.durable(batch);
+        state.segment_room = self.segment.header.capacity.saturating_sub(self.end);
     }
 
     /// Builds the frame, and adds its records to the ledger.

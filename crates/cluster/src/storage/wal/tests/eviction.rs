@@ -53,6 +53,28 @@ fn evicted_entries_take_no_memory_and_are_read_until_they_are_purged() {
 }
 
 #[test]
+fn unloaded_entries_are_read_from_the_disk_and_survive_a_power_loss() {
+    block_on(async {
+        let disk = FaultyDisk::new(1);
+        let wal = open(&disk).await.unwrap();
+        fill(&wal, 1..20).await;
+        let all = wal.entries(0, u64::MAX);
+        wal.evict(9, all[9].at);
+        wal.unload(position(99, 60), 0);
+        assert!(!wal.is_absent(10), "that entry is of another log");
+        wal.unload(all[60].at, 0);
+        assert_eq!((wal.is_absent(60), wal.is_absent(61), wal.bytes()), (true, false, wal.bytes_after(60)));
+        assert_eq!(wal.entries(60, 63), []);
+        for (start, end) in [(0, all.len()), (12, 13), (59, 63), (61, 70)] {
+            assert_eq!(wal.read(start as u64, end as u64).await.unwrap(), all[start.max(10)..end]);
+        }
+        settle().await;
+        disk.power_loss();
+        assert_eq!(open(&disk).await.unwrap().entries(0, u64::MAX), all[10..]);
+    });
+}
+
+#[test]
 fn only_entries_that_are_on_disk_and_in_the_checkpoint_are_evicted() {
     block_on(async {
         let wal = open(&FaultyDisk::new(1)).await.unwrap();

@@ -59,6 +59,8 @@ fn a_full_disk_refuses_writes_holds_what_was_admitted_and_recovers() {
             append(&wal, vec![entry(1, index, [3; 1000])]).await.unwrap();
             index += 1;
         }
+        assert_eq!(wal.writable_by_deletion(100), Ok(()), "deletions have the rest");
+        assert!(wal.writable_by_deletion(SEGMENT as u64 / 2).is_err());
         // A follower must still append. The log keeps the entry, but does not acknowledge it.
         let (done, held) = waiter();
         wal.append((index..index + 9).map(|index| entry(1, index, [4; 1000])).collect(), done);

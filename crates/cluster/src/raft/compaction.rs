@@ -1,0 +1,194 @@
+//! Removes replaced rows from the checkpoint while the disk still has room for that, and says how much log the rest can take.
+//!
+//! ```text
+//! free space:  | what a compaction needs | the reserve for deletions | spare |
+//! ```
+//! Growth may use only the spare room (`room.rs`), so a compaction and the checkpoint of deletions still fit after it. Each
+//! checkpoint takes from the spare room twice: for its files, and for their copy during the next compaction. On a tight disk, a
+//! compaction runs when it would double the spare room.
+
+use super::Inner;
+use super::checkpointer::Checkpointer;
+use super::room::DiskRoom;
+use super::types::LogId;
+use crate::error::Error;
+use crate::limits;
+use crate::state::State;
+use crate::world::Instant;
+
+/// The sizes of a checkpoint.
+#[derive(Debug, Clone, Copy, Default)]
+struct Sizes {
+    files: u64,
+    rows: u64,
+    /// The room that a compaction in place needs.
+    compaction: u64,
+    /// `None` if the store does not know its free space.
+    spare: Option<u64>,
+    free: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Method {
+    /// From the memory into a second checkpoint, which reads nothing.
+    Rewrite,
+    InPlace,
+}
+
+#[derive(Default)]
+pub(super) struct Compactor {
+    /// The sizes after the last compaction.
+    compacted: Sizes,
+    /// When it has failed, and the sizes then.
+    failed: Option<(Instant, Sizes)>,
+    /// When to measure again, unless there is another checkpoint than this.
+    next: (Instant, Option<LogId>),
+}
+
+impl Compactor {
+    /// Measures the disk, and compacts if that is due. No checkpoint may be under way.
+    pub(super) async fn run(&mut self, server: &Inner, checkpointer: &Checkpointer, is_failing: bool) {
+        let (now, checkpoint) = (server.world.clock.now(), checkpointer.stored().applied);
+        if now < self.next.0 && checkpoint == self.next.1 {
+            return;
+        }
+        let Some(mut sizes) = measure(server, checkpointer).await else { return };
+        if let Some(method) = self.due(sizes, now, server.links.retention.limits.max, is_failing) {
+            // Writers wait for its result.
+            server.room.set_disk(DiskRoom {
+                fault: None,
+                reclaimable: self.reclaimable(sizes),
+                ..disk_room(server, sizes, checkpoint)
+            });
+            let result = match method {
+                Method::Rewrite => checkpointer.rewrite().await,
+                Method::InPlace => checkpointer.store.compact().await,
+            };
+            sizes = measure(server, checkpointer).await.unwrap_or(sizes);
+            match result {
+                Ok(()) => {
+                    // A rewrite makes large files, which a compaction in place would split.
+                    let compaction = if method == Method::InPlace { sizes.compaction } else { 0 };
+                    (self.compacted, self.failed) = (Sizes { compaction, ..sizes }, None);
+                }
+                Err(error) => {
+                    self.failed = Some((server.world.clock.now(), sizes));
+                    tracing::warn!(%error, "cannot compact the checkpoint");
+                }
+            }
+        }
+        server.room.set_disk(DiskRoom { reclaimable: self.reclaimable(sizes), ..disk_room(server, sizes, checkpoint) });
+        self.next = (server.world.clock.now() + limits::DISK_POLL, checkpoint);
+    }
+
+    /// About how large the files would be after a compaction.
+    fn live_bytes(&self, sizes: Sizes) -> u64 {
+        (sizes.rows + self.compacted.files).saturating_sub(self.compacted.rows)
+    }
+
+    fn reclaimable(&self, sizes: Sizes) -> u64 {
+        sizes.files.saturating_sub(self.live_bytes(sizes))
+    }
+
+    /// If checkpoints fail, the next one may need more room than any reserve.
+    fn due(&self, sizes: Sizes, now: Instant, max_log: u64, is_failing: bool) -> Option<Method> {
+        let is_hopeless = |(at, then): (Instant, Sizes)| {
+            now.since(at) < limits::COMPACTION_RETRY
+                && sizes.free + then.rows < then.free + sizes.rows + limits::COMPACTION_GAIN
+        };
+        if self.failed.is_some_and(is_hopeless) {
+            return None;
+        }
+        let live = self.live_bytes(sizes);
+        // That at most doubles what is written.
+        let is_bloated = sizes.files > 2 * live.max(sizes.rows) + limits::CHECKPOINT_SLACK;
+        let ample = limits::LOG_DISK_FACTOR * max_log;
+        let Some(spare) = sizes.spare.filter(|spare| *spare < ample + live.max(sizes.rows)) else {
+            return is_bloated.then_some(Method::Rewrite);
+        };
+        let gain = self.reclaimable(sizes) + sizes.compaction.saturating_sub(self.compacted.compaction);
+        let is_needed = is_failing || log_room(spare) < limits::MIN_LOG_ROOM || (spare < ample && gain >= spare);
+        (is_bloated || (is_needed && gain >= limits::COMPACTION_GAIN)).then_some(Method::InPlace)
+    }
+}
+
+/// `None` if the store has no files.
+async fn measure(server: &Inner, checkpointer: &Checkpointer) -> Option<Sizes> {
+    let files = checkpointer.store.disk_bytes().await?;
+    let sizes = Sizes { files, rows: checkpointer.stored().state.total_bytes(), ..Sizes::default() };
+    let Some((free, compaction)) = checkpointer.store.space().await else { return Some(sizes) };
+    // The log counts as spare, because its bounds come from that.
+    let log = server.wal.disk_bytes_from(0).saturating_sub(server.links.retention.limits.keep);
+    let reserve = server.wal.segment_bytes() as u64 + deletion_bytes(&server.published.view().state);
+    Some(Sizes { compaction, free, spare: Some((free + log).saturating_sub(compaction + reserve)), ..sizes })
+}
+
+/// What deletions can add to a checkpoint before a compaction removes their rows.
+fn deletion_bytes(state: &State) -> u64 {
+    let etcd = state.etcd().history();
+    // etcd's history can be as large as the data. A reserve of that size would make compactions far too frequent.
+    let etcd = if etcd.is_empty() { 0 } else { etcd.bounds().bytes.min(limits::ETCD_HISTORY_BYTES) };
+    let histories = state.kv().history().bounds().bytes.saturating_add(etcd);
+    limits::DELETION_RESERVE + histories.min(state.total_bytes())
+}
+
+fn log_room(spare: u64) -> u64 {
+    spare / limits::LOG_DISK_FACTOR
+}
+
+fn disk_room(server: &Inner, sizes: Sizes, checkpoint: Option<LogId>) -> DiskRoom {
+    let Some(spare) = sizes.spare else { return DiskRoom::default() };
+    let (bounds, log) = (server.links.retention.limits, log_room(spare));
+    let fault = (log < limits::MIN_LOG_ROOM).then(|| {
+        Error::Operator(format!(
+            "the disk of the data directory is nearly full: its last {} MiB are kept for deletions and for compacting the \
+             checkpoint. Free some space or delete data; writes go on by themselves",
+            sizes.free / limits::MIB as u64
+        ))
+    });
+    let for_checkpoints = (limits::LOG_DISK_FACTOR - 1) * log.min(bounds.max);
+    let retainable = Some(bounds.keep + spare - for_checkpoints);
+    DiskRoom {
+        checkpoint: checkpoint.map_or(0, |log_id| log_id.index),
+        log: Some(log),
+        retainable,
+        reclaimable: 0,
+        fault,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    const MIB: u64 = limits::MIB as u64;
+
+    /// 200 MiB of rows with so many MiB of changes on top, and of spare room.
+    fn sizes(changes: u64, spare: u64) -> Sizes {
+        let [files, rows, compaction, free] = [200 + changes, 200, 16 + changes, 100 + spare].map(|mib| mib * MIB);
+        Sizes { files, rows, compaction, free, spare: Some(spare * MIB) }
+    }
+
+    #[test]
+    fn a_compaction_comes_while_it_has_room_and_only_if_it_gains_some() {
+        let compactor = Compactor { compacted: sizes(0, 0), ..Compactor::default() };
+        let due = |changes, spare| compactor.due(sizes(changes, spare), Instant::default(), 256 * MIB, false);
+        assert_eq!([due(200, 9_000), due(250, 9_000)], [None, Some(Method::Rewrite)]);
+        assert_eq!([due(20, 50), due(30, 50)], [None, Some(Method::InPlace)]);
+        assert_eq!([due(1, 9), due(2, 9)], [None, Some(Method::InPlace)]);
+    }
+
+    #[test]
+    fn a_failed_compaction_is_repeated_once_there_is_room_or_time_has_passed() {
+        let failed = Some((Instant::default(), sizes(30, 0)));
+        let compactor = Compactor { compacted: sizes(0, 0), failed, ..Compactor::default() };
+        let due =
+            |spare, after| compactor.due(sizes(30, spare), Instant::default() + after, 256 * MIB, false).is_some();
+        assert_eq!(
+            [due(1, Duration::ZERO), due(5, Duration::ZERO), due(0, limits::COMPACTION_RETRY)],
+            [false, true, true]
+        );
+    }
+}

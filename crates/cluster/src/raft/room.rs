@@ -1,0 +1,282 @@
+//! Keeps the log within the memory and the disk, by making writers wait for checkpoints.
+//!
+//! The log has three bounds: its memory, its length since the last checkpoint, and what the disk has room for (`compaction.rs`).
+//! The larger a write is, the earlier it waits, so a bulk writer stops while small writes still pass. A deletion may use all of
+//! the memory and the length, and the room on the disk that is kept for it.
+//!
+//! Waiting cannot help if checkpoints fail, or if the disk is full even after a compaction. That is a *fault*: growth is refused
+//! at once, and a leader hands over (`fitness.rs`).
+
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use quorate_state::internal::StateExt;
+
+use super::types::to_position;
+use super::{Inner, Raft};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::state::Command;
+use crate::storage::wal::Usage;
+use crate::sync::{Mutex, MutexExt, Notify};
+use crate::world::World;
+
+/// How early a write waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Class {
+    Large,
+    Medium,
+    Small,
+    Deletion,
+}
+
+impl Class {
+    fn of_growth(size: usize) -> Class {
+        match size {
+            limits::LARGE_WRITE_BYTES.. => Class::Large,
+            limits::MEDIUM_WRITE_BYTES.. => Class::Medium,
+            _ => Class::Small,
+        }
+    }
+
+    /// The part of a bound that it may fill.
+    fn share(self, bound: u64) -> u64 {
+        bound / 8 * (5 + self as u64)
+    }
+}
+
+/// What the disk has room for.
+#[derive(Debug, Clone, Default)]
+pub(super) struct DiskRoom {
+    /// The last entry of the checkpoint when this was measured.
+    pub checkpoint: u64,
+    /// The most bytes of log after that entry. `None` if the free space is unknown.
+    pub log: Option<u64>,
+    /// The most bytes of log on disk, with those for followers.
+    pub retainable: Option<u64>,
+    /// What a compaction would free.
+    pub reclaimable: u64,
+    pub fault: Option<Error>,
+}
+
+#[derive(Default)]
+pub(super) struct Room {
+    disk: Mutex<DiskRoom>,
+    log_fault: Mutex<Option<Error>>,
+    /// For each [`Class`].
+    queues: [Queue; 4],
+    /// A checkpoint should have the entries below this index.
+    requested: AtomicU64,
+    wake: Notify,
+}
+
+#[derive(Default)]
+struct Queue {
+    /// Only the first write looks for room.
+    first: tokio::sync::Mutex<()>,
+    len: AtomicUsize,
+    /// The size of the writes that have passed, and have no result yet.
+    reserved: AtomicU64,
+}
+
+/// Counts a write as a part of the log, which it may not have reached yet.
+pub(super) struct Reservation<'a>(&'a Queue, u64);
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        self.0.reserved.fetch_sub(self.1, Relaxed);
+    }
+}
+
+struct Waiting<'a>(&'a Queue);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.len.fetch_sub(1, Relaxed);
+    }
+}
+
+impl Room {
+    pub(super) fn fault(&self) -> Option<Error> {
+        let disk = self.disk.locked().fault.clone();
+        disk.or_else(|| self.log_fault.locked().clone())
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        self.queues.iter().any(|queue| queue.len.load(Relaxed) > 0)
+    }
+
+    pub(super) fn retainable(&self) -> Option<u64> {
+        self.disk.locked().retainable
+    }
+
+    pub(super) fn set_disk(&self, new: DiskRoom) {
+        let mut disk = self.disk.locked();
+        match (&disk.fault, &new.fault) {
+            (None, Some(error)) => tracing::error!("{error}"),
+            (Some(_), None) => tracing::info!("the disk has room again; writes go on"),
+            _ => {}
+        }
+        *disk = new;
+    }
+
+    /// The pause between two looks at the log and its checkpoints.
+    pub(super) async fn pause(&self, world: &World) {
+        let pause = if self.is_waiting() { limits::LOG_ROOM_POLL } else { limits::CHECKPOINT_POLL };
+        let _ = world.timeout(pause, self.wake.notified()).await;
+    }
+}
+
+impl Inner {
+    /// The sizes of the log without the applied entries that need not stay in memory, and the disk's bound for `recent`.
+    fn log_usage(&self) -> (Usage, Option<u64>) {
+        let (checkpoint, disk) = {
+            let disk = self.room.disk.locked();
+            (disk.checkpoint, disk.log)
+        };
+        let keep = self.links.retention.limits.memory / limits::LOADED_LOG_DIVISOR;
+        let usage = self.wal.usage(checkpoint);
+        if usage.loaded > keep
+            && let Some(applied) = self.published.view().applied
+        {
+            self.wal.unload(to_position(&applied), keep);
+            return (self.wal.usage(checkpoint), disk);
+        }
+        (usage, disk)
+    }
+
+    /// The write itself does not count, so that one of any size fits into an empty log.
+    fn fits(&self, class: Class) -> bool {
+        let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
+        // Most reserved bytes are in the log already. Counting them twice only makes their own class wait a little sooner.
+        let reserved = self.room.queues[class as usize].reserved.load(Relaxed);
+        let is_within = |bytes: u64, bound: u64| bytes + reserved <= class.share(bound);
+        is_within(usage.total, bounds.max)
+            && is_within(usage.memory, bounds.memory)
+            && (class == Class::Deletion || disk.is_none_or(|bound| is_within(usage.recent, bound)))
+    }
+
+    /// Whether large writes wait, and only a checkpoint can end that.
+    pub(super) fn has_long_log(&self) -> bool {
+        let (bounds, (usage, _)) = (self.links.retention.limits, self.log_usage());
+        let applied_memory = usage.memory - usage.loaded + usage.loaded.min(bounds.memory / limits::LOADED_LOG_DIVISOR);
+        usage.total > Class::Large.share(bounds.max) || applied_memory > Class::Large.share(bounds.memory)
+    }
+
+    pub(super) fn takes_deletions(&self) -> bool {
+        self.writable_by_deletion(0).is_ok() && self.fits(Class::Deletion)
+    }
+
+    /// Notes whether the log has a fault.
+    pub(super) fn check_log(&self, are_checkpoints_stuck: bool) {
+        let fault = (are_checkpoints_stuck && self.has_long_log()).then(|| log_is_full(self.log_usage().0.total));
+        *self.room.log_fault.locked() = fault;
+    }
+
+    /// Whether the checkpoint up to this index is too far behind. Each bound asks for one before any write waits.
+    pub(super) fn needs_checkpoint(&self, checkpoint: Option<u64>, since_last: Duration) -> bool {
+        let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
+        let is_tight = |disk: u64| {
+            usage.recent > disk.max(limits::MIN_LOG_ROOM) / 2
+                || (disk < limits::MIN_LOG_ROOM && since_last >= limits::DISK_POLL)
+        };
+        self.wal.index_keeping(bounds.checkpoint) > checkpoint
+            || usage.memory > bounds.memory / 2
+            || disk.is_some_and(is_tight)
+            || self.room.requested.load(Relaxed) > checkpoint.map_or(0, |index| index + 1)
+    }
+
+    /// A follower cannot tell deletions from growth, and its checkpoints may be slower than the leader's, so it takes more.
+    pub(super) fn has_room_as_follower(&self) -> Result<()> {
+        let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
+        // Only further entries can commit those of an earlier leader. So it refuses only if committed entries fill much.
+        let uncommitted = || self.wal.bytes_after(self.wal.committed().map_or(0, |at| at.index));
+        let exceeds = |bytes: u64, bound: u64| bytes > bound && bytes.saturating_sub(uncommitted()) > bound / 2;
+        let for_deletions = (self.wal.segment_bytes() as u64 / 2).max(2 * limits::MIN_LOG_ROOM);
+        let is_full = usage.total > 2 * limits::MAX_LOG_BYTES
+            || exceeds(usage.total, 2 * bounds.max)
+            || exceeds(usage.memory, bounds.memory)
+            || disk.is_some_and(|bound| exceeds(usage.recent, bound.max(for_deletions)));
+        if is_full {
+            self.room.wake.notify_one();
+            return Err(log_is_full(usage.total));
+        }
+        Ok(())
+    }
+}
+
+impl Raft {
+    /// Asks for a checkpoint of all that is applied now. It frees the rows that were replaced or deleted since the last one.
+    pub(crate) fn request_checkpoint(&self) {
+        self.inner.room.requested.fetch_max(self.view().applied_index().map_or(0, |index| index + 1), Relaxed);
+        self.inner.room.wake.notify_one();
+    }
+
+    /// The room on the disk that this server frees by itself when it needs it.
+    pub(crate) fn reclaimable_disk_bytes(&self) -> u64 {
+        let checkpoint = self.inner.room.disk.locked().reclaimable;
+        checkpoint + self.inner.wal.disk_bytes_from(0)
+    }
+
+    /// Lets a writer that must not be refused wait for checkpoints a little longer than others.
+    pub(crate) async fn throttle_bulk_write(&self) {
+        let world = &self.inner.world;
+        let deadline = world.clock.now() + limits::BULK_WRITE_DELAY;
+        while self.inner.has_long_log() && world.clock.now() < deadline {
+            world.sleep(limits::CHECKPOINT_POLL).await;
+        }
+    }
+
+    /// Waits until the leader's log has room for a command with an entry of this size.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] after [`limits::LOG_ROOM_WAIT`]. Otherwise the fault that keeps this server from storing it.
+    pub(super) async fn reserve_log(&self, command: &Command, size: usize) -> Result<Reservation<'_>> {
+        let (inner, room) = (&*self.inner, &self.inner.room);
+        let mut class = Class::of_growth(size);
+        if room.queues[class as usize].len.load(Relaxed) > 0 || inner.writable().is_err() || !inner.fits(class) {
+            if !self.view().state.may_grow(command) {
+                class = Class::Deletion;
+            }
+            Box::pin(self.wait_for_room(class, size as u64)).await?;
+        }
+        let queue = &room.queues[class as usize];
+        queue.reserved.fetch_add(size as u64, Relaxed);
+        Ok(Reservation(queue, size as u64))
+    }
+
+    async fn wait_for_room(&self, class: Class, size: u64) -> Result<()> {
+        let (inner, room) = (&*self.inner, &self.inner.room);
+        let is_ready = || {
+            let writable = match class {
+                Class::Deletion => inner.writable_by_deletion(size),
+                _ => inner.writable(),
+            };
+            self.accepts(writable).map(|()| inner.fits(class))
+        };
+        let queue = &room.queues[class as usize];
+        if is_ready()? && queue.len.load(Relaxed) == 0 {
+            return Ok(());
+        }
+        if queue.len.fetch_add(1, Relaxed) == 0 {
+            room.wake.notify_one();
+        }
+        let _waiting = Waiting(queue);
+        let waiting = async {
+            let _first = queue.first.lock().await;
+            while !is_ready()? {
+                inner.world.sleep(limits::LOG_ROOM_POLL).await;
+            }
+            Ok(())
+        };
+        inner.world.timeout(limits::LOG_ROOM_WAIT, waiting).await.unwrap_or_else(|| {
+            Err(Error::Busy("write refused: writes come faster than this server's checkpoints; try again later".into()))
+        })
+    }
+}
+
+fn log_is_full(bytes: u64) -> Error {
+    Error::Retry(format!(
+        "write refused: the log holds {bytes} bytes because no checkpoint succeeds; see this server's log for why"
+    ))
+}
