@@ -51,6 +51,9 @@ async fn watch(world: World, budgets: Arc<Budgets>, store: Option<Store>) {
         if policy.drops_caches(used, now) {
             let budgets = budgets.clone();
             world.spawn.blocking(Box::new(move || budgets.drop_caches()));
+            if let Some(store) = &store {
+                store.raft().request_checkpoint();
+            }
             world.problems().report(ProblemKind::LimitReached, "memory", format!("{}; see limits.memory", usage()));
         }
         if policy.may_evict(used, now) {

@@ -37,7 +37,9 @@ enum Class {
 
 static CLASSES: LazyLock<Vec<(&dyn Declared, Class)>> = LazyLock::new(|| {
     let class = |table: &dyn Declared| match table.id() {
-        id::HISTORY | id::ETCD_HISTORY | id::TOMBSTONES | id::ANSWERS | id::INCARNATIONS => Class::Evictable,
+        id::HISTORY | id::ETCD_HISTORY | id::TOMBSTONES | id::ANSWERS | id::INCARNATIONS | id::EVICTED_IDS => {
+            Class::Evictable
+        }
         id::PARTS | id::STAGED | id::RESTORE_PLAN | id::REPLICA_PARTS => Class::Staged,
         _ => Class::Retained(table.decisions().quota),
     };
@@ -182,7 +184,7 @@ impl State {
         let Some((allowed, _)) = self.evictable_bytes().filter(|(allowed, used)| used > allowed) else { return };
         let (mut evicted, mut has_responses) = (0, true);
         while evicted < EVICTED_AT_ONCE {
-            let requests = self.requests.incarnations.footprint() + self.requests.answers.rows.footprint();
+            let requests = self.requests.footprint();
             let (keys, etcd) = (self.kv.history.bytes(), self.etcd.history.bytes());
             let tombstones = self.kv.tombstones.rows.footprint();
             let largest = keys.max(etcd).max(tombstones).max(if has_responses { requests } else { 0 });
@@ -197,7 +199,7 @@ impl State {
                 self.kv.tombstones.reap_oldest();
                 1
             } else {
-                has_responses = false;
+                has_responses = self.requests.shed();
                 1
             };
         }

@@ -171,8 +171,6 @@ impl Requests {
             let known = self.incarnations.get(id.incarnation.as_bytes());
             let watermark = id.acknowledged_below.max(known.map_or(1, |known| known.watermark));
             self.use_incarnation(id, watermark, place);
-        }
-        if matches!(admission, Admission::Repeat(_)) {
             self.update_share(id.incarnation.as_bytes());
         }
     }
@@ -193,7 +191,9 @@ impl Requests {
         // An entry adds at most one incarnation and one answer. Every incarnation has an answer, so forgetting one
         // incarnation makes room for both.
         if version >= SHARES_VERSION {
-            self.evict_above(MAX_INCARNATIONS, MAX_ANSWERS);
+            if let Some(used) = self.next_to_evict(MAX_INCARNATIONS, MAX_ANSWERS) {
+                self.evict(used);
+            }
         } else if self.incarnations.len() > MAX_INCARNATIONS || self.answers.rows.len() > MAX_ANSWERS {
             self.forget_oldest();
         }
@@ -201,28 +201,42 @@ impl Requests {
 
     /// Evicts a large response, or else an incarnation, of the token that has the most. Returns `false` if so little is left that
     /// it is not worth it. Only from [`SHARES_VERSION`] on.
-    #[cfg_attr(not(test), allow(dead_code))]
     pub(super) fn shed(&mut self) -> bool {
-        self.answers.shed() || self.evict_above(UNSHED_INCARNATIONS, UNSHED_ANSWERS)
+        if self.answers.shed() {
+            return true;
+        }
+        // The write that is being executed may not have stored its response yet.
+        let newest = self.by_use.get_max().map(|(used, _)| *used);
+        let used = self.next_to_evict(UNSHED_INCARNATIONS, UNSHED_ANSWERS).filter(|used| Some(*used) != newest);
+        let Some(used) = used else { return false };
+        self.evict(used);
+        true
     }
 
-    /// Evicts one incarnation if there are more incarnations or responses than this.
-    fn evict_above(&mut self, incarnations: usize, responses: usize) -> bool {
+    /// The last use of the incarnation to evict, if there are more incarnations or responses than this.
+    fn next_to_evict(&self, incarnations: usize, responses: usize) -> Option<u64> {
         let used = if self.incarnations.len() > incarnations {
             self.shares.idlest_of_most_incarnations()
         } else if self.answers.rows.len() > responses {
             self.shares.idlest_of_most_responses()
         } else {
-            return false;
+            return None;
         };
         // The incarnations of servers have no owner.
-        let Some(used) = used.or(self.by_use.get_min().map(|(used, _)| *used)) else { return false };
-        let Some(key) = self.by_use.get(&used).map(Key::as_bytes) else { return false };
-        if let Some(row) = self.incarnations.get(key) {
+        used.or(self.by_use.get_min().map(|(used, _)| *used))
+    }
+
+    fn evict(&mut self, used: u64) {
+        if let Some(key) = self.by_use.get(&used).map(Key::as_bytes)
+            && let Some(row) = self.incarnations.get(key)
+        {
             self.evicted.add(key, row.time, self.answers.of_client(key));
         }
         self.forget(used);
-        true
+    }
+
+    pub(super) fn footprint(&self) -> u64 {
+        self.incarnations.footprint() + self.answers.rows.footprint() + self.evicted.rows.footprint()
     }
 
     /// Forgets an incarnation that was idle for too long. An entry adds at most one incarnation, so forgetting one for

@@ -109,7 +109,7 @@ fn rows_keep_their_format() {
     since_the_first(Response { revision: 1, reply: Reply::Queued { place: 300 } }, "010e56ea270108fb2c01");
     check(Tombstone { revision: 300, time: LogTime(5) }, "01882dda4ffb2c0105");
     check(Incarnation { watermark: 5, used: 6, time: LogTime(7) }, "01c2e2b813050607");
-    check(crate::state::requests::Hashes::default(), "PIN");
+    check(crate::state::requests::Hashes::default(), "01a5efc3e200");
     since_the_first(Response { revision: 1, reply: Reply::Done(true) }, "0102f008c2010001");
     since_the_first(Response { revision: 1, reply: Reply::Forgotten }, "01702aec240101");
     since_the_first(Response { revision: 1, reply: Reply::Refused("no".into()) }, "017911913b0102026e6f");
