@@ -28,10 +28,11 @@ const LAYERS: &[(&str, &[&str])] = &[
             "lru",
             "visits",
             "opaque",
+            "internal",
         ],
     ),
     ("crates/world", &["limits", "world", "tls"]),
-    ("crates/api", &["limits", "text", "pattern", "hcl", "api", "filter", "validate", "internal", "compat"]),
+    ("crates/api", &["limits", "text", "steps", "pattern", "hcl", "api", "filter", "validate", "internal", "compat"]),
     (
         "crates/state",
         &["limits", "state", "archive", "convert", "prepared_query", "acl", "import", "internal", "compat"],
@@ -41,6 +42,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         &[
             "limits",
             "budget",
+            "turns",
             "storage",
             "rpc",
             "gossip",

@@ -10,6 +10,7 @@ pub mod hcl;
 pub mod internal;
 pub mod limits;
 pub mod pattern;
+mod steps;
 pub mod text;
 mod validate;
 

@@ -26,6 +26,9 @@ pub const PATTERN_SYNTAX_BYTES: usize = 16 * MIB;
 /// Largest product of a regular expression's compiled size and its number of capture groups. A search stores the
 /// position of each group for each state.
 pub(crate) const PATTERN_GROUP_BYTES: usize = 8 * MIB;
+/// Steps that the patterns and the filter of one request may take, a few seconds of a background thread. A step is one
+/// instruction of a pattern at one character. An ordinary pattern over 170,000 texts of 100 bytes takes less than half.
+pub(crate) const REQUEST_STEPS: u64 = 500_000_000;
 
 // --- Autopilot -------------------------------------------------------------------------------------------------------
 

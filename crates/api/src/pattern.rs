@@ -2,11 +2,12 @@
 //!
 //! Use [`Pattern`] for what stays in memory, and [`compile`] for one search that needs the groups.
 
+pub(crate) mod metered;
 mod program;
 
 use regex::{Regex, RegexBuilder};
 
-use crate::limits;
+use crate::{limits, steps};
 pub use program::Pattern;
 
 /// What the parser's trees take for a byte of a pattern, and for a class that it fills from the tables of Unicode.
@@ -23,6 +24,7 @@ const FOLDED_CLASS_STEPS: usize = 4_000;
 pub fn compile(text: &str) -> Result<Regex, regex::Error> {
     let text = translate(text);
     check_syntax_memory(&text)?;
+    metered::spend_on_parsing(&text)?;
     let groups = 1 + text.matches('(').count() - text.matches("(?:").count();
     let size = limits::FILTER_PATTERN.min(limits::PATTERN_GROUP_BYTES / groups);
     RegexBuilder::new(&text).octal(true).size_limit(size).dfa_size_limit(size).build()
@@ -31,7 +33,10 @@ pub fn compile(text: &str) -> Result<Regex, regex::Error> {
 impl Pattern {
     /// Compiles a pattern of a filter.
     pub(crate) fn go(text: &str) -> Result<Pattern, regex::Error> {
-        Pattern::compile(&translate(text), true, limits::FILTER_PATTERN)
+        let text = translate(text);
+        check_syntax_memory(&text)?;
+        metered::spend_on_parsing(&text)?;
+        Pattern::compile(&text, true, limits::FILTER_PATTERN).inspect(|it| _ = steps::spend(it.instructions()))
     }
 
     /// The most memory that [`Pattern::go`] takes, with its result.

@@ -134,6 +134,14 @@ fn is_empty<T: Serialize + ?Sized>(value: &T) -> bool {
     value.write_to(Output::Append(&mut bytes)).is_ok() && bytes.iter().all(|byte| *byte == 0)
 }
 
+/// The length of a value's encoding, without a head.
+pub(crate) fn size(value: &impl Serialize) -> usize {
+    let mut size = 0;
+    // Sealing the value reports the error.
+    let _ = value.write_to(Output::Count(&mut size));
+    size
+}
+
 /// Where an encoder writes. It is one type, so that the serializer of each value is compiled once.
 enum Output<'a> {
     Count(&'a mut usize),

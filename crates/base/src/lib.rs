@@ -8,6 +8,8 @@ pub mod codec;
 pub mod coordinate;
 pub mod error;
 pub mod identity;
+#[doc(hidden)]
+pub mod internal;
 pub mod limits;
 #[doc(hidden)]
 pub mod lru;

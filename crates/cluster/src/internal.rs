@@ -5,6 +5,8 @@
 pub use crate::backstop::run as run_backstop;
 pub use crate::budget::charged::charged_bytes;
 pub use crate::budget::eviction::{KeptView, evicted, on_pressure};
+pub use crate::budget::ext::AccountExt;
 pub use crate::store::authorized::{AuthorizedStoreExt, Writer};
 pub use crate::store::etcd::writer::{EtcdStoreExt, EtcdWriter};
 pub use crate::store::ext::StoreExt;
+pub use crate::turns::{Turn, Turns};

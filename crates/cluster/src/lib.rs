@@ -15,6 +15,7 @@ pub mod raft;
 pub mod rpc;
 pub mod storage;
 pub mod store;
+mod turns;
 pub mod validation;
 
 use quorate_api::api;

@@ -134,8 +134,18 @@ pub const fn admitted_bytes(segment: usize) -> usize {
 pub const ADMITTED_COMMANDS: usize = 16_384;
 /// How long a write waits for admission before it is refused with 503.
 pub const ADMISSION_WAIT: Duration = Duration::from_secs(5);
-/// While any write has waited this long for admission, new writes that would have to wait are refused at once.
+/// While a write has waited this long for admission, new writes of its client that would queue behind it are refused at
+/// once.
 pub(crate) const BACKLOG_AGE: Duration = Duration::from_secs(1);
+/// Rows that the admitted writes of one client may change or visit, which takes some tens of milliseconds. A write with
+/// more is admitted alone. Small and large writes count separately.
+pub(crate) const CLIENT_WORK: usize = 16_000;
+/// The admitted writes of all clients together may have this many times [`CLIENT_WORK`]. So a small write, or the expiry of
+/// a session, waits for at most this many heavy entries.
+pub(crate) const HEAVY_ENTRIES: usize = 4;
+/// A write with more bytes, or more rows, is *large*. Large writes have their own queues, so small ones pass them.
+pub(crate) const SMALL_WRITE_BYTES: usize = 16 * KIB;
+pub(crate) const SMALL_WRITE_ROWS: usize = 64;
 /// Timeout of a write. The outcome is then reported as unknown (guarantee R3).
 pub const WRITE_WAIT: Duration = Duration::from_secs(10);
 /// How long a request waits for a leader before it fails with `No cluster leader`. Consul's `rpc_hold_timeout`.

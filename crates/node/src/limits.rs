@@ -246,6 +246,8 @@ pub(crate) const CANARY_CACHE_BYTES: usize = 32 * MIB;
 /// Memory of a text search in a folder: the automaton's bytes per byte of the search string, and the automaton's cache.
 pub(crate) const SEARCH_BYTES: usize = 512;
 pub(crate) const SEARCH_CACHE_BYTES: usize = 256 * KIB;
+/// The automaton of a search string up to this length fits into its cache, so the search looks at each byte once.
+pub(crate) const LINEAR_SEARCH: usize = 128;
 /// Values that one log entry erases. That many of the longest keys fit into it.
 pub(crate) const ERASED_AT_ONCE: usize = 512;
 /// Most lines of a value that a draft can merge. The memory of a merge grows with the number of lines.
@@ -315,7 +317,12 @@ pub(crate) const METRICS_WAIT: Duration = Duration::from_secs(1);
 
 /// A catalog read that visits more rows runs on a background thread. A smaller read costs less than switching threads.
 pub(crate) const INLINE_ROWS: usize = 100;
-/// How long a large catalog read waits for a background thread before it is refused.
+/// A longer filter runs on a background thread, like one with a pattern, however few rows it tests.
+pub(crate) const INLINE_FILTER: usize = 256;
+/// Steps that patterns may take on a worker, a fraction of a millisecond. Work that needs more starts again on a
+/// background thread.
+pub(crate) const INLINE_STEPS: u64 = 100_000;
+/// How long work for a background thread waits behind other work of the same client before it is refused.
 pub(crate) const OFFLOAD_WAIT: Duration = Duration::from_secs(10);
 
 // --- The service mesh ------------------------------------------------------------------------------------------------

@@ -154,6 +154,11 @@ pub(crate) const MAX_REVOKED_PREFIX: usize = 256;
 pub const MAX_PREPARED_QUERY: usize = 16 * KIB;
 /// Bytes by which a prepared query template may grow when a name is filled in. A name of [`MAX_NAME`] always fits.
 pub(crate) const MAX_FILLED_TEMPLATE: usize = MIB;
+/// Steps for compiling a template's regular expression and applying it to a name, in the worst case. A DNS query cannot
+/// wait for a background thread. `^(.{1,255})-(.{1,255})$` with a name of [`MAX_NAME`] takes an eighth of this.
+pub(crate) const TEMPLATE_STEPS: u64 = 4_000_000;
+/// Commands whose work is hard to count, such as changes of folders or policies, that one client may have in the log at once.
+pub(crate) const UNCOUNTED_AT_ONCE: usize = 8;
 /// Longest name of a node, service, check, session or query, in bytes. Far more than DNS allows.
 pub const MAX_NAME: usize = 512;
 /// Pairs of metadata or tagged addresses of one node or service. Consul's number for metadata.

@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use quorate_api::internal::{REQUEST_STEPS, metered_pattern, steps};
 use regex::Regex;
 use tokio::sync::watch;
 
 use super::Inner;
-use super::local::Local;
 use crate::gossip::{Event, Recent};
 use crate::limits;
 use crate::opaque::Opaque;
@@ -33,10 +33,7 @@ pub(super) async fn hear(agent: Opaque<Inner>, mut recent: watch::Receiver<Recen
             count = recent.count;
             recent.events.iter().skip(recent.events.len() - new).cloned().collect()
         };
-        let meant: Vec<Arc<Event>> = {
-            let local = agent.local();
-            new.into_iter().filter(|event| is_meant(&agent.node.name, &local, event)).collect()
-        };
+        let meant = select(&agent, new).await;
         if !meant.is_empty() {
             agent.events.send_modify(|events| {
                 let events = Arc::make_mut(events);
@@ -50,12 +47,39 @@ pub(super) async fn hear(agent: Opaque<Inner>, mut recent: watch::Receiver<Recen
     }
 }
 
-fn is_meant(node: &str, local: &Local, event: &Event) -> bool {
-    // An invalid pattern matches nothing.
-    let fits = |text: &str, name: &str| text.is_empty() || pattern(text).is_ok_and(|pattern| pattern.is_match(name));
-    let tagged = |tags: &[String]| event.tag.is_empty() || tags.iter().any(|tag| fits(&event.tag, tag));
-    let mut services = local.services().map(|own| &own.service);
-    fits(&event.node, node)
-        && (event.service.is_empty()
-            || services.any(|service| fits(&event.service, &service.name) && tagged(&service.tags)))
+/// The name and the tags of a service.
+type Tagged = (String, Vec<String>);
+
+/// Patterns can take long, so they run on another thread, and without the lock of the services.
+async fn select(agent: &Inner, mut events: Vec<Arc<Event>>) -> Vec<Arc<Event>> {
+    let needs_services = events.iter().any(|event| !event.service.is_empty());
+    if !needs_services && events.iter().all(|event| event.node.is_empty()) {
+        return events;
+    }
+    let node = agent.node.name.clone();
+    let services: Vec<Tagged> = match needs_services {
+        true => agent.local().services().map(|own| (own.service.name.clone(), own.service.tags.to_vec())).collect(),
+        false => Vec::new(),
+    };
+    let select = move || {
+        events.retain(|event| {
+            steps::within(REQUEST_STEPS, || is_meant(&node, &services, event)).unwrap_or_else(|| {
+                tracing::warn!(event = %event.name, "ignored an event whose patterns take too many steps; simplify them");
+                false
+            })
+        });
+        events
+    };
+    agent.world.blocking(select).await.unwrap_or_default()
+}
+
+fn is_meant(node: &str, services: &[Tagged], event: &Event) -> bool {
+    // An empty pattern matches everything, and an invalid one nothing.
+    let [Ok(nodes), Ok(names), Ok(tags)] = [&event.node, &event.service, &event.tag].map(|text| metered_pattern(text))
+    else {
+        return false;
+    };
+    let is_tagged = |own: &[String]| event.tag.is_empty() || own.iter().any(|tag| tags.is_match(tag));
+    nodes.is_match(node)
+        && (event.service.is_empty() || services.iter().any(|(name, own)| names.is_match(name) && is_tagged(own)))
 }

@@ -4,7 +4,8 @@
 //! works on the rows themselves, not on JSON. `fields` lists the fields of each type. So an invalid filter is refused
 //! before any row is read, with the position of the mistake.
 //!
-//! This module is pure. `limits` has a bound for the length, the depth and the patterns of a filter.
+//! This module does no I/O. `limits` has a bound for the length, the depth and the patterns of a filter, and a server
+//! bounds its work with the meter of `steps`.
 
 mod fields;
 mod grammar;

@@ -12,6 +12,10 @@ use super::grammar::{Expression, Match, Relation, Word};
 use super::mistake::Mistake;
 use crate::api::weak::parse_bool;
 use crate::error::nearest_of;
+use crate::steps;
+
+/// Comparing so many bytes takes as long as a step of a pattern.
+const STEP_BYTES: usize = 8;
 
 pub type Test<T> = Box<dyn Fn(&T) -> bool + Send + Sync>;
 
@@ -37,7 +41,10 @@ pub fn test<T: Selected>(expression: Expression) -> Result<Test<T>, Mistake> {
             let inner = test::<T>(*inner)?;
             Box::new(move |row| !inner(row))
         }
-        Expression::Match(question) => T::test(&question.path, &question)?,
+        Expression::Match(question) => {
+            let test = T::test(&question.path, &question)?;
+            Box::new(move |row| steps::spend(1) && test(row))
+        }
     })
 }
 
@@ -73,7 +80,9 @@ impl Selected for String {
         let (negated, value) = (question.negated, question.value.text.clone());
         Ok(match question.relation {
             Relation::Equal => Box::new(move |text| (*text == value) != negated),
-            Relation::Contains => Box::new(move |text| text.contains(&value) != negated),
+            Relation::Contains => {
+                Box::new(move |text| steps::spend(text.len() / STEP_BYTES) && text.contains(&value) != negated)
+            }
             Relation::Matches => {
                 let pattern = crate::pattern::Pattern::go(&value).map_err(|error| unfit(&question.value, &error))?;
                 Box::new(move |text| pattern.is_match(text) != negated)
@@ -143,13 +152,13 @@ impl<T: Selected> Selected for Vec<T> {
                 Relation::Contains => {
                     let equal = Match { relation: Relation::Equal, negated: false, ..question.clone() };
                     let test = T::test(&[], &equal)?;
-                    Ok(Box::new(move |list| list.iter().any(&test) != negated))
+                    Ok(Box::new(move |list| steps::spend(list.len()) && list.iter().any(&test) != negated))
                 }
                 _ => Err(question.refused("a list: ask by contains, in or is empty")),
             };
         }
         let test = T::test(path, question)?;
-        Ok(Box::new(move |list| list.iter().any(&test)))
+        Ok(Box::new(move |list| steps::spend(list.len()) && list.iter().any(&test)))
     }
 }
 
@@ -185,7 +194,9 @@ impl Selected for Value {
             (Value::Bool(own), Relation::Equal) => parse_bool(&wanted) == Some(*own),
             (Value::Number(own), Relation::Equal) => wanted.parse().ok() == own.as_f64(),
             (Value::Array(list), Relation::Empty) => list.is_empty(),
-            (Value::Array(list), Relation::Contains) => list.iter().any(|own| *own == wanted),
+            (Value::Array(list), Relation::Contains) => {
+                steps::spend(list.len()) && list.iter().any(|own| *own == wanted)
+            }
             (Value::Object(map), Relation::Empty) => map.is_empty(),
             (Value::Object(map), Relation::Contains) => map.contains_key(&wanted),
             _ => false,
@@ -200,7 +211,7 @@ impl Selected for Value {
                 });
                 found = owners.map(|owner| &owner[name]).collect();
             }
-            found.into_iter().any(|value| holds(value) != negated)
+            steps::spend(found.len()) && found.into_iter().any(|value| holds(value) != negated)
         }))
     }
 }

@@ -7,6 +7,8 @@
 use regex::Error;
 use regex_syntax::hir::{Class, Hir, HirKind, Look, Repetition};
 
+use crate::steps;
+
 /// An instruction, and its slots in the lists of a search.
 const INSTRUCTION_BYTES: usize = size_of::<Instruction>() + 17;
 /// What an empty pattern takes.
@@ -53,13 +55,24 @@ impl Pattern {
         self.memory
     }
 
+    pub(super) fn instructions(&self) -> usize {
+        self.instructions.len()
+    }
+
     /// Whether the pattern matches a part of the text.
     pub fn is_match(&self, text: &str) -> bool {
-        self.search(text, usize::MAX).is_some_and(|(is_match, _)| is_match)
+        let mut paid = 0;
+        let found = self.search_while(text, |total| steps::spend(total - std::mem::replace(&mut paid, total)));
+        found.is_some_and(|(is_match, total)| steps::spend(total - paid) && is_match)
     }
 
     /// [`Pattern::is_match`], and the steps that it took. `None` if it takes more than `max_steps`.
     pub fn search(&self, text: &str, max_steps: usize) -> Option<(bool, usize)> {
+        self.search_while(text, |steps| steps <= max_steps)
+    }
+
+    /// `goes_on` gets the steps so far after each character.
+    fn search_while(&self, text: &str, mut goes_on: impl FnMut(usize) -> bool) -> Option<(bool, usize)> {
         let mut states = States { list: Vec::new(), bits: vec![0; self.instructions.len() / 64 + 1] };
         let mut advanced = Vec::<u32>::new();
         let mut steps = states.bits.len() / 16;
@@ -88,7 +101,7 @@ impl Pattern {
                 }
             }
             steps += visited;
-            if steps > max_steps {
+            if !goes_on(steps) {
                 return None;
             }
             if self.is_anchored && advanced.is_empty() {

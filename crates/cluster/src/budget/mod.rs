@@ -17,6 +17,7 @@
 
 pub(crate) mod charged;
 pub(crate) mod eviction;
+pub(crate) mod ext;
 pub(crate) mod gauge;
 mod memory;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The writes that wait for their turn. A burst waits, and overload is refused at once.
+//! The writes that wait for a request id. A burst waits, and overload is refused at once.
 //!
 //! The two differ in how long the queue stands: while its oldest write has waited for [`limits::BACKLOG_AGE`], no other
 //! one joins it.
@@ -31,11 +31,6 @@ impl Backlog {
         world.timeout(limits::ADMISSION_WAIT, turn).await.ok_or_else(busy)
     }
 
-    /// Whether any write waits.
-    pub fn is_waiting(&self) -> bool {
-        !self.lock().is_empty()
-    }
-
     fn join(&self, now: Instant) -> Option<Waiting<'_>> {
         let mut waiting = self.lock();
         if waiting.first_key_value().is_some_and(|(_, oldest)| now.since(*oldest) >= limits::BACKLOG_AGE) {
@@ -57,7 +52,7 @@ impl Drop for Waiting<'_> {
     }
 }
 
-pub(super) fn busy() -> Error {
+fn busy() -> Error {
     Error::Busy("write refused: too many are waiting for their turn on this server".into())
 }
 

@@ -320,7 +320,7 @@ impl NetworkMonitor {
         }
         // Then forwarded writes have another reason to stall.
         let is_slow = wait.max(self.applies.wait(last, applied, now)) >= limits::FORWARD_STALL / 2;
-        if !has_majority || is_slow || raft.inner.backlog.is_waiting() || raft.inner.room.is_waiting() {
+        if !has_majority || is_slow || raft.inner.admission.is_waiting() || raft.inner.room.is_waiting() {
             self.postpone_survey(now);
         }
         if now < self.paused {

@@ -9,14 +9,18 @@ use std::sync::Mutex;
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
+use quorate_base::internal::encoded_size;
+use quorate_state::internal::SHARES_VERSION;
 use tokio::sync::watch;
 use uuid::Uuid;
 
+use super::admission::{Cost, Permit, Proposer};
 use super::backlog::Backlog;
 use super::links::Failed;
 use super::message::{Write, call};
 use super::types::Member;
 use super::{Raft, no_leader, unknown};
+use crate::budget::Host;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::Call;
@@ -178,9 +182,14 @@ impl Raft {
     }
 
     /// [`Raft::submit`] with a request id on the leader, too. So it learns the outcome of a write that an election meets.
-    pub(crate) async fn propose_repeatable(&self, origin: GuardedOrigin, command: &Command) -> Result<TypedResponse> {
+    pub(crate) async fn propose_repeatable(
+        &self,
+        host: Option<Host>,
+        origin: GuardedOrigin,
+        command: &Command,
+    ) -> Result<TypedResponse> {
         self.require_version(command.first_version()).await?;
-        self.propose_anywhere(origin, command, true)
+        self.propose_anywhere(host, origin, command, true)
             .await
             .inspect_err(|_| self.inner.diagnostics.count_failed_proposal())
     }
@@ -188,13 +197,16 @@ impl Raft {
     /// Has the leader write, wherever it is.
     pub(super) async fn propose_anywhere(
         &self,
+        host: Option<Host>,
         mut origin: GuardedOrigin,
         command: &Command,
         needs_id: bool,
     ) -> Result<TypedResponse> {
+        let client = Proposer::of(origin.guard, host.map(Host::id), None);
         // An older server could not read a guard.
         origin.guard.take_if(|_| self.view().state.cluster_version() < ISOLATION_VERSION);
-        let mut carrying = Carrying { raft: self, origin, needs_id, own: None, copies: 0, lost: None };
+        let mut carrying =
+            Carrying { raft: self, client, origin, needs_id, permit: None, own: None, copies: 0, lost: None };
         let start = self.inner.world.clock.now();
         loop {
             let outcome = match self.whereabouts() {
@@ -223,10 +235,13 @@ impl Raft {
 /// One write on its way.
 struct Carrying<'a> {
     raft: &'a Raft,
+    client: Proposer,
     /// The id and the rights that came with the write.
     origin: GuardedOrigin,
     /// Whether it gets an id even if this server leads.
     needs_id: bool,
+    /// Its turn among the writes that this server forwards.
+    permit: Option<Permit>,
     /// The id that this server gave to the write.
     own: Option<Open<'a>>,
     /// The number of copies that may have reached a leader.
@@ -237,6 +252,11 @@ struct Carrying<'a> {
 
 impl Carrying<'_> {
     async fn attempt(&mut self, leader: &Leader, command: &Command) -> Result<TypedResponse, Failed> {
+        let inner = &self.raft.inner;
+        if *leader != Leader::Here && self.permit.is_none() {
+            let cost = Cost::of(&self.raft.view().state, command, encoded_size(command));
+            self.permit = Some(inner.forwarding.admit(&inner.world, self.client, cost).await?);
+        }
         let id = match self.origin.request.or(self.own.as_ref().map(|open| open.id)) {
             None if self.needs_id || *leader != Leader::Here => {
                 Some(self.own.insert(self.raft.inner.numbers.open(self.raft).await?).id)
@@ -247,12 +267,12 @@ impl Carrying<'_> {
         world.fault_point(FaultPoint::Proposal).await?;
         let response = match leader {
             Leader::Here => {
-                let outcome = self.raft.propose_here(GuardedOrigin { request: id, ..self.origin }, command).await;
-                outcome.map_err(Failed::answered)
+                let origin = GuardedOrigin { request: id, ..self.origin };
+                self.raft.propose_here(self.client, origin, command).await.map_err(Failed::answered)
             }
             Leader::There(node, member) => {
                 let GuardedOrigin { rights, guard, .. } = self.origin;
-                let write = Write { request: id, command: command.clone(), rights, guard };
+                let write = Write { request: id, command: command.clone(), rights, guard, host: self.host() };
                 let asking = std::pin::pin!(self.raft.ask_leader::<call::Write>((*node, member), &write));
                 self.raft.forwarded(*node, asking).await.map(EncodedResponse::decode)
             }
@@ -261,6 +281,12 @@ impl Carrying<'_> {
         .inspect_err(|failed| self.copies += u32::from(!failed.nothing_was_done))?;
         world.fault_point(FaultPoint::ProposalResult).await.map_err(Failed::lost)?;
         Ok(response)
+    }
+
+    /// The host of a client without a token, if the leader can read it.
+    fn host(&self) -> Option<u64> {
+        let Proposer::Host(host) = self.client else { return None };
+        (self.origin.guard.is_some() && self.raft.view().state.cluster_version() >= SHARES_VERSION).then_some(host)
     }
 
     /// The error for the caller. `None` if the write can be tried again.

@@ -11,6 +11,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest, VoteRequest,
     VoteResponse,
 };
+use quorate_state::internal::SHARES_VERSION;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -442,15 +443,23 @@ pub(super) struct Write {
     pub rights: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guard: Option<Guard>,
+    /// Tells clients without a token apart, so that they take turns. Only with a guard.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<u64>,
 }
 
 impl Stored for Write {
     const NAME: &'static str = "forwarded write";
-    const VERSION: u8 = ISOLATION_VERSION;
-    const GROWN: &'static [Grown] = &[Grown { name: "Write", until: 9, fields: 3 }];
+    const VERSION: u8 = SHARES_VERSION;
+    const GROWN: &'static [Grown] =
+        &[Grown { name: "Write", until: 9, fields: 3 }, Grown { name: "Write", until: 10, fields: 4 }];
 
     fn written_version(&self) -> u8 {
-        if self.guard.is_some() { Self::VERSION } else { 1 }
+        match (self.guard, self.host) {
+            (_, Some(_)) => SHARES_VERSION,
+            (Some(_), None) => ISOLATION_VERSION,
+            (None, None) => 1,
+        }
     }
 }
 
@@ -731,5 +740,15 @@ mod tests {
         assert!(head((6, 20), Some((1, 0))).check(LEADER, None).is_err(), "from beyond its leader's term");
         assert!(head((4, 20), Some((4, 21))).check(LEADER, None).is_err());
         assert!(head((4, 20), None).check(LEADER, None).is_err());
+    }
+
+    #[test]
+    fn a_forwarded_write_has_the_oldest_version_that_holds_it() {
+        let guard = Some(Guard::default());
+        for (guard, host, version) in [(None, None, 1), (guard, None, 10), (guard, Some(7), 11)] {
+            let write = Write { request: None, command: Command::LockPass, rights: None, guard, host };
+            let sealed = codec::seal(&write).unwrap();
+            assert_eq!((codec::version(&sealed), codec::open(&sealed)), (version, Ok(write)));
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Consensus: all servers have the same log, in the same order. This module hides openraft behind [`Raft`].
 //!
-//! **A write.** `Raft::submit` sends a command to the leader (`forward.rs`). There the command waits in a bounded
-//! queue until the node is a ready leader. The leader adds log time and encodes the entry once. openraft combines
+//! **A write.** `Raft::submit` sends a command to the leader (`forward.rs`). There the command waits for its
+//! client's turn (`admission.rs`). The leader adds log time and encodes the entry once (`propose.rs`). openraft combines
 //! queued entries into batches, and our log syncs each batch. When a majority has the entry, the state machine applies
 //! it and publishes the new state, and the writer gets its answer.
 //!
@@ -21,6 +21,7 @@
 //! read alone. `lag.rs` says whether this server is current. `offload.rs` runs heavy entries on another thread, and
 //! `lookahead.rs` answers renewals meanwhile.
 
+mod admission;
 mod backlog;
 mod campaign;
 mod changes;
@@ -48,6 +49,7 @@ mod network;
 mod offload;
 mod pressure;
 mod profiles;
+mod propose;
 mod reads;
 pub mod recovery;
 mod retention;
@@ -70,11 +72,11 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ClientWriteError, Fatal, ForwardReason, InitializeError, RaftError};
+use openraft::errors::{Fatal, InitializeError, RaftError};
 use openraft::{Config, SnapshotPolicy};
-use tokio::sync::Semaphore;
 use uuid::Uuid;
 
+use crate::budget::Host;
 use crate::codec;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -84,6 +86,7 @@ use crate::state::refusal::TypedResponse;
 use crate::state::{BASE_VERSION, Command, Entry, GuardedEntry, GuardedOrigin};
 use crate::storage::{CURE, CheckpointStore, Wal};
 use crate::world::{Instant, Task, World};
+use admission::Admission;
 use checkpointer::Checkpointer;
 use forward::{Leader, Numbers};
 use integrity::digests::Digests;
@@ -174,20 +177,15 @@ struct Inner {
     membership: tokio::sync::Mutex<()>,
     /// A weak reference, because the layer above holds a handle of this server.
     duties: OnceLock<Weak<dyn Duties>>,
-    /// A permit for each accepted command. `bytes` has a permit for each [`PERMIT_BYTES`] of it.
-    commands: Semaphore,
-    bytes: Semaphore,
-    /// The number of permits in `bytes`.
-    permits: usize,
-    backlog: backlog::Backlog,
+    /// The writes that this server proposes as the leader.
+    admission: Admission,
+    /// The writes that it forwards. They share request ids and a connection, so their clients take turns here too.
+    forwarding: Admission,
     /// Empty in a world that does not know its use of memory.
     gauge: OnceLock<Arc<crate::budget::gauge::Gauge>>,
     /// The tasks that run until the server stops.
     tasks: OnceLock<Vec<Task<()>>>,
 }
-
-/// A semaphore has at most 2^32 permits, so a permit stands for several bytes.
-const PERMIT_BYTES: usize = 1024;
 
 impl Raft {
     /// Starts the server with its log and its checkpoint.
@@ -252,7 +250,7 @@ impl Raft {
         let (reads, waiting) = Reads::new(world, published.clone());
         let activity = Arc::<Activity>::default();
         let leadership = leadership::follow(world, raft.clone(), published.clone(), activity.clone());
-        let permits = limits::admitted_bytes(wal.segment_bytes()) / PERMIT_BYTES;
+        let admitted_bytes = limits::admitted_bytes(wal.segment_bytes());
         let inner = Inner {
             world: world.clone(),
             started: world.clock.now(),
@@ -282,10 +280,8 @@ impl Raft {
             installing: Arc::default(),
             membership: tokio::sync::Mutex::default(),
             duties: OnceLock::new(),
-            commands: Semaphore::new(limits::ADMITTED_COMMANDS),
-            bytes: Semaphore::new(permits),
-            permits,
-            backlog: Default::default(),
+            admission: Admission::new(limits::ADMITTED_COMMANDS, admitted_bytes),
+            forwarding: Admission::new(limits::OPEN_REQUESTS, admitted_bytes),
             gauge: OnceLock::new(),
             tasks: OnceLock::new(),
         };
@@ -324,43 +320,21 @@ impl Raft {
         origin: impl Into<GuardedOrigin>,
         command: impl Borrow<Command>,
     ) -> Result<TypedResponse> {
-        // An older leader could not read the command, and would not say why.
-        self.require_version(command.borrow().first_version()).await?;
-        self.propose_anywhere(origin.into(), command.borrow(), false)
-            .await
-            .inspect_err(|_| self.inner.diagnostics.count_failed_proposal())
+        self.submit_for(None, origin.into(), command.borrow()).await
     }
 
-    /// [`Raft::submit`] on the leader.
-    async fn propose_here(&self, origin: GuardedOrigin, command: &Command) -> Result<TypedResponse> {
-        let inner = &*self.inner;
-        let proposal = inner.seal(self.log_clock().await?, origin, command.clone())?;
-        inner.admit_growth(command, proposal.0.len())?;
-        let _room = self.reserve_log(command, proposal.0.len()).await?;
-        let _admitted = inner.admit(proposal.0.len()).await?;
-        let began = inner.world.clock.now();
-        let write = async {
-            loop {
-                match inner.raft.client_write(proposal.clone()).await {
-                    Err(RaftError::APIError(ClientWriteError::ForwardToLeader(refusal)))
-                        if refusal.reason == ForwardReason::LeaseExpired
-                            && inner.world.clock.now().since(began) < limits::LEASE_WAIT => {}
-                    outcome => return outcome,
-                }
-                inner.world.sleep(limits::FORWARD_RETRY).await;
-            }
-        };
-        match inner.world.timeout(limits::WRITE_WAIT, write).await {
-            Some(Ok(written)) => {
-                inner.activity.commits.add(inner.world.clock.now().since(began));
-                Ok(written.data)
-            }
-            Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Err(no_leader()),
-            // The entry may have reached other servers, so a later leader decides about it.
-            Some(Err(RaftError::APIError(_))) => Err(unknown("the leader has changed")),
-            Some(Err(RaftError::Fatal(fatal))) => Err(unknown(cause(&fatal))),
-            None => Err(unknown("no majority of the servers answered in time")),
-        }
+    /// [`Raft::submit`] for a client. Without a token, it takes the turns of its `host`.
+    pub(crate) async fn submit_for(
+        &self,
+        host: Option<Host>,
+        origin: GuardedOrigin,
+        command: &Command,
+    ) -> Result<TypedResponse> {
+        // An older leader could not read the command, and would not say why.
+        self.require_version(command.first_version()).await?;
+        self.propose_anywhere(host, origin, command, false)
+            .await
+            .inspect_err(|_| self.inner.diagnostics.count_failed_proposal())
     }
 
     /// A state with all writes that were acknowledged before this call (R1).
@@ -538,28 +512,6 @@ impl Inner {
         upgrade::require(&self.published.view().state, version.max(codec::version(&sealed)))?;
         Ok(Proposal(sealed.into()))
     }
-
-    async fn admit(&self, size: usize) -> Result<impl Drop> {
-        // The largest entry can be larger than all permits of the smallest segments. It then takes all of them.
-        let permits = u32::try_from((size / PERMIT_BYTES).min(self.permits)).unwrap_or(u32::MAX);
-        let admit = async {
-            let command = self.commands.acquire().await.ok()?;
-            let bytes = self.bytes.acquire_many(permits).await.ok()?;
-            Some((command, bytes))
-        };
-        let (command, bytes) = self.backlog.wait(&self.world, admit).await?.ok_or_else(backlog::busy)?;
-        Ok(Admitted { _command: command, _bytes: bytes })
-    }
-}
-
-struct Admitted<'a> {
-    _command: tokio::sync::SemaphorePermit<'a>,
-    _bytes: tokio::sync::SemaphorePermit<'a>,
-}
-
-impl Drop for Admitted<'_> {
-    // The permits return by themselves. This makes the guard usable as `impl Drop`.
-    fn drop(&mut self) {}
 }
 
 /// Refuses a gap between the checkpoint and the log.

@@ -12,6 +12,7 @@ use futures_util::{Stream, StreamExt};
 use openraft::raft::AppendEntriesRequest;
 use uuid::Uuid;
 
+use super::admission::Proposer;
 use super::contact::News;
 use super::message::{self, Answered, Append, Appended, Joined, Nothing, Question, ReadIndex, Servers, Target};
 use super::message::{ClusterVersionResponse, Transferred, Version, Voted, Write, call};
@@ -109,10 +110,12 @@ impl rpc::Service for Service {
             }
             Some(CallKind::Recall) => self.among_members(&peer).await?.recall(peer.node, &body),
             Some(CallKind::Write) => {
-                let Write { request, command, rights, guard } = call::Write::decode_request(&body)?;
+                let Write { request, command, rights, guard, host } = call::Write::decode_request(&body)?;
                 upgrade::check_forwarded(&command)?;
                 let raft = self.raft()?;
-                let response = raft.lead()?.propose_here(GuardedOrigin { request, rights, guard }, &command).await?;
+                let (client, origin) =
+                    (Proposer::of(guard, host, Some(peer.node)), GuardedOrigin { request, rights, guard });
+                let response = raft.lead()?.propose_here(client, origin, &command).await?;
                 let done = |error| Error::Unknown(format!("the write is done, but its answer cannot be sent: {error}"));
                 let version = raft.view().state.cluster_version();
                 call::Write::encode_response(&response.encode(version)).map_err(done)

@@ -109,8 +109,14 @@ impl Call {
     pub(super) async fn filter<T: Selected>(&self) -> Result<Filter<T>, Failure> {
         let text = self.query.text("filter").unwrap_or_default();
         let permit = self.account.acquire(budget::Resource::Decoded, filter::parse_memory(&text)).await?;
-        let memory = if text.is_empty() { 0 } else { filter::memory(&text) };
-        let parsed = Filter::parse(&text).map_err(|error| Failure::internal(error.to_string()))?;
+        let (parsed, memory) = if text.is_empty() {
+            (Filter::parse(""), 0)
+        } else {
+            let text = text.into_owned();
+            let parse = move || (Filter::<T>::parse(&text), filter::memory(&text));
+            Box::pin(async { self.offload().run_if_costly(parse).await }).await?
+        };
+        let parsed = parsed.map_err(|error| Failure::internal(error.to_string()))?;
         Ok(parsed.holding(permit.shrink(memory)))
     }
 

@@ -34,6 +34,7 @@ mod unsupported;
 mod v1;
 
 use std::net::IpAddr;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
@@ -120,6 +121,7 @@ pub(crate) struct Edge {
     subscriptions: lists::Subscriptions,
     /// One permit for each byte of the shared bodies that are being sent.
     shared_bodies: Arc<Semaphore>,
+    /// For the node's own work. That of a request goes through [`Call::offload`].
     offload: offload::Offload,
     /// On a client agent: the reads that several clients share, and the cache.
     shared_queries: SharedQueries,
@@ -178,6 +180,8 @@ pub(crate) struct Call {
     body_permits: OnceLock<BodyPermits>,
     /// Set if the request has a body and a request id.
     body_hash: OnceLock<u64>,
+    /// What is left of the budget for patterns and filters. See [`Call::offload`].
+    steps: OnceLock<Arc<AtomicU64>>,
 }
 
 /// Routes whose answers do not end by themselves.
@@ -213,6 +217,7 @@ impl Call {
             is_charged,
             body_permits: OnceLock::new(),
             body_hash: OnceLock::new(),
+            steps: OnceLock::new(),
         }
     }
 

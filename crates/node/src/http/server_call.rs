@@ -240,14 +240,12 @@ impl ServerCall {
             let body = Encoded::accepting(gzip, encode(&seen.state, &seen.authorizer).into());
             Rendered { body, hides: filtered.get() }
         };
-        self.edge.offload.run_if(self.is_long(rows), render).await
+        self.offload().run_if(self.is_long(rows), render).await
     }
 
     /// Whether looking at so many rows would delay the other clients of a worker.
     pub(super) fn is_long(&self, rows: usize) -> bool {
-        // A pattern can take long for a single row.
-        let has_pattern = self.query.text("filter").is_some_and(|filter| filter.contains("matches"));
-        rows > self.edge.world.entropy.portion(limits::INLINE_ROWS) || has_pattern
+        rows > self.edge.world.entropy.portion(limits::INLINE_ROWS)
     }
 
     /// The options of a read of nodes, services or checks.

@@ -4,11 +4,12 @@
 //! query, `${name.suffix}` for the rest, and `${match(N)}` for a group of the regular expression. `$${` stands for
 //! `${`.
 
-use regex::{Captures, Regex};
+use quorate_api::internal::{metered_captures, steps};
+use regex::Captures;
 use serde_json::Value;
 
 use crate::api::query::{NAME_PREFIX, Query, Template};
-use crate::limits::MAX_FILLED_TEMPLATE;
+use crate::limits::{MAX_FILLED_TEMPLATE, TEMPLATE_STEPS};
 
 /// Whether a query is a template.
 ///
@@ -27,12 +28,11 @@ pub fn is(template: &Template) -> Result<bool, String> {
 /// # Errors
 /// The regular expression or one of the texts is invalid.
 pub fn filled(template: &Query, name: &str) -> Result<Query, String> {
-    let pattern = pattern(&template.template.regexp)?;
     let parts = Parts {
         full: name,
         prefix: &template.name,
         suffix: name.strip_prefix(&*template.name).unwrap_or(name),
-        groups: pattern.as_ref().and_then(|pattern| pattern.captures(name)),
+        groups: groups(&template.template.regexp, name)?,
     };
     let mut service = serde_json::to_value(&template.service).map_err(|error| error.to_string())?;
     if service.to_string().matches("${").count().saturating_mul(name.len()) > MAX_FILLED_TEMPLATE {
@@ -50,11 +50,14 @@ pub fn filled(template: &Query, name: &str) -> Result<Query, String> {
     Ok(query)
 }
 
-fn pattern(text: &str) -> Result<Option<Regex>, String> {
+fn groups<'a>(text: &str, name: &'a str) -> Result<Option<Captures<'a>>, String> {
     if text.is_empty() {
         return Ok(None);
     }
-    quorate_api::pattern::compile(text).map(Some).map_err(|error| format!("Template.Regexp cannot be used: {error}"))
+    let search = || quorate_api::pattern::compile(text).map(|compiled| metered_captures(text, &compiled, name));
+    steps::within(TEMPLATE_STEPS, search)
+        .ok_or("Template.Regexp takes too many steps: use a simpler expression, or a shorter name")?
+        .map_err(|error| format!("Template.Regexp cannot be used: {error}"))
 }
 
 /// The values for `${…}`.

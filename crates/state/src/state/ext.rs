@@ -23,4 +23,8 @@ pub trait StateExt {
 
     /// The memory of all rows and their indexes, with the histories.
     fn memory(&self) -> u64;
+
+    /// [`State::work`](super::State::work) that is charged to the command's client. It leaves out the upkeep that any
+    /// entry would do in its place, such as dropping old history.
+    fn own_work(&self, command: &Command, most: usize) -> usize;
 }

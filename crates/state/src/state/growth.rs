@@ -117,7 +117,12 @@ impl State {
     }
 
     /// `written` are the services of the same command.
-    fn copied_by_check<'a>(&'a self, node: &str, check: &Check, written: impl Iterator<Item = &'a Service>) -> u64 {
+    pub(super) fn copied_by_check<'a>(
+        &'a self,
+        node: &str,
+        check: &Check,
+        written: impl Iterator<Item = &'a Service>,
+    ) -> u64 {
         if check.service_id.is_empty() {
             return self.visits_of_instances(node);
         }

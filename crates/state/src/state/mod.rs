@@ -229,6 +229,10 @@ impl<'a> Step<'a> {
 }
 
 impl StateExt for State {
+    fn own_work(&self, command: &Command, most: usize) -> usize {
+        work::own(self, command, most)
+    }
+
     fn apply_entry(
         &mut self,
         term: u64,

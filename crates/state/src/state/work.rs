@@ -1,17 +1,19 @@
 //! How much work an entry is, before it is applied.
 //!
-//! The estimate only decides which thread applies the entry, so servers need not agree on it. It errs on the high side: a
-//! rare command whose work is hard to count is simply [`UNBOUNDED`].
+//! The estimate only decides when the entry is admitted and which thread applies it, so servers need not agree on it. It
+//! errs on the high side: a rare command whose work is hard to count is simply [`UNBOUNDED`].
 
 use uuid::Uuid;
 
-use super::catalog::{Check, Node, Status, inner_key};
+use super::catalog::{Check, Node, Service, Status, inner_key};
 use super::folder::FolderChange;
 use super::txn::{CatalogVerb, KvVerb, Operation};
 use super::{Command, Entry, Key, State, acl, etcd, zookeeper};
-use crate::limits::{DUE_ZNODES, ETCD_COMPACTION_GRACE};
+use crate::limits::{DUE_ZNODES, ETCD_COMPACTION_GRACE, UNCOUNTED_AT_ONCE};
 
 const UNBOUNDED: usize = usize::MAX;
+/// Copying tags that take so much memory is as much work as changing a row.
+const COPIED_ROW_BYTES: u64 = 1024;
 
 impl State {
     /// About how many rows the entry changes or visits, up to `most`. The estimate takes far less time than that.
@@ -20,16 +22,32 @@ impl State {
         if may_evict || self.staging.until().is_some_and(|until| until <= entry.time) {
             return most;
         }
-        Estimate { state: self, most }.command(&entry.command.without_annotation()).max(1).min(most)
+        Estimate { state: self, most, is_own: false }.total(&entry.command)
     }
+}
+
+/// See [`StateExt::own_work`](super::ext::StateExt::own_work).
+pub(super) fn own(state: &State, command: &Command, most: usize) -> usize {
+    Estimate { state, most, is_own: true }.total(command)
 }
 
 struct Estimate<'a> {
     state: &'a State,
     most: usize,
+    /// Whether the estimate is charged to the command's client.
+    is_own: bool,
 }
 
 impl Estimate<'_> {
+    fn total(&self, command: &Command) -> usize {
+        self.command(&command.without_annotation()).max(1).min(self.most)
+    }
+
+    /// A command whose work is hard to count. It is rarely heavy, so a client may send several at once.
+    fn uncounted(&self) -> usize {
+        if self.is_own { self.most / UNCOUNTED_AT_ONCE } else { UNBOUNDED }
+    }
+
     fn command(&self, command: &Command) -> usize {
         match command {
             Command::KvSet { .. }
@@ -41,18 +59,25 @@ impl Estimate<'_> {
             | Command::LockPass => self.keys(1),
             Command::KvDeleteTree { prefix } => self.verb(prefix, &KvVerb::DeleteTree),
             Command::KvFenced { key, verb, .. } => self.verb(key, verb),
-            Command::Txn(operations) => self.sum(operations.iter().map(|operation| self.operation(operation))),
+            Command::Txn(operations) => {
+                self.sum(operations.iter().map(|operation| self.operation(operation, operations)))
+            }
             Command::SessionDestroy { id } | Command::SessionExpire { id, .. } => self.session(*id),
             Command::Register(all) => {
                 let node = if all.skip_node { 1 } else { self.put_node(&all.node) };
-                self.sum(all.checks.iter().map(|check| self.put_check(&all.node.name, check)).chain([node]))
+                self.sum(
+                    all.checks
+                        .iter()
+                        .map(|check| self.put_check(&all.node.name, check, all.service.iter()))
+                        .chain([node]),
+                )
             }
             Command::Deregister { node, service: Some(id), check: None } => self.remove_service(node, id),
             Command::Deregister { node, check: Some(id), .. } => self.remove_check(node, id),
             Command::Deregister { node, .. } => self.whole_node(node),
             Command::Places(places) => places.len(),
             Command::Etcd(change) => self.etcd(change),
-            Command::Migration(change) => change.work().unwrap_or(UNBOUNDED),
+            Command::Migration(change) => change.work().unwrap_or(self.uncounted()),
             Command::ZooKeeper(change) => self.zookeeper(change),
             Command::Folder(change) if matches!(**change, FolderChange::Report { .. }) => 1,
             Command::Users(change) => {
@@ -63,7 +88,7 @@ impl Estimate<'_> {
             | Command::KeepHistory(_)
             | Command::Restore { .. }
             | Command::Cluster(_)
-            | Command::Replica { .. } => UNBOUNDED,
+            | Command::Replica { .. } => self.uncounted(),
             Command::SessionCreate { .. }
             | Command::SessionCreateWithin { .. }
             | Command::LockCallOff { .. }
@@ -91,7 +116,7 @@ impl Estimate<'_> {
 
     /// A change of so many keys.
     fn keys(&self, count: usize) -> usize {
-        if self.state.kv.history.may_drop_large_revision(0) { UNBOUNDED } else { count }
+        if !self.is_own && self.state.kv.history.may_drop_large_revision(0) { UNBOUNDED } else { count }
     }
 
     fn verb(&self, key: &Key, verb: &KvVerb) -> usize {
@@ -99,8 +124,10 @@ impl Estimate<'_> {
         self.keys(if is_tree { self.state.kv.rows.count(key.as_bytes()) } else { 1 })
     }
 
-    fn operation(&self, operation: &Operation) -> usize {
+    fn operation(&self, operation: &Operation, all: &[Operation]) -> usize {
         use CatalogVerb::{Cas, Get, Set};
+        let services =
+            all.iter().filter_map(|it| if let Operation::Service { service, .. } = it { Some(service) } else { None });
         match operation {
             Operation::Kv { key, verb } => self.verb(key, verb),
             Operation::GetRanges(ranges) => self.count(self.state.keys_in(ranges)),
@@ -111,7 +138,7 @@ impl Estimate<'_> {
             Operation::Node { node, verb: Set | Cas(_) } => self.put_node(node),
             Operation::Node { node, .. } => self.replace_node(node),
             Operation::Service { node, service, .. } => self.remove_service(node, &service.id),
-            Operation::Check { node, check, verb: Set | Cas(_) } => self.put_check(node, check),
+            Operation::Check { node, check, verb: Set | Cas(_) } => self.put_check(node, check, services),
             Operation::Check { node, check, .. } => self.remove_check(node, &check.id),
         }
     }
@@ -151,9 +178,11 @@ impl Estimate<'_> {
         if is_unchanged { 1 } else { self.replace_node(node) }
     }
 
-    fn put_check(&self, node: &str, check: &Check) -> usize {
+    /// The check of a service gets a copy of its tags. `written` are the services of the same command.
+    fn put_check<'a>(&'a self, node: &str, check: &Check, written: impl Iterator<Item = &'a Service>) -> usize {
+        let copied = if check.service_id.is_empty() { 0 } else { self.state.copied_by_check(node, check, written) };
         let sessions = if check.status == Status::Critical { self.sessions_of(node, &check.id) } else { 0 };
-        self.instances_of(node, check).saturating_add(sessions)
+        self.instances_of(node, check).saturating_add(sessions).saturating_add((copied / COPIED_ROW_BYTES) as usize)
     }
 
     /// The instances that change with a check.
@@ -176,7 +205,7 @@ impl Estimate<'_> {
         if matches!(change, SetToken { .. } | SetExtendedToken { .. } | Identity(_) | DropToken(_)) {
             1
         } else {
-            UNBOUNDED
+            self.uncounted()
         }
     }
 
@@ -186,7 +215,9 @@ impl Estimate<'_> {
         let range = |range: &etcd::KeyRange| if range.end == End::Single { 1 } else { space.count_within(range) };
         match change {
             Change::Grant { .. } | Change::Advertise { .. } => 1,
-            _ if space.history.may_drop_large_revision(space.compacted().saturating_sub(ETCD_COMPACTION_GRACE)) => {
+            _ if !self.is_own
+                && space.history.may_drop_large_revision(space.compacted().saturating_sub(ETCD_COMPACTION_GRACE)) =>
+            {
                 UNBOUNDED
             }
             Change::Txn(txn) => {
@@ -199,7 +230,7 @@ impl Estimate<'_> {
             }
             Change::Revoke(lease) => self.count(space.keys_of(*lease)),
             Change::Expire { timer, .. } => space.lease_of(*timer).map_or(1, |it| self.count(space.keys_of(it.id))),
-            _ => UNBOUNDED,
+            _ => self.uncounted(),
         }
     }
 
@@ -215,7 +246,7 @@ impl Estimate<'_> {
             Change::Expire { timer, .. } => close(*timer),
             Change::Open(..) | Change::Resume(_) | Change::Condemn(_) => 1,
             Change::Reap => DUE_ZNODES,
-            Change::Import(_) => UNBOUNDED,
+            Change::Import(_) => self.uncounted(),
         }
     }
 }

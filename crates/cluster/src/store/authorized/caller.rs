@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use crate::acl::{Filtered, Right};
+use crate::budget::Host;
 use crate::secret::Secret;
 use crate::state::State;
 use crate::world::{ProblemKind, World};
@@ -99,6 +100,11 @@ impl Caller {
     /// The address from which the client connected to its agent. The client cannot forge it.
     pub fn address(&self) -> Option<IpAddr> {
         self.address
+    }
+
+    /// What tells it from other clients without a token.
+    pub(crate) fn host(&self) -> Host {
+        Host::new(self.address, &self.agent)
     }
 
     /// The name of the agent that the client asked, or of the agent that syncs.

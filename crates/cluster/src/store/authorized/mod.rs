@@ -17,7 +17,6 @@ mod stream;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
-mod turns;
 mod users;
 mod validate;
 mod write;
@@ -29,7 +28,7 @@ use tokio::sync::watch;
 
 use super::{Consistency, ReadOptions, Store};
 use crate::acl::{AccessControl, Authorizer, Denied, Rights, UnknownToken};
-use crate::budget::{Client, Host};
+use crate::budget::Client;
 use crate::error::Error;
 use crate::limits;
 use crate::opaque::Opaque;
@@ -122,7 +121,7 @@ impl AuthorizedStore {
 
     /// Who is charged for the caller's requests, according to this server's state.
     pub fn client(&self, caller: &Caller) -> Client {
-        let host = || Host::new(caller.address(), caller.agent());
+        let host = || caller.host();
         let is_on =
             self.0.access.is_on() || (caller.may_be_user && self.0.store.here(|state| caller.must_authenticate(state)));
         if !is_on || caller.is_agent() {

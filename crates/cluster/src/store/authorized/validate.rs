@@ -9,24 +9,25 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::turns::Turns;
 use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::Bearer;
 use crate::error::Error;
 use crate::state::folder::{Commit, FolderChange, KeyWrite, Rules, Stamp};
 use crate::state::{Command, Key, State, Subject};
 use crate::store::ReadOptions;
+use crate::turns::Turns;
 use crate::{limits, validation};
 
 /// What the parsers of a server share.
 pub(super) struct Parsers {
+    /// A turn is also the reservation of [`limits::VALIDATION_MEMORY`], within which its parser stays.
     turns: Turns,
     schemas: Arc<validation::SchemaCache>,
 }
 
 impl Parsers {
     pub fn new() -> Parsers {
-        Parsers { turns: Turns::new(), schemas: Arc::default() }
+        Parsers { turns: Turns::new(limits::VALIDATIONS, 1), schemas: Arc::default() }
     }
 }
 

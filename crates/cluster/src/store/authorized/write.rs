@@ -15,7 +15,6 @@ use crate::limits;
 use crate::state::folder::{Commit, FolderChange};
 use crate::state::txn::{self, Operation};
 use crate::state::{Command, GuardedOrigin, IdempotencyKey, Key, Quota, Reply, Session, State, Subject, etcd};
-use crate::store::ext::StoreExt;
 use crate::store::{Alive, ReadOptions, WriteError, unlogged};
 use crate::world::FaultPoint;
 
@@ -85,7 +84,7 @@ impl<'a> Writer<'a> {
     /// Writes a command, if the caller has the right to.
     ///
     /// # Errors
-    /// The state refuses it, a right is missing, or as [`StoreExt::submit`]. [`Error::Request`] if a value breaks the
+    /// The state refuses it, a right is missing, or as `Raft::submit`. [`Error::Request`] if a value breaks the
     /// rule of its folder.
     pub async fn write(&self, command: Command) -> Result<Reply, WriteError> {
         // The rights and the values of a stored draft are checked here, so this server must have it.
@@ -103,7 +102,7 @@ impl<'a> Writer<'a> {
             let command = rewritten.as_ref().unwrap_or(command);
             let response = match unlogged {
                 Some(state) => unlogged::respond(&state, origin, command.clone())?,
-                None => self.store.unchecked().submit(origin, command).await?,
+                None => self.store.unchecked().raft().submit_for(Some(self.caller.host()), origin, command).await?,
             };
             match response.reply.map_err(WriteError::Refused)? {
                 Reply::RightsChanged => Err(WriteError::RightsChanged(response.revision)),

@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use super::ZooKeeperStore;
 use crate::acl::{Access, Resource};
+use crate::budget::Host;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::lru::Lru;
@@ -112,10 +113,15 @@ impl ZooKeeperStore {
 
     /// Proposes a batch whose operations are authorized. If none of them writes, a read answers them, and only the end of
     /// the session can get an entry.
-    pub(super) async fn propose_batch(&self, origin: GuardedOrigin, mut batch: Batch) -> Result<Option<Outcome>> {
+    pub(super) async fn propose_batch(
+        &self,
+        host: Host,
+        origin: GuardedOrigin,
+        mut batch: Batch,
+    ) -> Result<Option<Outcome>> {
         let command = |batch| Command::ZooKeeper(Change::Write(batch).into());
         if batch.requests.iter().any(writes) {
-            return self.propose(origin, &command(batch)).await;
+            return self.propose_for(Some(host), origin, &command(batch)).await;
         }
         let close = batch.requests.pop_if(|request| *request == Request::Close);
         let close = close.map(|close| Batch { credentials: Credentials::default(), requests: vec![close], ..batch });

@@ -21,7 +21,7 @@ use futures_util::future::{join, join_all};
 use self::lease::Renewals;
 use self::watches::WatchTable;
 use super::{AccessError, AuthorizedStore, Caller, Scope, Store};
-use crate::budget::Account;
+use crate::budget::{Account, Host};
 use crate::error::{Error, Result};
 use crate::state::zookeeper::{Change, Credentials, Handshake, Outcome};
 use crate::state::{Command, GuardedOrigin, Key, Quota, Reply, State, Subject};
@@ -120,8 +120,18 @@ impl ZooKeeperStore {
     /// Writes a command once, also across an election, and waits until this server has applied it. `None` if the rights
     /// of its origin have changed.
     async fn propose(&self, origin: impl Into<GuardedOrigin>, command: &Command) -> Result<Option<Outcome>> {
+        self.propose_for(None, origin.into(), command).await
+    }
+
+    /// The same for a client. Without a token, it takes the turns of its `host`.
+    async fn propose_for(
+        &self,
+        host: Option<Host>,
+        origin: GuardedOrigin,
+        command: &Command,
+    ) -> Result<Option<Outcome>> {
         let raft = &self.store().inner.raft;
-        let response = raft.propose_repeatable(origin.into(), command).await?;
+        let response = raft.propose_repeatable(host, origin, command).await?;
         raft.reach(response.revision).await?;
         // The protocol has no status for a refused command, so every refusal ends the connection.
         match response.reply? {

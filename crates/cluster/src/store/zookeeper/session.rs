@@ -88,7 +88,7 @@ impl Session {
             let batch =
                 Batch { timer: self.row.timer(), time: store.world().clock.wall().0, credentials, requests: permitted };
             let origin = GuardedOrigin::new(None, rights.accessor, access.may_be_on().then_some(index));
-            match self.store.propose_batch(origin, batch).await? {
+            match self.store.propose_batch(self.client.caller.host(), origin, batch).await? {
                 Some(Outcome::Written(written)) => return Ok(written),
                 Some(_) => return Err(ended()),
                 None => is_newest = true,

@@ -104,7 +104,7 @@ impl ListQuery {
             Some(position) if locked.list.revision >= revision => position,
             _ => locked.list.advance(call, self, authorizer.rights()).await?,
         };
-        let body = locked.list.rows.body(&call.edge.offload, reply::accepts_gzip(&call.head.headers)).await?;
+        let body = locked.list.rows.body(&call.offload(), reply::accepts_gzip(&call.head.headers)).await?;
         drop(locked);
         if !call.store.is_authorized_since(&call.caller, authorizer, revision) {
             return Ok(None);
@@ -130,7 +130,7 @@ impl ListQuery {
         let deltas = digest.and_then(|digest| list.deltas_after(digest));
         let is_snapshot = deltas.is_none();
         if is_snapshot && list.snapshot.is_none() {
-            list.snapshot = Some(Delta::encode(&call.edge.offload, &list.rows.snapshot()).await?);
+            list.snapshot = Some(Delta::encode(&call.offload(), &list.rows.snapshot()).await?);
         }
         let deltas = deltas.unwrap_or_else(|| Vec::from_iter(list.snapshot.clone()));
         Ok(Update { position, is_snapshot, deltas, digest: list.rows.digest() })
@@ -186,10 +186,10 @@ impl List {
         let is_long = call.is_long(keys.len());
         let query = query.clone();
         let rights = rights.clone();
-        let rows = call.edge.offload.run_if(is_long, move || query.encode_rows(&view.state, rights, keys)).await?;
+        let rows = call.offload().run_if(is_long, move || query.encode_rows(&view.state, rights, keys)).await?;
         let edits = Vec::from_iter(rows.iter().filter_map(|row| self.rows.edit(row.key.clone(), &row.bytes)));
         if self.position.is_some() && !edits.is_empty() {
-            let delta = Delta::encode(&call.edge.offload, &edits).await?;
+            let delta = Delta::encode(&call.offload(), &edits).await?;
             self.record(delta, call.edge.world.entropy.portion(limits::LIST_DELTAS));
         }
         self.rows.apply(edits).map_err(|error| Error::Bug(error.to_string()))?;

@@ -1,52 +1,99 @@
-//! Makes long answers on background threads.
+//! Makes long answers on background threads, and meters their patterns and filters.
 //!
-//! On a worker, one long list would delay all other clients of that worker. The answers take turns, one piece at a time.
+//! On a worker, one long list would delay all other clients of that worker. Here clients take turns, one piece of work at
+//! a time. The pieces of a request share one budget of steps. A piece stops when that is spent or nobody waits for it any
+//! more, and its result is then dropped, so a search that was cut off is never taken for "no match".
 
+use std::future::pending;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use axum::body::Body;
-use futures_util::{TryStreamExt, stream};
-use tokio::sync::Semaphore;
+use futures_util::stream;
+use quorate_api::internal::{REQUEST_STEPS, steps};
+use quorate_cluster::internal::{AccountExt, Turns};
 
 use super::reply::Failure;
+use crate::budget::{Client, Host};
 use crate::error::Error;
+use crate::http::Call;
 use crate::limits;
 use crate::serve::list_timeout;
-use crate::world::{TaskLost, World};
+use crate::world::World;
 
 pub fn busy() -> Error {
     Error::Busy("Too many expensive reads wait on this server; repeat the request later".into())
 }
 
-/// Runs work on other threads.
+fn exhausted() -> Error {
+    Error::Request(format!(
+        "The filter or pattern takes more than {} million steps: simplify it, or ask for fewer rows",
+        REQUEST_STEPS / 1_000_000
+    ))
+}
+
+/// Runs work on other threads, for one request or for the node itself.
 #[derive(Clone)]
 pub struct Offload {
+    pool: Arc<Pool>,
+    client: Client,
+    /// The steps that the request has left. Without a request, each piece has a whole budget.
+    steps: Option<Arc<AtomicU64>>,
+    /// Whether the request has a filter that can take long for a single row.
+    is_costly: bool,
+}
+
+struct Pool {
     world: World,
-    turns: Arc<Semaphore>,
+    turns: Turns,
+}
+
+/// Stops a piece when its future is dropped.
+struct Cancel(Arc<AtomicBool>);
+
+impl Drop for Cancel {
+    fn drop(&mut self) {
+        self.0.store(true, Relaxed);
+    }
+}
+
+impl Call {
+    /// Runs work in the turns of this request's client, and within this request's budget of steps.
+    pub(in crate::http) fn offload(&self) -> Offload {
+        let filter = self.route.declares("filter").then(|| self.query.text("filter")).flatten();
+        Offload {
+            pool: self.edge.offload.pool.clone(),
+            client: self.account.client(),
+            steps: Some(self.steps.get_or_init(|| Arc::new(REQUEST_STEPS.into())).clone()),
+            is_costly: filter.is_some_and(|text| text.len() > limits::INLINE_FILTER || text.contains("matches")),
+        }
+    }
 }
 
 impl Offload {
-    /// Uses one of the world's threads for blocking work.
+    /// Uses the world's threads for blocking work.
     pub fn new(world: &World) -> Offload {
-        Offload { world: world.clone(), turns: Arc::new(Semaphore::new(1)) }
+        Offload::on(world, 1)
     }
 
-    /// Uses a pool. Each of its threads finds its next piece waiting.
+    /// Uses a pool. Each of its threads finds its next piece waiting, and one client leaves a thread to the others.
     pub fn on(pool: &World, threads: usize) -> Offload {
-        Offload { world: pool.clone(), turns: Arc::new(Semaphore::new((threads * 2).max(1))) }
+        let turns = Turns::new(2 * threads.max(1), threads.saturating_sub(1).max(1));
+        let pool = Arc::new(Pool { world: pool.clone(), turns });
+        Offload { pool, client: Client::Host(Host::new(None, "")), steps: None, is_costly: false }
     }
 
     /// Runs one piece of work.
     ///
     /// # Errors
-    /// 503 if its turn does not come within [`limits::OFFLOAD_WAIT`].
+    /// 503 if it waits for [`limits::OFFLOAD_WAIT`] behind other work of its client. 400 if it runs out of steps.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
-        let turn =
-            self.world.timeout(limits::OFFLOAD_WAIT, self.turns.clone().acquire_owned()).await.ok_or_else(busy)?;
-        self.in_turn(turn, work).await.map_err(|lost| Failure::internal(lost.to_string()))
+        let timeout = async { self.pool.world.sleep(limits::OFFLOAD_WAIT).await };
+        // Boxed, because the future of a waiting query would have room for it.
+        Ok(Box::pin(self.in_turn(timeout, work)).await?)
     }
 
-    /// [`Offload::run`] if the work `is_long`. Otherwise it runs on this thread.
+    /// [`Offload::run`] if the work `is_long`, or the request has a costly filter. Otherwise it runs on this thread.
     ///
     /// # Errors
     /// The same.
@@ -55,7 +102,19 @@ impl Offload {
         is_long: bool,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Failure> {
-        if is_long { self.run(work).await } else { Ok(work()) }
+        if is_long || self.is_costly { self.run(work).await } else { Ok(work()) }
+    }
+
+    /// Tries work without side effects on this thread. After [`limits::INLINE_STEPS`], it starts again as
+    /// [`Offload::run`].
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn run_if_costly<T: Send + 'static>(&self, work: impl Fn() -> T + Send + 'static) -> Result<T, Failure> {
+        if let Some(result) = steps::within(limits::INLINE_STEPS, &work) {
+            return Ok(result);
+        }
+        self.run(work).await
     }
 
     /// A body of chunks. Each chunk is made after the client has taken the one before.
@@ -63,35 +122,87 @@ impl Offload {
         let offload = self.clone();
         let chunks = stream::try_unfold(chunks, move |mut chunks| {
             let offload = offload.clone();
-            async move {
-                let turn = offload.turns.clone().acquire_owned().await;
-                offload.in_turn(turn, move || chunks.next().map(|chunk| (chunk, chunks))).await
-            }
+            async move { offload.in_turn(pending(), move || chunks.next().map(|chunk| (chunk, chunks))).await }
         });
-        let chunks = chunks.map_err(|lost| Error::Retry(lost.to_string()));
-        Body::from_stream(list_timeout::bounded(&self.world, Box::pin(chunks)))
+        Body::from_stream(list_timeout::bounded(&self.pool.world, Box::pin(chunks)))
     }
 
     /// The turn lasts as long as the work, also if the client leaves.
     async fn in_turn<T: Send + 'static>(
         &self,
-        turn: impl Send + 'static,
+        timeout: impl Future<Output = ()>,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, TaskLost> {
-        self.world.blocking(move || (work(), turn).0).await
+    ) -> Result<T, Error> {
+        let turn = self.pool.turns.take(self.client, timeout).await.ok_or_else(busy)?;
+        let most = self.steps.as_ref().map_or(REQUEST_STEPS, |left| left.load(Relaxed));
+        let cancel = Cancel(Arc::default());
+        let cancelled = cancel.0.clone();
+        let piece = move || {
+            let _turn = turn;
+            if cancelled.load(Relaxed) { (None, 0) } else { steps::metered(most, Some(cancelled), work) }
+        };
+        let (result, spent) = self.pool.world.blocking(piece).await.map_err(|lost| Error::Retry(lost.to_string()))?;
+        if let Some(left) = &self.steps {
+            let _ = left.fetch_update(Relaxed, Relaxed, |left| Some(left.saturating_sub(spent)));
+        }
+        result.ok_or_else(exhausted)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::mpsc;
     use std::thread;
     use std::time::Duration;
 
+    use futures_util::FutureExt;
     use http_body_util::BodyExt;
 
     use super::*;
     use crate::serve::testing::test_world;
+
+    fn request(node: &Offload, client: &str, steps: u64) -> Offload {
+        Offload { client: Client::Host(Host::new(None, client)), steps: Some(Arc::new(steps.into())), ..node.clone() }
+    }
+
+    #[tokio::test]
+    async fn the_pieces_of_a_request_share_its_steps() {
+        let offload = request(&Offload::new(&test_world().0), "a", 100);
+        assert!(offload.run(|| steps::spend(60)).await.is_ok_and(|is_granted| is_granted));
+        let refused = offload.run(|| steps::spend(60)).await.unwrap_err();
+        assert_eq!(refused.into_response().status(), 400);
+        let body = offload.body((0..9).map(|_| vec![u8::from(steps::spend(30))]));
+        assert!(body.collect().await.is_err());
+    }
+
+    #[tokio::test]
+    async fn only_costly_work_leaves_its_thread() {
+        let (offload, here) = (Offload::new(&test_world().0), thread::current().id());
+        for (needed, stays) in [(limits::INLINE_STEPS, true), (limits::INLINE_STEPS + 1, false)] {
+            let done = offload.run_if_costly(move || (steps::spend(needed as usize), thread::current().id() == here));
+            assert_eq!(done.await.ok(), Some((true, stays)));
+        }
+    }
+
+    #[tokio::test]
+    async fn endless_work_delays_only_its_own_client_and_stops_when_that_leaves() {
+        let node = Offload::new(&test_world().0);
+        let (greedy, (began, has_begun)) = (request(&node, "greedy", u64::MAX), mpsc::channel());
+        let endless = || {
+            let began = began.clone();
+            Box::pin(greedy.run(move || {
+                let _ = began.send(());
+                while steps::spend(1) {}
+            }))
+        };
+        let mut queue = Vec::from_iter((0..10).map(|_| endless()));
+        assert!(queue.iter_mut().all(|piece| piece.now_or_never().is_none()));
+        has_begun.recv().unwrap();
+        assert!(request(&node, "other", 0).run(|| ()).await.is_ok());
+        drop(queue);
+        assert!(greedy.run(|| ()).await.is_ok());
+    }
 
     #[tokio::test]
     #[allow(clippy::disallowed_methods, reason = "real threads get real time to meet each other")]

@@ -64,7 +64,9 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
         return Err(Failure::internal("A tag needs a service: name the service as well"));
     }
     for (what, text) in [("node", &node), ("service", &service), ("tag", &tag)] {
-        pattern(text).map_err(|error| Failure::internal(format!("Invalid pattern for the {what}: {error}")))?;
+        let text = text.clone();
+        let compiled = call.offload().run_if(!text.is_empty(), move || pattern(&text).map(drop)).await?;
+        compiled.map_err(|error| Failure::internal(format!("Invalid pattern for the {what}: {error}")))?;
     }
     let limit = Limit::new("Payload", limits::EVENT_BYTES, "a datagram takes no more");
     let payload = call.read_body(body, &limit).await?.to_vec();

@@ -237,7 +237,7 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
     }
     let listing =
         Listing::new(selection, table, end, call.style(), call.edge.world.entropy.portion(limits::LIST_CHUNK));
-    Ok(reply::json_chunks(&call.edge.offload, &call.head.headers, headers, listing))
+    Ok(reply::json_chunks(&call.offload(), &call.head.headers, headers, listing))
 }
 
 /// The keys as they were at `?at=`, and what the client may see of them now. `None` without `?at=`. `undo` gets the
@@ -259,7 +259,7 @@ async fn past(
                 return Box::pin(versioned(call, (prefix.clone(), recurse), at)).await?.ok_or(Failure::gone(forgotten));
             }
         };
-        call.edge.offload.run(move || (now.map(|table| Some(undo(&table, at, &sight))), sight)).await
+        call.offload().run(move || (now.map(|table| Some(undo(&table, at, &sight))), sight)).await
     };
     // Boxed, because the future of a waiting query would have room for it.
     Box::pin(undone).await.map(Some)
@@ -274,7 +274,7 @@ async fn versioned(
     let seen = |state: &State, sight: &Authorizer| Ok((state.clone(), sight.clone()));
     let mut answer = call.glance(&call.query.freshness()?, seen).await?;
     let Some((state, sight)) = answer.value.take() else { return Ok(None) };
-    let then = Box::pin(call.edge.offload.run(move || state.keys_at(prefix.as_bytes(), recurse, at).ok())).await?;
+    let then = Box::pin(call.offload().run(move || state.keys_at(prefix.as_bytes(), recurse, at).ok())).await?;
     Ok(then.map(|then| (Answer { value: Some(then), index: at, ..answer.map(|_| None) }, sight)))
 }
 

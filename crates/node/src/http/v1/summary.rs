@@ -329,7 +329,7 @@ async fn look<T: Send + 'static>(
     let answer = call.read_any(&options, scopes, found).await?;
     let headers = reply::indexed(&answer);
     let view = answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?;
-    Ok((headers, call.edge.offload.run(move || look(&view.0, &view.1)).await?))
+    Ok((headers, call.offload().run(move || look(&view.0, &view.1)).await?))
 }
 
 fn answer(call: &Call, headers: HeaderMap, body: &impl Serialize) -> reply::Response {

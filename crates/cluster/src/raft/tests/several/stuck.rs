@@ -106,6 +106,25 @@ fn while_all_disks_are_stuck_the_leader_stays_answers_reads_and_names_the_cause(
     });
 }
 
+#[test]
+fn a_write_keeps_its_permit_until_it_is_applied_also_if_its_client_leaves() {
+    run(1, |world, servers| async move {
+        let Server { raft, disk, .. } = &servers[0];
+        until(&world, || raft.view().state.cluster_version() == crate::state::STATE_FORMAT).await;
+        settle(&world, &servers).await;
+        disk.stuck.send_replace(true);
+        let (before, value) = (raft.inner.wal.bytes(), "v".repeat(100_000));
+        tokio::select! {
+            written = raft.propose(None, set("a", &value)) => panic!("{written:?}"),
+            () = until(&world, || raft.inner.wal.bytes() >= before + 100_000) => {}
+        }
+        assert!(raft.inner.admission.admitted() > 0);
+        disk.stuck.send_replace(false);
+        until(&world, || raft.inner.admission.admitted() == 0).await;
+        assert_eq!(get(raft, "a").await, Some(value));
+    });
+}
+
 /// The leader's own write can be a second older.
 #[test]
 fn a_follower_is_no_successor_before_its_stall_would_make_a_leader_resign() {

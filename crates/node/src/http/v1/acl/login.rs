@@ -146,8 +146,12 @@ pub(super) async fn issue_token(
     let is_current = |acl: &Acl| {
         acl.auth_method(&method.name).is_some_and(|now| (now.create_index, &now.value) == (row.create_index, method))
     };
-    let bound = stored(call, |acl| is_current(acl).then(|| binding::bind(acl, method, &claims, datacenter))).await?;
-    let Some(bound) = bound else { return Ok(None) };
+    let Some(acl) = stored(call, |acl| is_current(acl).then(|| Box::new(acl.clone()))).await? else { return Ok(None) };
+    let bind = {
+        let (method, datacenter) = (method.clone(), datacenter.clone());
+        move || binding::bind(&acl, &method, &claims, &datacenter)
+    };
+    let bound = call.offload().run_if_costly(bind).await?;
     let bound = bound.map_err(|why| Failure::internal(format!("A binding rule fails: {why}")))?;
     if bound == Bound::default() {
         return Err(Failure::new(StatusCode::FORBIDDEN, "Permission denied"));
@@ -335,7 +339,9 @@ async fn set_rule(call: ServerCall, body: Body) -> Outcome {
     let unknown = || Failure::internal(format!("cannot find auth method with name {:?}", rule.auth_method));
     let method = resolve(&call, find).await?.ok_or_else(unknown)?;
     rule.auth_method = method.value.name.clone();
-    binding::check(&rule, &method.value).map_err(|why| Failure::internal(format!("Invalid Binding Rule: {why}")))?;
+    let checked = rule.clone();
+    let checked = call.offload().run_if_costly(move || binding::check(&checked, &method.value)).await?;
+    checked.map_err(|why| Failure::internal(format!("Invalid Binding Rule: {why}")))?;
     change_or_refuse(&call, Change::SetBindingRule { id, new, rule }).await?;
     answer(&call, &made(&call, |acl| acl.binding_rule(id).map(|row| binding_rule(id, row))).await?)
 }

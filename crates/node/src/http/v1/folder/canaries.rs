@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use quorate_api::internal::steps;
+
 use crate::api::folder::Host;
 use crate::api::rollout::{OPT_IN_FILTER, OPT_IN_META};
 use crate::filter::{self, Filter};
@@ -47,7 +49,10 @@ impl Canaries {
         }
         let compiled = Filter::parse(&text).ok().map(Arc::new);
         let weight = ENTRY_BYTES + text.len() + filter::memory(&text);
-        let _evicted = self.0.locked().insert(text, compiled.clone(), weight);
+        // Compiling was cut off, so the filter may be valid.
+        if !steps::is_exhausted() {
+            let _evicted = self.0.locked().insert(text, compiled.clone(), weight);
+        }
         compiled
     }
 }
@@ -55,6 +60,13 @@ impl Canaries {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_filter_whose_compiling_was_cut_off_is_not_remembered_as_invalid() {
+        let (canaries, host) = (Canaries::default(), Host { host: "web".into(), ..Host::default() });
+        assert_eq!(steps::within(1, || canaries.selects("Host matches web", &host)), None);
+        assert!(canaries.selects("Host matches web", &host));
+    }
 
     #[test]
     fn a_filter_is_compiled_once_until_others_need_its_memory() {

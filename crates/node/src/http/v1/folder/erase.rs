@@ -38,7 +38,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let key = prefix.clone();
     let has_copies = state.cluster_version() >= MERGE_VERSION;
     let (found, Copies { keys, bases }, erased) =
-        call.edge.offload.run(move || search(&state, &key, recurse, &leaked)).await??;
+        call.offload().run(move || search(&state, &key, recurse, &leaked)).await??;
     let Erasure { versions, drafts, history } = found;
     let versions =
         versions.chunks(limits::ERASED_AT_ONCE).map(|part| Erasure { versions: part.into(), ..Erasure::default() });

@@ -9,6 +9,7 @@ mod log;
 mod merge;
 mod read;
 mod rollout;
+mod search;
 mod write;
 
 use http::{Method, StatusCode};

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use http::{HeaderMap, StatusCode};
-use regex::bytes::{Regex, RegexBuilder};
+use quorate_api::internal::steps;
 use serde::Serialize;
 
+use super::search::Search;
 use super::{Canaries, date, gone, no_draft, prefix};
 use crate::acl::{Access, Authorizer, Bearer, Resource};
 use crate::api::{folder as api, json};
-use crate::budget::{self, Permit};
 use crate::http::server::held;
 use crate::http::server::reply::{self, Encoded, Failure};
 use crate::http::{Outcome, ServerCall};
@@ -80,7 +80,7 @@ pub(super) async fn show<T: Serialize>(
         let (seen, make) = (seen.clone(), make.clone());
         let render =
             move || make(&seen.0, &seen.1).map(|body| Encoded::accepting(gzip, json::to_vec(&body, style).into()));
-        Ok(call.edge.offload.run(render).await??.json(headers.clone()))
+        Ok(call.offload().run(render).await??.json(headers.clone()))
     };
     Box::pin(held::make_with(&call.account, shown)).await
 }
@@ -164,18 +164,8 @@ struct Selection {
     index: u64,
     draft: Option<String>,
     host: Option<api::Host>,
-    contains: Option<(Regex, Permit)>,
+    contains: Option<Search>,
     canaries: Arc<Canaries>,
-}
-
-/// Compiles the search for a text in any case, and charges it to the client.
-async fn search(call: &ServerCall, text: &str) -> Result<(Regex, Permit), Failure> {
-    let size = text.len() * limits::SEARCH_BYTES + limits::SEARCH_CACHE_BYTES;
-    // The library has an automaton for each direction, their caches, and its trees while it builds them.
-    let permit = call.account.acquire(budget::Resource::Decoded, 6 * size).await?;
-    let mut builder = RegexBuilder::new(&regex::escape(text));
-    let search = builder.case_insensitive(true).size_limit(size).dfa_size_limit(size).build();
-    Ok((search.map_err(|_| Failure::bad_request("Invalid contains: the text is too long"))?, permit))
 }
 
 /// `GET /v1/folder/content/:prefix`
@@ -206,11 +196,13 @@ pub async fn content(call: ServerCall) -> Outcome {
     let (seen, headers) = wait(&call, (&selection.prefix, Also::RulesAndDrafts)).await?;
     // Only now, so that a waiting query does not hold it.
     if let Some(text) = filled("contains") {
-        selection.contains = Some(search(&call, &text).await?);
+        selection.contains = Some(Search::new(&call, text).await?);
     }
     // A change wakes all hosts at once. The other threads have a low priority, and few turns.
-    if selection.is_short(&seen.0, &seen.1, call.edge.world.entropy.portion(limits::INLINE_ROWS)) {
-        let body = json::to_vec(&selection.content(&seen.0, &seen.1)?, call.style());
+    let most = call.edge.world.entropy.portion(limits::INLINE_ROWS);
+    let short = || selection.is_short(&seen.0, &seen.1, most).then(|| selection.content(&seen.0, &seen.1));
+    if let Some(content) = steps::within(limits::INLINE_STEPS, short).flatten() {
+        let body = json::to_vec(&content?, call.style());
         return Ok(reply::json(&call.head.headers, headers, body));
     }
     show(&call, (seen, headers), move |state, sight| selection.content(state, sight)).await
@@ -277,7 +269,7 @@ impl Selection {
                 };
             }
         }
-        let matches = |bytes: &[u8]| self.contains.as_ref().is_none_or(|(text, _)| text.is_match(bytes));
+        let matches = |bytes: &[u8]| self.contains.as_ref().is_none_or(|search| search.is_match(bytes));
         rows.retain(|key, (value, ..)| sight.key(key.as_bytes()) && (matches(key.as_bytes()) || matches(value)));
         let size = rows.iter().map(|(key, (value, ..))| key.as_bytes().len() + value.len() + size_of::<api::Entry>());
         if size.sum::<usize>() > limits::MAX_FOLDER_ANSWER {

@@ -71,8 +71,8 @@ pub(super) async fn read_change(call: &ServerCall, body: Body) -> Result<(Commit
     let (prefix, cas, max_value) = (prefix(call)?, call.query.precondition("cas")?, call.edge.config.max_value);
     let body = call.read_body(body, &Limit::new("Push", limits::MAX_PUSH, "push it in parts")).await?;
     let is_small = body.len() <= limits::SMALL_REQUEST;
-    let read = move || read_push(prefix, cas, &body, max_value);
-    if is_small { read() } else { call.edge.offload.run(read).await? }
+    let read = move || read_push(prefix.clone(), cas, &body, max_value);
+    if is_small { call.offload().run_if_costly(read).await? } else { call.offload().run(read).await? }
 }
 
 pub(super) async fn submit(call: &ServerCall, (commit, message, is_dry): (Commit, String, bool)) -> Outcome {

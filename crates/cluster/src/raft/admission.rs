@@ -1,0 +1,250 @@
+//! Lets clients take turns for the log, and bounds what is admitted but not applied yet.
+//!
+//! Small and large writes have a [`Lane`] each, so a small write never waits here for a large one. Within a lane, every
+//! client has its own queue, and the queues are served in turn. One client may have [`limits::CLIENT_WORK`] in a lane. So
+//! a write finds at most one heavy entry of each other client before it in the log.
+//!
+//! A burst waits, and overload is refused at once. The two differ in how long a queue stands: while its oldest write has
+//! waited for [`limits::BACKLOG_AGE`], no other one joins it. That refuses only the client whose queue it is.
+//!
+//! The leader's own entries, heartbeats and renewals do not come here. Start with [`Admission::admit`].
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use quorate_state::internal::StateExt;
+use tokio::sync::oneshot;
+use uuid::Uuid;
+
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::state::acl::ANONYMOUS;
+use crate::state::{Command, Guard, State};
+use crate::sync::{Mutex, MutexExt};
+use crate::world::{Instant, World};
+
+/// Whose turn a write takes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Proposer {
+    Token(Uuid),
+    /// A client without a token. See `Host::id`.
+    Host(u64),
+    /// This server (`None`) or a follower, for its own writes and those whose client it does not name.
+    Server(Option<Uuid>),
+}
+
+impl Proposer {
+    pub(super) fn of(guard: Option<Guard>, host: Option<u64>, follower: Option<Uuid>) -> Proposer {
+        let token = guard.and_then(|guard| guard.token).filter(|token| *token != ANONYMOUS);
+        token.map(Proposer::Token).or(host.map(Proposer::Host)).unwrap_or(Proposer::Server(follower))
+    }
+}
+
+/// What writes take, or what a lane has room for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Cost {
+    commands: usize,
+    /// Rounded down, so that only `commands` limits the smallest writes.
+    kib: usize,
+    /// In rows, as [`State::work`] counts them.
+    work: usize,
+}
+
+impl Cost {
+    pub(super) fn of(state: &State, command: &Command, size: usize) -> Cost {
+        Cost::new(size, state.own_work(command, limits::CLIENT_WORK))
+    }
+
+    fn new(bytes: usize, rows: usize) -> Cost {
+        let work = (rows + bytes / limits::APPLY_ROW_BYTES).min(limits::CLIENT_WORK);
+        Cost { commands: 1, kib: bytes / limits::KIB, work }
+    }
+
+    fn is_large(self) -> bool {
+        self.kib > limits::SMALL_WRITE_BYTES / limits::KIB || self.work > limits::SMALL_WRITE_ROWS
+    }
+
+    fn zip(self, other: Cost, each: impl Fn(usize, usize) -> usize) -> Cost {
+        Cost {
+            commands: each(self.commands, other.commands),
+            kib: each(self.kib, other.kib),
+            work: each(self.work, other.work),
+        }
+    }
+}
+
+pub(super) struct Admission {
+    small: Arc<Lane>,
+    large: Arc<Lane>,
+}
+
+struct Lane {
+    capacity: Cost,
+    ledger: Mutex<Ledger>,
+}
+
+#[derive(Default)]
+struct Ledger {
+    used: Cost,
+    /// Only those with an admitted or a waiting write.
+    shares: BTreeMap<Proposer, Share>,
+    /// The clients with a waiting write. The first one is next.
+    turns: VecDeque<Proposer>,
+    tickets: u64,
+}
+
+#[derive(Default)]
+struct Share {
+    /// Of the admitted writes.
+    work: usize,
+    /// By ticket, so the oldest comes first.
+    queue: BTreeMap<u64, Waiter>,
+}
+
+struct Waiter {
+    cost: Cost,
+    since: Instant,
+    admitted: oneshot::Sender<()>,
+}
+
+/// A write's place in its queue, and then its part of the lane. Dropping it gives up either.
+pub(super) struct Permit {
+    lane: Arc<Lane>,
+    client: Proposer,
+    cost: Cost,
+    ticket: u64,
+}
+
+/// A permit is not valid until this has come.
+type Wait = Option<oneshot::Receiver<()>>;
+
+impl Admission {
+    /// Has room for so many writes, with so many bytes.
+    pub(super) fn new(commands: usize, bytes: usize) -> Admission {
+        let lane = |commands, bytes: usize, clients: usize| {
+            let capacity = Cost { commands, kib: bytes / limits::KIB, work: clients * limits::CLIENT_WORK };
+            Arc::new(Lane { capacity, ledger: Mutex::default() })
+        };
+        let (large_commands, small_bytes) = (commands / 8, bytes / 4);
+        Admission {
+            small: lane(commands - large_commands, small_bytes, limits::HEAVY_ENTRIES),
+            large: lane(large_commands, bytes - small_bytes, limits::HEAVY_ENTRIES),
+        }
+    }
+
+    /// # Errors
+    /// [`Error::Busy`] if the client's queue stands, or if its turn does not come within [`limits::ADMISSION_WAIT`].
+    pub(super) async fn admit(&self, world: &World, client: Proposer, cost: Cost) -> Result<Permit> {
+        let (permit, wait) = self.join(client, cost, || world.clock.now()).ok_or_else(busy)?;
+        if let Some(wait) = wait {
+            world.timeout(limits::ADMISSION_WAIT, wait).await.and_then(Result::ok).ok_or_else(busy)?;
+        }
+        Ok(permit)
+    }
+
+    /// Whether any write waits.
+    pub(super) fn is_waiting(&self) -> bool {
+        [&self.small, &self.large].iter().any(|lane| !lane.ledger.locked().turns.is_empty())
+    }
+
+    #[cfg(test)]
+    pub(super) fn admitted(&self) -> usize {
+        [&self.small, &self.large].iter().map(|lane| lane.ledger.locked().used.commands).sum()
+    }
+
+    fn join(&self, client: Proposer, cost: Cost, now: impl FnOnce() -> Instant) -> Option<(Permit, Wait)> {
+        let lane = if cost.is_large() { &self.large } else { &self.small };
+        // An entry can be larger than the lane. It then takes all of it.
+        let cost = cost.zip(lane.capacity, usize::min);
+        let mut ledger = lane.ledger.locked();
+        ledger.tickets += 1;
+        let Ledger { used, shares, turns, tickets } = &mut *ledger;
+        let (share, ticket) = (shares.entry(client).or_default(), *tickets);
+        let mut wait = None;
+        if turns.is_empty() && share.has_room(cost) && lane.has_room(*used, cost) {
+            share.charge(used, cost);
+        } else {
+            let since = now();
+            match share.queue.values().next() {
+                Some(oldest) if since.since(oldest.since) >= limits::BACKLOG_AGE => return None,
+                Some(_) => {}
+                None => turns.push_back(client),
+            }
+            let (admitted, receiver) = oneshot::channel();
+            share.queue.insert(ticket, Waiter { cost, since, admitted });
+            wait = Some(receiver);
+            lane.serve(&mut ledger);
+        }
+        Some((Permit { lane: lane.clone(), client, cost, ticket }, wait))
+    }
+}
+
+impl Lane {
+    fn has_room(&self, used: Cost, cost: Cost) -> bool {
+        let sum = used.zip(cost, usize::saturating_add);
+        sum.zip(self.capacity, usize::min) == sum
+    }
+
+    /// Admits one write of each client in turn, while there is room.
+    fn serve(&self, Ledger { used, shares, turns, .. }: &mut Ledger) {
+        let mut position = 0;
+        while let Some(&client) = turns.get(position)
+            && let Some(share) = shares.get_mut(&client)
+            && let Some(cost) = share.queue.values().next().map(|oldest| oldest.cost)
+        {
+            if !share.has_room(cost) {
+                position += 1;
+                continue;
+            }
+            // Smaller writes must not pass, or there might never be room for this one.
+            if !self.has_room(*used, cost) {
+                return;
+            }
+            share.charge(used, cost);
+            if let Some((_, waiter)) = share.queue.pop_first() {
+                let _ = waiter.admitted.send(());
+            }
+            turns.remove(position);
+            turns.extend((!share.queue.is_empty()).then_some(client));
+        }
+    }
+}
+
+impl Share {
+    fn has_room(&self, cost: Cost) -> bool {
+        self.work + cost.work <= limits::CLIENT_WORK
+    }
+
+    fn charge(&mut self, used: &mut Cost, cost: Cost) {
+        self.work += cost.work;
+        *used = used.zip(cost, usize::saturating_add);
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        let mut ledger = self.lane.ledger.locked();
+        let Ledger { used, shares, turns, .. } = &mut *ledger;
+        let Some(share) = shares.get_mut(&self.client) else { return };
+        if share.queue.remove(&self.ticket).is_none() {
+            share.work -= self.cost.work;
+            *used = used.zip(self.cost, usize::saturating_sub);
+        } else if share.queue.is_empty() {
+            turns.retain(|other| *other != self.client);
+        }
+        // Each write has some work, so none is admitted.
+        if share.work == 0 && share.queue.is_empty() {
+            shares.remove(&self.client);
+        }
+        self.lane.serve(&mut ledger);
+    }
+}
+
+fn busy() -> Error {
+    Error::Busy(
+        "write refused: too many are waiting for their turn on this server; send fewer or smaller ones at once".into(),
+    )
+}

@@ -1,0 +1,97 @@
+//! A write on the leader: it is admitted, stamped, encoded, and handed to openraft.
+
+use openraft::alias::OneshotReceiverOf;
+use openraft::errors::{ClientWriteError, Fatal, ForwardReason};
+use openraft::impls::ProgressResponder;
+use openraft::raft::ClientWriteResult;
+use quorate_base::internal::encoded_size;
+
+use super::admission::{Cost, Permit, Proposer};
+use super::types::{Proposal, TypeConfig};
+use super::{Inner, Raft, cause, no_leader, unknown};
+use crate::error::Result;
+use crate::limits;
+use crate::state::refusal::TypedResponse;
+use crate::state::{Command, GuardedOrigin};
+use crate::world::World;
+
+type Outcome = ClientWriteResult<TypeConfig>;
+
+/// Holds the permit of an entry until it is applied or discarded. Otherwise a client that leaves, or whose time is over,
+/// could fill the log with any amount of work.
+struct InFlight<'a> {
+    world: &'a World,
+    permit: Option<Permit>,
+    /// While openraft has the entry.
+    outcome: Option<OneshotReceiverOf<TypeConfig, Outcome>>,
+}
+
+impl Drop for InFlight<'_> {
+    fn drop(&mut self) {
+        if let Some(outcome) = self.outcome.take() {
+            let permit = self.permit.take();
+            self.world.spawn(async move {
+                let _permit = permit;
+                let _ = outcome.await;
+            });
+        }
+    }
+}
+
+impl InFlight<'_> {
+    async fn write(&mut self, inner: &Inner, proposal: Proposal) -> Result<Outcome, Fatal<TypeConfig>> {
+        let (responder, outcome) = ProgressResponder::complete_only();
+        let outcome = self.outcome.insert(outcome);
+        inner.raft.write(proposal).responder(responder).await?;
+        let outcome = outcome.await.ok();
+        self.outcome = None;
+        match outcome {
+            Some(outcome) => Ok(outcome),
+            // openraft has ended, and any call returns the reason.
+            None => Err(Box::pin(inner.raft.is_initialized()).await.err().unwrap_or(Fatal::Stopped)),
+        }
+    }
+}
+
+impl Raft {
+    /// [`Raft::submit`] on the leader.
+    pub(super) async fn propose_here(
+        &self,
+        client: Proposer,
+        origin: GuardedOrigin,
+        command: &Command,
+    ) -> Result<TypedResponse> {
+        let inner = &*self.inner;
+        let size = encoded_size(command);
+        inner.admit_growth(command, size)?;
+        // First, because a deletion must not wait for the permits of writes that have no room.
+        let _room = self.reserve_log(command, size).await?;
+        let cost = Cost::of(&self.view().state, command, size);
+        let permit = inner.admission.admit(&inner.world, client, cost).await?;
+        let proposal = inner.seal(self.log_clock().await?, origin, command.clone())?;
+        let mut in_flight = InFlight { world: &inner.world, permit: Some(permit), outcome: None };
+        let began = inner.world.clock.now();
+        let write = async {
+            loop {
+                match in_flight.write(inner, proposal.clone()).await {
+                    Ok(Err(ClientWriteError::ForwardToLeader(refusal)))
+                        if refusal.reason == ForwardReason::LeaseExpired
+                            && inner.world.clock.now().since(began) < limits::LEASE_WAIT => {}
+                    outcome => return outcome,
+                }
+                inner.world.sleep(limits::FORWARD_RETRY).await;
+            }
+        };
+        match inner.world.timeout(limits::WRITE_WAIT, write).await {
+            Some(Ok(Ok(written))) => {
+                inner.activity.commits.add(inner.world.clock.now().since(began));
+                Ok(written.data)
+            }
+            Some(Ok(Err(ClientWriteError::ForwardToLeader(_)))) => Err(no_leader()),
+            // The entry may have reached other servers, so a later leader decides about it.
+            Some(Ok(Err(_))) => Err(unknown("the leader has changed")),
+            Some(Err(fatal)) => Err(unknown(cause(&fatal))),
+            None => Err(unknown("no majority of the servers answered in time")),
+        }
+    }
+}

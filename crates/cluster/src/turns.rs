@@ -1,0 +1,95 @@
+//! Lets clients take turns for work on other threads, such as long reads and validations.
+//!
+//! A client first waits behind its own work, and only then joins the queue of all. So however long its own queue is, it is
+//! ahead of another client with no more than the turns that it may have at once.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::budget::Client;
+use crate::sync::{Mutex, MutexExt};
+
+pub struct Turns {
+    all: Arc<Semaphore>,
+    per_client: usize,
+    clients: Mutex<Clients>,
+}
+
+#[derive(Default)]
+struct Clients {
+    /// The clients that have a turn or wait for one, and some that did. Those without a valid token count as one.
+    own: BTreeMap<Option<Client>, Weak<Semaphore>>,
+    /// How many were left when the idle ones were last removed.
+    active: usize,
+}
+
+/// Ends when it is dropped. Move it into the work, so that it lasts as long as that, also if the client leaves.
+pub struct Turn {
+    _permits: [OwnedSemaphorePermit; 2],
+}
+
+impl Turns {
+    /// So many turns can run at once, in all and for one client.
+    pub fn new(all: usize, per_client: usize) -> Turns {
+        Turns { all: Arc::new(Semaphore::new(all)), per_client, clients: Mutex::default() }
+    }
+
+    /// Waits for a turn. `timeout` ends only the wait behind the client's own turns.
+    pub async fn take(&self, client: Client, timeout: impl Future<Output = ()>) -> Option<Turn> {
+        let own = tokio::select! {
+            biased;
+            own = self.of(client).acquire_owned() => own.ok()?,
+            () = timeout => return None,
+        };
+        Some(Turn { _permits: [own, self.all.clone().acquire_owned().await.ok()?] })
+    }
+
+    fn of(&self, client: Client) -> Arc<Semaphore> {
+        let client = Some(client).filter(|client| !matches!(client, Client::Anonymous(_)));
+        let mut clients = self.clients.locked();
+        clients.own.get(&client).and_then(Weak::upgrade).unwrap_or_else(|| {
+            if clients.own.len() > 2 * clients.active {
+                clients.own.retain(|_, other| other.strong_count() > 0);
+                clients.active = clients.own.len();
+            }
+            let own = Arc::new(Semaphore::new(self.per_client));
+            clients.own.insert(client, Arc::downgrade(&own));
+            own
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use futures_util::FutureExt;
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn only_its_own_queue_makes_a_client_time_out() {
+        let turns = Turns::new(2, 1);
+        let take = |id| Box::pin(turns.take(Client::Token(Uuid::from_u128(id)), ready(())));
+        let running = [1, 2].map(|id| take(id).now_or_never().unwrap().unwrap());
+        assert!(take(1).now_or_never().unwrap().is_none());
+        let mut third = take(3);
+        assert!((&mut third).now_or_never().is_none());
+        drop(running);
+        assert!(third.now_or_never().unwrap().is_some());
+    }
+
+    #[test]
+    fn a_client_with_a_queue_leaves_a_turn_to_the_others() {
+        let (turns, [busy, other]) = (Turns::new(2, 1), [1, 2].map(|id| Client::Token(Uuid::from_u128(id))));
+        let first = turns.take(busy, pending()).now_or_never().unwrap();
+        let mut queue = Vec::from_iter((0..10).map(|_| Box::pin(turns.take(busy, pending()))));
+        assert!(queue.iter_mut().all(|waiting| waiting.now_or_never().is_none()));
+        assert!(turns.take(other, pending()).now_or_never().is_some());
+        drop(first);
+        assert!(queue.remove(0).now_or_never().is_some());
+    }
+}
