@@ -79,7 +79,7 @@ groups:
           summary: "{{ $labels.job }} will soon refuse writes. Delete data, or raise the quota."
 
       - alert: QuorateCheckpointsFail
-        expr: quorate_log_bytes > 1e8
+        expr: quorate_log_bytes > 8e7
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -83,7 +83,7 @@ impl Raft {
             applied: position(data.last_applied),
             last: position(data.last_log),
             checkpoint: position(data.snapshot),
-            log_bytes: inner.wal.bytes(),
+            log_bytes: inner.wal.usage(0).total,
             appended_bytes: inner.wal.appended_bytes(),
             syncs: inner.wal.syncs(),
         }

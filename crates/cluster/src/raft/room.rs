@@ -197,7 +197,7 @@ impl Inner {
             || exceeds(usage.total, 2 * bounds.max)
             || exceeds(usage.memory, bounds.memory)
             || disk.is_some_and(|bound| exceeds(usage.recent, bound.max(for_deletions)));
-        if is_full {
+        if is_full && self.wal.can_evict() {
             self.room.wake.notify_one();
             return Err(log_is_full(usage.total));
         }

@@ -30,7 +30,7 @@ pub fn collect(figures: &Figures) -> Vec<Metric> {
             Gauge(raft.applied.index),
         ),
         ("quorate_log_last_index", "Index of this server's last Raft log entry.", Gauge(raft.last.index)),
-        ("quorate_log_bytes", "Size of the Raft log in memory. A checkpoint shrinks it.", Gauge(raft.log_bytes)),
+        ("quorate_log_bytes", "Size of the recent Raft log. A checkpoint shrinks it.", Gauge(raft.log_bytes)),
         ("quorate_log_appended_bytes_total", "Bytes appended to the Raft log.", Counter(raft.appended_bytes)),
         ("quorate_log_sync_seconds", "Latency of Raft log writes, including fsync.", Timer(raft.syncs)),
         ("quorate_checkpoint_index", "Index of the last log entry in the checkpoint.", Gauge(raft.checkpoint.index)),

@@ -381,6 +381,11 @@ impl Wal {
         }
     }
 
+    /// Whether entries can leave the memory now. After a truncation they cannot, until the next one is written.
+    pub(crate) fn can_evict(&self) -> bool {
+        self.shared().lock().extents.written.is_some()
+    }
+
     /// Whether this entry has left the memory.
     pub(crate) fn is_absent(&self, index: u64) -> bool {
         self.shared().lock().tail.last_absent().is_some_and(|absent| index <= absent.index)
