@@ -69,6 +69,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "login",
             "backup",
             "replication",
+            "internal",
             "compat",
         ],
     ),

@@ -14,6 +14,8 @@ pub mod context;
 #[doc(hidden)]
 pub mod forward;
 #[doc(hidden)]
+pub mod internal;
+#[doc(hidden)]
 pub mod limits;
 #[doc(hidden)]
 pub mod login;

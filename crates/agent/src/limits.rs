@@ -280,7 +280,7 @@ pub(crate) const ENTRIES_MAX_AGE: Duration = Duration::from_secs(3);
 
 /// Responses that a client agent caches for `?cached`. The least recently used response is evicted.
 pub const KEPT_ANSWERS: usize = 1_000;
-/// KiB of all cached responses together.
+/// KiB of all cached responses together, on an agent with 4 GiB. It is proportional to the memory.
 pub const KEPT_ANSWERS_KIB: usize = 64 * 1024;
 /// A larger response is not cached.
 pub const KEPT_ANSWER: usize = 4 * MIB;

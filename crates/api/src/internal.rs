@@ -3,6 +3,7 @@
 //! A method of a public type would be public too, so such methods are in traits here.
 
 pub use crate::api::config_entry::ext::ConfigEntryExt;
+pub use crate::api::json::ext::WriterExt;
 pub use crate::pattern::metered::{metered_captures, metered_pattern};
 
 /// The meter of patterns and filters.

@@ -95,10 +95,17 @@ pub const ACTIVITY_MOMENTS: usize = 1_440;
 
 // --- Caches and views ------------------------------------------------------------------------------------------------
 
-/// Encoded responses to service queries that a server caches. At the limit, the whole cache is cleared.
+/// Encoded lists that a server caches. At the limit, the least recently used one is evicted.
 pub const RENDERED_BODIES: usize = 16_384;
-/// Total size of the cached responses to service queries, including the queries. The newest response can exceed it.
+/// Total size of the cached lists, including their queries, on a server with 4 GiB. It is proportional to the memory.
 pub const RENDERED_BYTES: usize = 64 * MIB;
+/// A body that clients share may take the node's memory divided by this number, and at most [`MAX_VIEW_BYTES`]. A larger
+/// one is encoded for each client, in chunks.
+pub(crate) const WHOLE_BODY_MEMORY_DIVISOR: usize = 64;
+/// Before its compression, a shared body may be this many times as large. That bounds the wait for its first byte.
+pub(crate) const WHOLE_BODY_COMPRESSION: usize = 4;
+/// Memory charged for the compressor of a response that is sent in chunks.
+pub(crate) const GZIP_MEMORY: usize = 352 * KIB;
 /// A server caches results of catalog queries as *lists*. A client agent subscribes to a list's changes (deltas) and
 /// keeps a copy, a *view*. Lists or views may take the node's memory divided by this number. At the limit, a server
 /// evicts lists, and an agent forwards queries.
@@ -241,7 +248,8 @@ pub(crate) const MAX_FOLDER_ANSWER: usize = 48 * MIB;
 /// search.
 pub(crate) const INLINE_CHANGE: usize = 64 * KIB;
 pub(crate) const INLINE_DRAFTS: usize = 16;
-/// A server's cache of compiled canary filters. Ordinary filters of all drafts fit.
+/// The cache of compiled canary filters on a server with 4 GiB. It is proportional to the memory. Ordinary filters of all
+/// drafts fit.
 pub(crate) const CANARY_CACHE_BYTES: usize = 32 * MIB;
 /// Memory of a text search in a folder: the automaton's bytes per byte of the search string, and the automaton's cache.
 pub(crate) const SEARCH_BYTES: usize = 512;
@@ -265,9 +273,9 @@ pub(crate) const UNCHARGED_BACKLOG: Duration = Duration::from_secs(2);
 
 // --- Datacenters -----------------------------------------------------------------------------------------------------
 
-/// Largest response in which an agent translates addresses to WAN addresses: more than 100,000 instances. A larger
-/// response fails.
-pub(crate) const MAX_TRANSLATED: usize = 256 * MIB;
+/// Largest JSON of one node or instance whose addresses an agent translates to WAN addresses. The response to a query for
+/// a larger one is aborted.
+pub(crate) const MAX_TRANSLATED: usize = 8 * MIB;
 
 // --- Imports from Consul ---------------------------------------------------------------------------------------------
 

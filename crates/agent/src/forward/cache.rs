@@ -14,7 +14,7 @@ use bytes::Bytes;
 use http::header::{AGE, CACHE_CONTROL};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, response};
-use http_body_util::{BodyExt, Limited};
+use http_body_util::BodyExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::question::{Question, question, with};
@@ -90,7 +90,7 @@ struct Answer {
     /// When its request was sent.
     asked: Instant,
     /// The share of [`Inner::room`]. A refusal has none, because it is not cached.
-    _room: Option<OwnedSemaphorePermit>,
+    _room: Vec<OwnedSemaphorePermit>,
 }
 
 /// How old an answer may be, from `Cache-Control`.
@@ -128,13 +128,31 @@ impl Age {
     }
 }
 
+pub trait AnswerCacheExt {
+    /// An empty cache for so many KiB.
+    fn with_capacity(kib: usize) -> Self;
+
+    /// Drops all answers. Queries that wait for one go to a server.
+    fn clear(&self);
+}
+
+impl AnswerCacheExt for AnswerCache {
+    fn with_capacity(kib: usize) -> AnswerCache {
+        let (entries, room) = (Mutex::new(Lru::counting(limits::KEPT_ANSWERS)), Arc::new(Semaphore::new(kib)));
+        AnswerCache { inner: Arc::new(Inner { entries, room }) }
+    }
+
+    fn clear(&self) {
+        let evicted = std::mem::replace(&mut *self.inner.entries(), Lru::counting(limits::KEPT_ANSWERS));
+        drop(evicted);
+    }
+}
+
 impl AnswerCache {
     /// Creates an empty cache.
     #[expect(clippy::new_without_default, reason = "it has room of its own")]
     pub fn new() -> AnswerCache {
-        let room = Arc::new(Semaphore::new(limits::KEPT_ANSWERS_KIB));
-        let entries = Mutex::new(Lru::counting(limits::KEPT_ANSWERS));
-        AnswerCache { inner: Arc::new(Inner { entries, room }) }
+        AnswerCache::with_capacity(limits::KEPT_ANSWERS_KIB)
     }
 
     /// Answers from the cache, or asks a server. With an index, it waits for a newer answer, but not longer than
@@ -326,27 +344,35 @@ async fn refresh(
 
 async fn read(forwarder: &Forwarder, room: &Arc<Semaphore>, request: Parts) -> Known {
     let asked = forwarder.now();
-    let (head, body) = match forwarder.send(request, Content::nothing()).await {
+    let (head, mut frames) = match forwarder.send(request, Content::nothing()).await {
         Ok(answer) => answer.into_parts(),
         Err(error) => return Known::Failed(Err(error)),
     };
-    let body = match Limited::new(body, limits::KEPT_ANSWER).collect().await {
-        Ok(body) => body.to_bytes(),
-        Err(error) if error.is::<http_body_util::LengthLimitError>() => return Known::TooLarge,
-        Err(error) => return Known::Failed(Err(Error::Retry(format!("the answer of a server was cut off: {error}")))),
-    };
+    // All entries can be read at once, so an answer takes its room while it arrives.
+    let (is_success, mut body, mut permits, mut kib) = (head.status.is_success(), Vec::new(), Vec::new(), 0);
+    while let Some(frame) = frames.frame().await {
+        match frame {
+            Ok(frame) => body.extend_from_slice(&frame.into_data().unwrap_or_default()),
+            Err(error) => {
+                return Known::Failed(Err(Error::Retry(format!("the answer of a server was cut off: {error}"))));
+            }
+        }
+        if body.len() > limits::KEPT_ANSWER {
+            return Known::TooLarge;
+        }
+        let more = u32::try_from(body.len() / 1024 + 1).unwrap_or(u32::MAX) - kib;
+        if is_success && more > 0 {
+            let Ok(permit) = room.clone().try_acquire_many_owned(more) else { return Known::TooLarge };
+            permits.push(permit);
+            kib += more;
+        }
+    }
     if let Err(error) = forwarder.world().fault_point(FaultPoint::CacheRefresh).await {
         return Known::Failed(Err(error));
     }
     let index = head.headers.get(INDEX).and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or(0);
-    let size = u32::try_from(body.len() / 1024 + 1).unwrap_or(u32::MAX);
-    let place = head.status.is_success().then(|| room.clone().try_acquire_many_owned(size));
-    let answer = |room| Arc::new(Answer { head, body, index, asked, _room: room });
-    match place {
-        None => Known::Failed(Ok(answer(None))),
-        Some(Ok(place)) => Known::Answer(answer(Some(place)), None),
-        Some(Err(_)) => Known::TooLarge,
-    }
+    let answer = Arc::new(Answer { head, body: body.into_boxed_slice().into(), index, asked, _room: permits });
+    if is_success { Known::Answer(answer, None) } else { Known::Failed(Ok(answer)) }
 }
 
 impl Answer {

@@ -12,7 +12,7 @@
 //! Every cache of an agent ends with its generation (`generation.rs`).
 
 mod attempts;
-mod cache;
+pub(crate) mod cache;
 mod calls;
 mod generation;
 mod health;

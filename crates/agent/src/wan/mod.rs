@@ -7,6 +7,7 @@
 //! Only `keyring` and `query` look into a request. Start with [`Wan::link`].
 
 mod failover;
+pub(crate) mod found;
 pub mod keyring;
 pub mod query;
 

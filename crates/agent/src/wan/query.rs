@@ -3,11 +3,10 @@
 //! Queries are not replicated. So the call has the whole query, with the name of a template filled in.
 
 use bytes::Bytes;
-use rand::SeedableRng;
-use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
 
 use super::Wan;
+use super::found::{self, find_instances};
 use crate::acl::{AccessControl, Authorizer, UnknownToken};
 use crate::api::catalog::ServiceEntry;
 use crate::api::query::{Execution, Query};
@@ -16,7 +15,7 @@ use crate::convert::to_api;
 use crate::error::{Error, Result};
 use crate::forward::Retry;
 use crate::limits;
-use crate::prepared_query::{self, near::Asking};
+use crate::prepared_query::near::Asking;
 use crate::rpc::{Call, CallKind};
 use crate::secret::Secret;
 use crate::state::State;
@@ -71,19 +70,16 @@ pub async fn resolve_token(
     }
 }
 
-/// The instances that a query finds in one state. A query can have its own token, which then decides what it finds.
+/// The instances that a query finds in one state, all in memory at once. A query can have its own token, which then
+/// decides what it finds.
 pub fn instances(
     (state, access): (&State, &AccessControl),
-    (caller, authorizer): (&Caller, &Authorizer),
+    client: (&Caller, &Authorizer),
     query: &Query,
-    (asking, seed, limit): (Asking<'_>, u64, usize),
+    order: (Asking<'_>, u64, usize),
 ) -> Result<Vec<ServiceEntry>, UnknownToken> {
-    let own =
-        (!query.token.is_empty()).then(|| access.authorizer(state, &query.token, caller.filtered())).transpose()?;
-    let (authorizer, catalog) = (own.as_ref().unwrap_or(authorizer), state.catalog());
-    let found = prepared_query::find(catalog, &query.service, asking, &mut StdRng::seed_from_u64(seed));
-    let found = found.into_iter().filter(|row| authorizer.instance(row));
-    Ok(found.take(limit).filter_map(|row| to_api::service_entry(catalog, row)).collect())
+    let found = find_instances((state, access), client, query, order)?;
+    Ok(found.iter().filter_map(|row| to_api::service_entry(state.catalog(), row)).collect())
 }
 
 /// Asks the datacenters of a query until one has an instance. One that fails is passed over.
@@ -139,13 +135,15 @@ pub async fn answer(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
     // The client is not near any node here.
     let order = (Asking { agent: "", client: None }, store.unchecked().world().entropy.u64(), limit as usize);
     let find = |state: &State, authorizer: &Authorizer| {
-        Ok::<_, AccessError>(instances((state, store.access()), (&caller, authorizer), &query, order)?)
+        let rows = find_instances((state, store.access()), (&caller, authorizer), &query, order)?;
+        // No larger response fits into a frame.
+        Ok::<_, AccessError>(found::encode(state.catalog(), &rows, limits::RPC_BODY)?)
     };
     let found = store.glance(&caller, &ReadOptions { consistency, max_stale, ..ReadOptions::default() }, find).await;
     let found = found.map_err(|error| match error {
         AccessError::Failed(error) => error,
         refused => Error::Request(refused.to_string()),
     })?;
-    let nodes = serde_json::to_vec(&found.value.unwrap_or_default()).map_err(|error| Error::Bug(error.to_string()))?;
+    let nodes = found.value.unwrap_or_default();
     ExecuteQuery::encode_response(&ExecuteQueryResponse { nodes, filtered: caller.filtered().get() })
 }

@@ -3,9 +3,13 @@
 //! [`to_vec`] writes small bodies with serde. A list can have millions of rows. [`Writer`] writes it piece by piece, so
 //! that the server can send each piece at once.
 
+pub(crate) mod ext;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
+
+use self::ext::WriterExt;
 
 const INDENT: &[u8] = b"    ";
 
@@ -25,29 +29,9 @@ pub fn to_vec(value: &impl Serialize, style: Style) -> Vec<u8> {
     if style == Style::Compact { compact } else { indent(&compact, style) }
 }
 
-/// Indents compact JSON. serde's own formatter would compile the serializer of each type a second time.
 fn indent(compact: &[u8], style: Style) -> Vec<u8> {
-    let mut writer = Writer::new(Style::Indented);
-    let mut rest = compact;
-    while let [first, after @ ..] = rest {
-        let length = if *first == b'"' { string_length(rest) } else { 1 };
-        match first {
-            b'{' | b'[' => {
-                writer.begin(*first);
-                if !matches!(after, [b'}' | b']', ..]) {
-                    writer.element();
-                }
-            }
-            b'}' | b']' => writer.end(*first),
-            b',' => writer.element(),
-            b':' => writer.out.extend_from_slice(b": "),
-            _ => writer.out.extend_from_slice(&rest[..length]),
-        }
-        rest = &rest[length..];
-    }
-    if style == Style::Pretty {
-        writer.out.push(b'\n');
-    }
+    let mut writer = Writer::new(style);
+    writer.encoded(compact);
     writer.out
 }
 

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use bytes::Bytes;
 use domain::base::Serial;
 use domain::base::iana::{Class, OptRcode, Rtype};
+use domain::base::rdata::ComposeRecordData;
 use domain::base::record::Ttl;
 use domain::rdata::{A, Aaaa, Cname, Ns, Ptr, Soa, Srv, Txt};
 use rand::rngs::StdRng;
@@ -284,7 +285,7 @@ impl<'a> Search<'a> {
         answer: &mut Answer,
     ) {
         let datacenter = &self.facts.settings.datacenter;
-        let mut seen = BTreeSet::new();
+        let (mut seen, mut extra_bytes) = (BTreeSet::new(), 0);
         for Instance { row, node, weight } in instances {
             let service = &row.service;
             let wan = service.tagged_addresses.get("wan").filter(|_| self.facts.translate);
@@ -309,8 +310,12 @@ impl<'a> Search<'a> {
             let weight = u16::try_from(weight).unwrap_or(u16::MAX);
             let record = record(name, ttl, Srv::new(1, weight, port, target).into());
             answer.found.push(Found { record, addresses });
-            if let Some(host) = host {
-                answer.extra.extend(self.notes(&host, node, ttl));
+            // Each instance repeats the metadata of its node. Once they fit into no message, all of them are dropped.
+            if let Some(host) = host.filter(|_| extra_bytes <= usize::from(u16::MAX)) {
+                let notes = self.notes(&host, node, ttl);
+                let length = |note: &Record| note.data().rdlen(false).map_or(0, usize::from);
+                extra_bytes += notes.iter().map(length).sum::<usize>();
+                answer.extra.extend(notes);
             }
             if answer.found.len() == self.most {
                 break;

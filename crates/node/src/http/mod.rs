@@ -11,6 +11,7 @@
 //! 3. The handler does the work. Each family of endpoints has a file in `v1`. `extract` reads the path and the
 //!    parameters. A handler for servers gets the store (`server_call`), which decides what the client may see and do.
 //!    `authorize` decides for the others. `admission` charges the body to its client before it is read.
+//! 4. `respond` encodes a list in chunks, or once for all its watchers.
 //!
 //! All other paths belong to the web page (`ui`).
 
@@ -22,6 +23,7 @@ mod idempotency;
 mod lists;
 mod middleware;
 pub mod parameters;
+mod respond;
 mod router;
 pub mod routes;
 mod server;
@@ -121,6 +123,8 @@ pub(crate) struct Edge {
     subscriptions: lists::Subscriptions,
     /// One permit for each byte of the shared bodies that are being sent.
     shared_bodies: Arc<Semaphore>,
+    /// See [`WHOLE_BODY_MEMORY_DIVISOR`](crate::limits::WHOLE_BODY_MEMORY_DIVISOR).
+    max_whole_body: usize,
     /// For the node's own work. That of a request goes through [`Call::offload`].
     offload: offload::Offload,
     /// On a client agent: the reads that several clients share, and the cache.

@@ -4,14 +4,15 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use futures_util::future::select_all;
+use futures_util::future::{BoxFuture, select_all};
 use http::HeaderMap;
 use quorate_cluster::internal::{AuthorizedStoreExt, Writer};
 
 use super::lists::{self, ListQuery, Part, Table};
-use super::server::rendered::{Question, Rendered};
-use super::server::reply::{self, Encoded, Failure};
-use super::server::{held, offload};
+use super::respond::Sharing;
+use super::server::document::Document;
+use super::server::rendered::{Audience, Question};
+use super::server::reply::{self, Failure};
 use super::{Call, Outcome, extract};
 use crate::acl::{Authorizer, Visibility};
 use crate::api::json;
@@ -69,7 +70,7 @@ impl ServerCall {
         self.store.glance(&self.caller, options, evaluate)
     }
 
-    /// [`ServerCall::answer_subject`] for a read that can be refused. All its scopes have one subject.
+    /// Answers a read of one small value, which can be refused. All its scopes have one subject.
     pub(super) async fn answer_checked<T: serde::Serialize>(
         &self,
         scopes: &[Scope],
@@ -115,137 +116,124 @@ impl ServerCall {
     }
 
     /// Answers a read of anything but keys. Its index is that of its whole subject.
-    pub(super) async fn answer_subject<T: serde::Serialize>(
+    pub(super) fn answer_subject(
         &self,
         scope: Scope,
-        find: impl Fn(&State, &Authorizer) -> Option<T> + Send + Sync,
-    ) -> Outcome {
-        let encode = |state: &State, authorizer: &Authorizer| json::to_vec(&find(state, authorizer), self.style());
-        self.answer_encoded(scope, &encode).await
-    }
-
-    /// The body of [`ServerCall::answer_subject`]. It is not generic, so that all handlers share one copy.
-    async fn answer_encoded(&self, scope: Scope, encode: &Encode<'_>) -> Outcome {
+        reuse: Reuse,
+        select: impl Fn(&State, &Authorizer) -> Document + Send + Sync + 'static,
+    ) -> impl Future<Output = Outcome> {
         let subject = scope.subject().parent();
-        let (seen, headers) = self.read_subject(scope, subject).await?;
-        let shown =
-            || Encoded::new(&self.head.headers, encode(&seen.state, &seen.authorizer).into()).json(headers.clone());
-        held::make(&self.account, shown).await
+        self.answer_selected((scope, subject), reuse, Arc::new(select), None)
     }
 
-    /// [`ServerCall::answer_subject`] for a list of the catalog, which can be long. It has the index of `subject`.
-    pub(super) fn answer_list<T: serde::Serialize>(
+    /// [`ServerCall::answer_subject`] for a list of the catalog that has the index of `subject`.
+    pub(super) fn answer_list(
         &self,
         (scope, subject): (Scope, Subject),
-        find: impl Fn(&State, &Authorizer) -> T + Send + Sync + 'static,
+        select: impl Fn(&State, &Authorizer) -> Document + Send + Sync + 'static,
     ) -> impl Future<Output = Outcome> {
-        let style = self.style();
-        self.answer_shared(
-            scope,
-            subject,
-            Arc::new(move |state, authorizer| json::to_vec(&find(state, authorizer), style)),
-            None,
-        )
+        self.answer_selected((scope, subject), Reuse::Always, Arc::new(select), None)
     }
 
     /// [`ServerCall::answer_list`] for a list whose elements each come from one row of a table. It is maintained row by
     /// row, and client agents can poll it for deltas.
-    pub(super) fn answer_rows<T: serde::Serialize>(
+    pub(super) fn answer_rows(
         &self,
         table: Table,
-        find: impl Fn(&State, &Authorizer, Part<'_>) -> Vec<T> + Send + Sync + 'static,
+        select: impl Fn(&State, &Authorizer, Part<'_>) -> Document + Send + Sync + 'static,
     ) -> impl Future<Output = Outcome> {
-        let style = self.style();
         let scope = table.scope();
         let subject = scope.subject();
-        let list = Arc::new(ListQuery {
-            table,
-            encode: Box::new(move |state, authorizer, part| json::to_vec(&find(state, authorizer, part), style)),
-        });
+        let list = Arc::new(ListQuery { table, select: Box::new(select) });
         let is_rearranged = lists::REARRANGING.iter().any(|name| self.query.has(name));
         if lists::is_poll(&self.head.headers) && !is_rearranged {
             return lists::poll(self, list).boxed().left_future();
         }
         let by_rows = (!is_rearranged).then(|| list.clone());
-        let encode = move |state: &State, authorizer: &Authorizer| (list.encode)(state, authorizer, Part::ALL);
-        self.answer_shared(scope, subject, Arc::new(encode), by_rows).right_future()
+        let select = move |state: &State, authorizer: &Authorizer| (list.select)(state, authorizer, Part::ALL);
+        self.answer_selected((scope, subject), Reuse::Always, Arc::new(select), by_rows).right_future()
     }
 
-    async fn answer_shared(
+    /// It is not generic, so that all handlers share one copy.
+    async fn answer_selected(
         &self,
-        scope: Scope,
-        subject: Subject,
-        encode: Arc<Encode<'static>>,
+        (scope, subject): (Scope, Subject),
+        reuse: Reuse,
+        select: Arc<Select>,
         list: Option<Arc<ListQuery>>,
     ) -> Outcome {
         let (seen, headers) = self.read_subject(scope.clone(), subject).await?;
-        if let Some(list) = list.as_ref().filter(|list| self.is_long(list.table.count(seen.state.catalog()))) {
-            let response = Box::pin(list.respond(self, &seen.authorizer, seen.state.revision(), headers.clone()));
-            if let Some(response) = response.await? {
-                return Ok(response);
-            }
-        }
         // Every registration ends a wait for the list of services, as in Consul, but few change its body.
-        let lists_names =
-            scope.subject() == Subject::NodeServices && !self.query.has("filter") && !self.query.has("node-meta");
+        let lists_names = (scope.subject(), subject) == (Subject::NodeServices, Subject::Service)
+            && !self.query.has("filter")
+            && !self.query.has("node-meta");
         let scope = if lists_names { whole(Subject::ServiceNames) } else { scope };
-        // The order by distance depends on the client and on coordinates. Lists of checks also depend on nodes.
-        let shared = subject != Subject::Check && !(self.route.declares("near") && self.query.has("near"));
-        let unchanged = |from, to| {
-            seen.state.index_of(scope.subject()) <= from || self.store.unchecked().unchanged_between(&scope, from, to)
-        };
-        let shown = || async {
-            let (render, index) = (self.render(&scope, &seen, &encode), seen.state.index_of(subject));
-            let Rendered { body, hides } = match shared {
-                true => {
-                    let rights = seen.authorizer.rights();
-                    let visibility = list
-                        .as_ref()
-                        .map_or_else(|| Visibility::new(rights, None), |list| list.table.visibility(rights));
-                    let question = Question::of(&self.head, visibility);
-                    let body = self.edge.bodies.get(question, (index, &unchanged), render);
-                    // After a failure, each read that has waited for the body tries on its own.
-                    self.edge.world.timeout(limits::OFFLOAD_WAIT * 2, body).await.ok_or_else(offload::busy)??
-                }
-                false => render.await?,
-            };
-            self.caller.filtered().set(hides);
-            Ok(body.json(headers.clone()))
-        };
-        // Boxed, because the future of a waiting query would have room for it.
-        Box::pin(held::make_with(&self.account, shown)).await
+        let is_long = self.is_long(rows_in(&seen.0, &scope));
+        if let Some(list) = list.as_ref().filter(|_| is_long)
+            && let Some(response) = Box::pin(list.respond(self, &seen, &headers)).await?
+        {
+            return Ok(response);
+        }
+        let sharing = self.shares(reuse).then(|| self.sharing((scope, subject), &seen, list.as_deref()));
+        self.respond(headers, is_long, sharing, move || Ok(select(&seen.0, &seen.1))).await
     }
 
-    /// Makes a body here, or in the background if the scope has many rows.
-    async fn render(
-        &self,
-        scope: &Scope,
-        seen: &Arc<Seen>,
-        encode: &Arc<Encode<'static>>,
-    ) -> Result<Rendered, Failure> {
-        let catalog = seen.state.catalog();
-        let rows = match scope {
-            Scope::Prefix(Subject::Service, key) if let Some(name) = key.as_bytes().strip_suffix(b"\0") => {
-                catalog.instance_count(&String::from_utf8_lossy(name))
+    fn shares(&self, reuse: Reuse) -> bool {
+        reuse == Reuse::Always || (reuse == Reuse::Watchers && self.waits)
+    }
+
+    fn sharing(&self, (scope, subject): (Scope, Subject), seen: &Seen, list: Option<&ListQuery>) -> Sharing<'_> {
+        let (state, authorizer) = &**seen;
+        let audience = match (list, subject) {
+            (Some(list), _) => Audience::Catalog(list.table.visibility(authorizer.rights())),
+            (None, Subject::Node | Subject::NodeServices | Subject::Service | Subject::Check | Subject::Place) => {
+                Audience::Catalog(Visibility::new(authorizer.rights(), None))
             }
-            Scope::Prefix(Subject::ServiceNames, _) => catalog.names_and_tags(),
-            Scope::Key(Subject::FailingCheck, _) => catalog.failing_count(),
-            Scope::Prefix(Subject::Node, _) => catalog.counts().nodes,
-            Scope::Prefix(Subject::Check, _) => catalog.counts().checks,
-            _ => catalog.counts().instances,
+            _ => Audience::of(authorizer),
         };
-        let (seen, encode, filtered) = (seen.clone(), encode.clone(), self.caller.filtered().clone());
-        let gzip = reply::accepts_gzip(&self.head.headers);
-        let render = move || {
-            let body = Encoded::accepting(gzip, encode(&seen.state, &seen.authorizer).into());
-            Rendered { body, hides: filtered.get() }
+        let origin = self.route.declares("near").then(|| self.near().origin()).flatten();
+        // What changes the body, but ends no wait.
+        let others: &[Subject] = match subject {
+            _ if origin.is_some() => &[Subject::Node, Subject::Place],
+            Subject::Check | Subject::Place => &[Subject::Node],
+            _ => &[],
         };
-        self.offload().run_if(self.is_long(rows), render).await
+        let others = others.iter().map(|other| state.index_of(*other)).max().unwrap_or(0);
+        let (own, store) = (state.index_of(scope.subject()), self.store.unchecked());
+        Sharing {
+            question: Question::of(&self.head, audience, state.epoch()).near(origin.unwrap_or_default()),
+            index: state.index_of(subject).max(others),
+            unchanged: Box::new(move |from, to| {
+                others <= from && (own <= from || store.unchanged_between(&scope, from, to))
+            }),
+        }
     }
 
-    /// Whether looking at so many rows would delay the other clients of a worker.
-    pub(super) fn is_long(&self, rows: usize) -> bool {
-        rows > self.edge.world.entropy.portion(limits::INLINE_ROWS)
+    /// Lets the blocking queries with the same permissions share a body that `index` determines.
+    pub(super) fn sharing_at(&self, (epoch, index): (u64, u64), authorizer: &Authorizer) -> Option<Sharing<'static>> {
+        self.shares(Reuse::Watchers).then(|| Sharing {
+            question: Question::of(&self.head, Audience::of(authorizer), epoch),
+            index,
+            unchanged: Box::new(|_, _| false),
+        })
+    }
+
+    /// Responds with what `select` finds in the state of an answer. It runs in the background if it `is_long`. It may read
+    /// any table, so only requests that see the same revision share a body.
+    pub(super) fn show(
+        &self,
+        (answer, headers): (Answer<Seen>, HeaderMap),
+        is_long: bool,
+        reuse: Reuse,
+        select: impl Fn(&State, &Authorizer) -> Result<Document, Failure> + Send + Sync + 'static,
+    ) -> BoxFuture<'_, Outcome> {
+        let seen = answer.value.as_ref().filter(|_| self.shares(reuse));
+        let sharing = seen.and_then(|seen| self.sharing_at((answer.epoch, seen.0.revision()), &seen.1));
+        let seen = answer.value;
+        self.respond(headers, is_long, sharing, move || {
+            let (state, authorizer) = seen.as_deref().ok_or_else(no_state)?;
+            select(state, authorizer)
+        })
     }
 
     /// The options of a read of nodes, services or checks.
@@ -258,7 +246,7 @@ impl ServerCall {
     }
 
     /// Waits as the request says. Returns the state, and the headers of the answer.
-    async fn read_subject(&self, scope: Scope, subject: Subject) -> Result<(Arc<Seen>, HeaderMap), Failure> {
+    async fn read_subject(&self, scope: Scope, subject: Subject) -> Result<(Seen, HeaderMap), Failure> {
         let discovery = !matches!(
             subject,
             Subject::Kv
@@ -277,9 +265,8 @@ impl ServerCall {
         // A change of a node is no change of its checks, but it can add them to a list that selects by nodes.
         let by_nodes = subject == Subject::Check && self.route.declares("node-meta") && self.query.has("node-meta");
         let found = |state: &State, authorizer: &Authorizer| {
-            let seen = Seen { state: state.clone(), authorizer: authorizer.clone() };
             let index = state.index_of(subject).max(if by_nodes { state.index_of(Subject::Node) } else { 0 });
-            Ok(Found { value: Some(Arc::new(seen)), index })
+            Ok(Found { value: Some(seen(state, authorizer)), index })
         };
         let answer = if by_nodes {
             self.read_any(&options, &[scope, whole(Subject::Node)], found).await?
@@ -287,7 +274,7 @@ impl ServerCall {
             self.read(&options, scope, found).await?
         };
         let headers = if discovery { reply::discovered(&answer) } else { reply::indexed(&answer) };
-        Ok((answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?, headers))
+        Ok((answer.value.ok_or_else(no_state)?, headers))
     }
 }
 
@@ -296,13 +283,49 @@ pub(super) fn whole(subject: Subject) -> Scope {
     Scope::Prefix(subject, "".into())
 }
 
-/// Writes the JSON of an answer.
-type Encode<'a> = dyn Fn(&State, &Authorizer) -> Vec<u8> + Send + Sync + 'a;
+/// The rows that a selection looks at. It stops counting when they are many.
+fn rows_in(state: &State, scope: &Scope) -> usize {
+    let (Scope::Key(subject, key) | Scope::Prefix(subject, key)) = scope;
+    let name = String::from_utf8_lossy(key.as_bytes());
+    let (catalog, name, enough) = (state.catalog(), name.strip_suffix('\0').unwrap_or(&name), limits::INLINE_ROWS + 1);
+    match (subject, name.is_empty()) {
+        (Subject::Service, _) => catalog.instance_count(name),
+        (Subject::ServiceNames, _) => catalog.names_and_tags(),
+        (Subject::FailingCheck, _) => catalog.failing_count(),
+        (Subject::Node | Subject::Place, _) => catalog.counts().nodes,
+        (Subject::Check, true) => catalog.counts().checks,
+        (Subject::Check, false) => catalog.checks_on(name).take(enough).count(),
+        (Subject::NodeServices, true) => catalog.counts().instances,
+        (Subject::NodeServices, false) => catalog.services_on(name).take(enough).count(),
+        (Subject::NodeSessions, _) => state.sessions().on_node(name).take(enough).count(),
+        (Subject::Session, _) if matches!(scope, Scope::Prefix(..)) => state.sessions().len(),
+        (Subject::Session | Subject::Root, _) => 1,
+        _ => usize::MAX,
+    }
+}
+
+/// Which requests get a body that was encoded for another one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reuse {
+    Always,
+    /// Blocking queries, because one change wakes all of them.
+    Watchers,
+    /// None. For a body that can change without its index, such as with the time.
+    Never,
+}
+
+/// Selects the rows of an answer.
+type Select = dyn Fn(&State, &Authorizer) -> Document + Send + Sync;
 
 /// A state, and what the client may see of it.
-struct Seen {
-    state: State,
-    authorizer: Authorizer,
+pub(super) type Seen = Arc<(State, Authorizer)>;
+
+pub(super) fn seen(state: &State, authorizer: &Authorizer) -> Seen {
+    Arc::new((state.clone(), authorizer.clone()))
+}
+
+pub(super) fn no_state() -> Failure {
+    Failure::internal("bug: a state is always there")
 }
 
 #[cfg(test)]

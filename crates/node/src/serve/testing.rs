@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use crate::budget::{Account, Budgets, Client, Host};
 use crate::world::{Clock, Instant, MemoryDisk, Sleep, WallTime, World, real};
 
 /// A clock that stands still until a test calls [`HandClock::advance`].
@@ -45,4 +46,9 @@ pub fn test_world() -> (World, Arc<HandClock>) {
         spawn: Arc::new(real::RealSpawn),
     };
     (world, clock)
+}
+
+/// A client on a connection of its own node.
+pub fn test_account(world: &World) -> Account {
+    Budgets::new(world).connection().account(Client::Host(Host::new(None, "")))
 }

@@ -14,7 +14,7 @@ mod permission;
 mod policy;
 mod purpose;
 mod restrict;
-mod rights;
+pub(crate) mod rights;
 mod rules;
 mod secondary;
 mod stored;

@@ -305,6 +305,18 @@ impl Rights {
     }
 }
 
+pub trait RightsExt {
+    /// All that decides what an [`Authorizer`](super::Authorizer) with these rights shows of Consul's data. It leaves out the
+    /// bearer, so tokens with the same policies have equal ones.
+    fn permissions(&self) -> (&Rules, Access);
+}
+
+impl RightsExt for Rights {
+    fn permissions(&self) -> (&Rules, Access) {
+        (&self.0.rules, self.0.otherwise)
+    }
+}
+
 /// A right that somebody lacks. Clients look for the words "Permission denied".
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Denied {

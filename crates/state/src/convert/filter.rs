@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use super::to_api;
+use crate::api::catalog::ServiceEntry;
 use crate::filter::implement::{Match, Mistake, Test, Word, inside};
 use crate::filter::{Filter, Selected};
 use crate::state::Catalog;
@@ -101,7 +102,15 @@ impl Selected for HealthInstance {
                     catalog.checks_of(&row.node_name, &row.service.id).any(|check| test(check))
                 }))
             }
-            _ => converted(|Instance { catalog, row }| to_api::service_entry(catalog, row), path, question),
+            // Only whether there are checks is left to ask, and all of them together can be very large.
+            _ => converted(
+                |Instance { catalog, row }| {
+                    let checks = catalog.checks_of(&row.node_name, &row.service.id).take(1);
+                    Some(ServiceEntry { checks: to_api::all(checks, to_api::check), ..ServiceEntry::default() })
+                },
+                path,
+                question,
+            ),
         }
     }
 }
@@ -125,7 +134,7 @@ impl Selected for CatalogInstance {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::catalog::{CatalogService, ServiceEntry};
+    use crate::api::catalog::CatalogService;
     use crate::state::catalog::{Check, Node, Service};
 
     /// Every field has another value, so a mix-up shows.

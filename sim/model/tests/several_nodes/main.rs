@@ -9,6 +9,7 @@ mod autopilot;
 mod cache;
 mod callers;
 mod catch_up;
+mod chunks;
 mod client;
 mod contender;
 mod diversion;
@@ -106,6 +107,7 @@ cases! {
         cache_of_another_datacenter wait_for_an_evicted_answer;
     callers: requests_beside_revocations reused_request_ids repeated_bootstrap;
     catch_up: one_snapshot_beside_writes trailing_logs_spare_a_snapshot unreadable_log_for_a_follower;
+    chunks: lists_in_chunks;
     diversion: clients_of_a_full_disk clients_of_a_stalled_disk clients_behind_a_cut clients_in_an_election
         clients_without_any_leader;
     forward: requests_leave_a_bad_server lost_responses rolling_restart queries_survive_crashes

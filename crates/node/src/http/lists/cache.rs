@@ -3,27 +3,36 @@
 //! Nothing runs in the background. A request brings the list up to the server's newest state, and encodes only the rows
 //! that have changed. That state can be newer than the one which has authorized the request, so the request then checks
 //! that its permissions have not changed in between (A1).
+//!
+//! Encoding each row alone costs more than encoding a list, so the rows are kept only for a list that is asked for again
+//! after a change, or that an agent follows. A list that is too large to be whole keeps none.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use http::HeaderMap;
+use hyper::body::Body as _;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 use super::messages::{Position, Update};
 use super::rows::{self, Delta, Rows};
 use super::{ListQuery, NOT_SELECTING, Part, target};
 use crate::acl::{Authorizer, Filtered, Rights, Visibility};
+use crate::api::json::Style;
+use crate::budget::Resource;
 use crate::error::Error;
 use crate::http::ServerCall;
-use crate::http::server::offload;
+use crate::http::server::document::Chunked;
+use crate::http::server::held::{self, Reservation};
 use crate::http::server::reply::{self, Failure, Response};
+use crate::http::server::{offload, take_all};
+use crate::http::server_call::Seen;
 use crate::limits;
 use crate::lru::Lru;
 use crate::state::{Key, State};
 use crate::sync::{Mutex, MutexExt};
-use crate::world::FaultPoint;
+use crate::world::{FaultPoint, Instant};
 
 type ListKey = (String, Visibility);
 
@@ -42,6 +51,28 @@ struct List {
     deltas: VecDeque<(u64, Delta)>,
     delta_bytes: usize,
     snapshot: Option<Delta>,
+    /// The index at which a client first asked for it.
+    first_index: Option<u64>,
+    /// When it was last found to be too large.
+    overflowed: Option<Instant>,
+}
+
+/// Why a list has no rows for a request.
+enum NoRows {
+    TooLarge,
+    /// The client's share has no room for encoding them.
+    NoRoom,
+    Failed(Failure),
+}
+
+impl From<Failure> for NoRows {
+    fn from(failure: Failure) -> NoRows {
+        NoRows::Failed(failure)
+    }
+}
+
+pub(super) fn too_large() -> Failure {
+    Error::TooLarge("The list is too large for the view of an agent".into()).into()
 }
 
 /// A list that one request has to itself. Dropping it tells the cache the new size.
@@ -60,6 +91,11 @@ struct EncodedRow {
 impl ListCache {
     pub fn new(capacity: usize) -> ListCache {
         ListCache(Mutex::new(Lru::new(usize::MAX, capacity)))
+    }
+
+    pub fn clear(&self) {
+        let evicted = take_all(&mut self.0.locked());
+        drop(evicted);
     }
 
     async fn lock(&self, key: ListKey) -> Locked<'_> {
@@ -86,32 +122,45 @@ impl Drop for Locked<'_> {
 }
 
 impl ListQuery {
-    /// Responds to a client of this server, which a state with this revision has authorized. `None` if its permissions may
-    /// have changed since.
+    /// Responds to a client of this server, which this state has authorized. `None` if the list has no rows, or if the
+    /// client's permissions may have changed since.
     ///
     /// # Errors
     /// 503 if the server is too busy.
     pub async fn respond(
         self: &Arc<Self>,
         call: &ServerCall,
-        authorizer: &Authorizer,
-        revision: u64,
-        mut headers: HeaderMap,
+        seen: &Seen,
+        headers: &HeaderMap,
     ) -> Result<Option<Response>, Failure> {
-        let mut locked = self.lock(call, authorizer.rights()).await?;
-        let position = match locked.list.position {
-            // All requests that have waited for one body share the next, however fast the rows change.
-            Some(position) if locked.list.revision >= revision => position,
-            _ => locked.list.advance(call, self, authorizer.rights()).await?,
+        let (state, authorizer) = &**seen;
+        let (revision, index) = (state.revision(), state.index_of(self.table.scope().subject()));
+        // An empty response stands for `None`. It takes no room.
+        let response = || async {
+            let mut locked = self.lock(call, authorizer.rights()).await?;
+            let list = &mut *locked.list;
+            let position = match list.position {
+                // All requests that have waited for one body share the next, however fast the rows change.
+                Some(position) if list.revision >= revision => position,
+                None if *list.first_index.get_or_insert(index) >= index => return Ok(Response::default()),
+                _ => match list.advance(call, self, authorizer.rights()).await {
+                    Ok(position) => position,
+                    Err(NoRows::TooLarge | NoRows::NoRoom) => return Ok(Response::default()),
+                    Err(NoRows::Failed(failure)) => return Err(failure),
+                },
+            };
+            let body = list.rows.body(&call.offload(), reply::accepts_gzip(&call.head.headers)).await?;
+            drop(locked);
+            if !call.store.is_authorized_since(&call.caller, authorizer, revision) {
+                return Ok(Response::default());
+            }
+            call.caller.filtered().set(position.is_filtered);
+            let mut headers = headers.clone();
+            headers.insert(reply::INDEX, position.index.max(1).into());
+            Ok(body.response(&call.edge, headers))
         };
-        let body = locked.list.rows.body(&call.offload(), reply::accepts_gzip(&call.head.headers)).await?;
-        drop(locked);
-        if !call.store.is_authorized_since(&call.caller, authorizer, revision) {
-            return Ok(None);
-        }
-        call.caller.filtered().set(position.is_filtered);
-        headers.insert(reply::INDEX, position.index.max(1).into());
-        body.respond(&call.edge, &call.account, headers).await.map(Some)
+        let response = held::make_with(&call.account, response).await?;
+        Ok((!response.body().is_end_stream()).then_some(response))
     }
 
     /// What brings the rows of an agent, which have this digest, up to this server's newest state.
@@ -123,14 +172,15 @@ impl ListQuery {
     ) -> Result<Update, Failure> {
         let mut locked = self.lock(call, rights).await?;
         let list = &mut *locked.list;
-        let position = list.advance(call, self, rights).await?;
-        if list.rows.bytes() > limits::MAX_VIEW_BYTES {
-            return Err(Error::TooLarge("The list is too large for the view of an agent".into()).into());
-        }
+        let position = list.advance(call, self, rights).await.map_err(|why| match why {
+            NoRows::TooLarge => too_large(),
+            NoRows::NoRoom => call.account.refuse(Resource::Answers).into(),
+            NoRows::Failed(failure) => failure,
+        })?;
         let deltas = digest.and_then(|digest| list.deltas_after(digest));
         let is_snapshot = deltas.is_none();
         if is_snapshot && list.snapshot.is_none() {
-            list.snapshot = Some(Delta::encode(&call.offload(), &list.rows.snapshot()).await?);
+            list.snapshot = Some(Delta::encode(&call.offload(), list.rows.snapshot()).await?);
         }
         let deltas = deltas.unwrap_or_else(|| Vec::from_iter(list.snapshot.clone()));
         Ok(Update { position, is_snapshot, deltas, digest: list.rows.digest() })
@@ -142,14 +192,32 @@ impl ListQuery {
         call.edge.world.timeout(limits::OFFLOAD_WAIT * 2, call.edge.lists.lock(key)).await.ok_or_else(offload::busy)
     }
 
-    fn encode_rows(&self, state: &State, rights: Rights, keys: BTreeSet<Key>) -> Vec<EncodedRow> {
+    /// Stops as soon as the rows have more than `most` bytes, or the reservation cannot grow.
+    fn encode_rows(
+        &self,
+        (state, rights, style): (&State, Rights, Style),
+        keys: BTreeSet<Key>,
+        (reservation, most): (&mut Reservation, usize),
+    ) -> Result<Vec<EncodedRow>, NoRows> {
         let filtered = Filtered::default();
         let authorizer = Authorizer::new(rights, filtered.clone());
-        let encode = |key: Key| {
-            let array = (self.encode)(state, &authorizer, Part(Some(&String::from_utf8_lossy(key.as_bytes()))));
-            EncodedRow { key, bytes: rows::elements(&array), is_hidden: filtered.set(false) }
-        };
-        keys.into_iter().map(encode).collect()
+        let (mut encoded, mut bytes) = (Vec::with_capacity(keys.len()), 0);
+        for key in keys {
+            let document = (self.select)(state, &authorizer, Part(Some(&String::from_utf8_lossy(key.as_bytes()))));
+            let mut array = Vec::new();
+            for chunk in document.chunks(style, limits::LIST_CHUNK) {
+                bytes += chunk.len();
+                if bytes > most {
+                    return Err(NoRows::TooLarge);
+                }
+                if !reservation.grow_to(bytes) {
+                    return Err(NoRows::NoRoom);
+                }
+                if array.is_empty() { array = chunk } else { array.extend(chunk) }
+            }
+            encoded.push(EncodedRow { key, bytes: rows::elements(&array), is_hidden: filtered.set(false) });
+        }
+        Ok(encoded)
     }
 }
 
@@ -160,7 +228,25 @@ impl List {
         call: &ServerCall,
         query: &Arc<ListQuery>,
         rights: &Rights,
-    ) -> Result<Position, Failure> {
+    ) -> Result<Position, NoRows> {
+        let clock = &call.edge.world.clock;
+        if self.overflowed.is_some_and(|at| clock.now().since(at) < limits::VIEW_RETRY) {
+            return Err(NoRows::TooLarge);
+        }
+        let position = self.apply_changes(call, query, rights).await;
+        if matches!(position, Err(NoRows::TooLarge)) || self.rows.bytes() > call.edge.max_whole_body {
+            *self = List { overflowed: Some(clock.now()), ..List::default() };
+            return Err(NoRows::TooLarge);
+        }
+        position
+    }
+
+    async fn apply_changes(
+        &mut self,
+        call: &ServerCall,
+        query: &Arc<ListQuery>,
+        rights: &Rights,
+    ) -> Result<Position, NoRows> {
         let store = call.store.unchecked();
         let view = store.raft().view();
         let scope = query.table.scope();
@@ -177,22 +263,32 @@ impl List {
         let epoch = view.state.epoch();
         let last_change = store.last_change(&scope, index);
         let prefix = query.table.prefix().as_bytes().len();
+        let is_rebuilt = changes.is_none();
         let keys: BTreeSet<Key> = match changes {
             Some(changes) => changes.iter().map(|(key, _)| Key::from(&key.as_bytes()[prefix..])).collect(),
             None => {
-                self.rows.keys().chain(&self.hidden).cloned().chain(query.table.keys(view.state.catalog())).collect()
+                // The keys that the table has now are added in the background.
+                self.rows.keys().chain(&self.hidden).cloned().collect()
             }
         };
-        let is_long = call.is_long(keys.len());
+        let is_long = call.is_long(keys.len() + if is_rebuilt { query.table.count(view.state.catalog()) } else { 0 });
         let query = query.clone();
         let rights = rights.clone();
-        let rows = call.offload().run_if(is_long, move || query.encode_rows(&view.state, rights, keys)).await?;
+        let (style, most) = (call.style(), call.edge.max_whole_body);
+        let mut reservation = Reservation::new(&call.account, Resource::Answers);
+        let encode = move || {
+            let mut keys = keys;
+            keys.extend(if is_rebuilt { query.table.keys(view.state.catalog()) } else { Vec::new() });
+            let rows = query.encode_rows((&view.state, rights, style), keys, (&mut reservation, most));
+            rows.map(|rows| (rows, reservation))
+        };
+        let (rows, _reservation) = call.offload().run_if(is_long, encode).await??;
         let edits = Vec::from_iter(rows.iter().filter_map(|row| self.rows.edit(row.key.clone(), &row.bytes)));
         if self.position.is_some() && !edits.is_empty() {
-            let delta = Delta::encode(&call.offload(), &edits).await?;
+            let delta = Delta::encode(&call.offload(), edits.clone()).await?;
             self.record(delta, call.edge.world.entropy.portion(limits::LIST_DELTAS));
         }
-        self.rows.apply(edits).map_err(|error| Error::Bug(error.to_string()))?;
+        self.rows.apply(edits).map_err(|error| Failure::from(Error::Bug(error.to_string())))?;
         for row in rows {
             self.hidden.remove(&row.key);
             self.hidden.extend(row.is_hidden.then_some(row.key));

@@ -25,6 +25,7 @@ pub(super) use self::messages::{POLL, is_poll};
 pub(super) use self::subscription::{Subscriptions, poll};
 pub(super) use self::view::{ViewRequest, Views};
 use crate::acl::{Authorizer, Rights, Visibility};
+use crate::http::server::document::Document;
 use crate::state::catalog::{NodeRow, ServiceRow, in_mesh, watch_key};
 use crate::state::{Catalog, Key, State, Subject};
 use crate::store::Scope;
@@ -61,7 +62,7 @@ impl Table {
         Scope::Prefix(if matches!(self, Table::Nodes(_)) { Subject::Node } else { Subject::Service }, self.prefix())
     }
 
-    pub fn count(&self, catalog: &Catalog) -> usize {
+    fn count(&self, catalog: &Catalog) -> usize {
         match self {
             Table::Nodes(_) => catalog.counts().nodes,
             Table::Instances(name) => catalog.instance_count(name),
@@ -122,11 +123,11 @@ impl Part<'_> {
     }
 }
 
-/// Writes the JSON array for a part of a table.
-type Encode = dyn Fn(&State, &Authorizer, Part<'_>) -> Vec<u8> + Send + Sync;
+/// Selects the JSON array for a part of a table.
+type Select = dyn Fn(&State, &Authorizer, Part<'_>) -> Document + Send + Sync;
 
 /// A list, as its handler defines it.
 pub(super) struct ListQuery {
     pub table: Table,
-    pub encode: Box<Encode>,
+    pub select: Box<Select>,
 }

@@ -63,6 +63,7 @@ struct Member {
     used: Instant,
 }
 
+#[derive(Default)]
 pub struct Poll {
     pub request: PollRequest,
     /// Its index and its wait. `None` for a confirmation.

@@ -31,7 +31,7 @@ pub struct Rows {
 }
 
 /// Replaces the bytes between a prefix and a suffix of a row. A row that does not exist is empty.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Edit {
     key: Key,
     prefix: usize,
@@ -119,7 +119,7 @@ impl Rows {
         for Edit { key, prefix, middle, suffix } in edits {
             let old = self.rows.get(&key).cloned().unwrap_or_default();
             let end = old.len().checked_sub(suffix).filter(|end| prefix <= *end).ok_or(InvalidDelta)?;
-            let new = Bytes::from([&old[..prefix], &middle[..], &old[end..]].concat());
+            let new = if old.is_empty() { middle } else { [&old[..prefix], &middle[..], &old[end..]].concat().into() };
             let (old_hash, old_bytes) = measure(&key, &old);
             let (new_hash, new_bytes) = measure(&key, &new);
             self.digest = self.digest.wrapping_sub(old_hash).wrapping_add(new_hash);
@@ -153,9 +153,9 @@ impl Rows {
 impl Delta {
     /// # Errors
     /// As [`Offload::run`].
-    pub async fn encode(offload: &Offload, edits: &[Edit]) -> Result<Delta, Failure> {
-        let plain = messages::encode(&edits);
-        offload.run_if(plain.len() > limits::INLINE_LIST_BYTES, move || Delta::compress(plain)).await
+    pub async fn encode(offload: &Offload, edits: Vec<Edit>) -> Result<Delta, Failure> {
+        let bytes: usize = edits.iter().map(|edit| edit.key.as_bytes().len() + edit.middle.len()).sum();
+        offload.run_if(bytes > limits::INLINE_LIST_BYTES, move || Delta::compress(messages::encode(&edits))).await
     }
 
     fn compress(plain: Vec<u8>) -> Delta {
@@ -167,15 +167,18 @@ impl Delta {
         Delta { is_deflated, bytes: if is_deflated { deflated } else { plain }.into_boxed_slice().into() }
     }
 
+    /// `None` if the edits have more than `most` bytes.
+    ///
     /// # Errors
-    /// The bytes are no edits, or more than a view can hold.
-    pub fn decode(&self) -> Result<Vec<Edit>, InvalidDelta> {
+    /// The bytes are no edits.
+    pub fn decode(&self, most: usize) -> Result<Option<Vec<Edit>>, InvalidDelta> {
         let mut inflated = Vec::new();
         if self.is_deflated {
-            let mut decoder = DeflateDecoder::new(&self.bytes[..]).take(limits::MAX_VIEW_BYTES as u64);
+            let mut decoder = DeflateDecoder::new(&self.bytes[..]).take(most as u64 + 1);
             decoder.read_to_end(&mut inflated).map_err(|_| InvalidDelta)?;
         }
-        postcard::from_bytes(if self.is_deflated { &inflated } else { &self.bytes }).map_err(|_| InvalidDelta)
+        let plain = if self.is_deflated { &inflated[..] } else { &self.bytes[..] };
+        (plain.len() <= most).then(|| postcard::from_bytes(plain).map_err(|_| InvalidDelta)).transpose()
     }
 
     pub fn size(&self) -> usize {
@@ -191,7 +194,9 @@ mod tests {
     use crate::api::json::{self, Style};
 
     fn sent(edits: &[Edit]) -> Vec<Edit> {
-        Delta::compress(messages::encode(&edits)).decode().unwrap()
+        let (plain, delta) = (messages::encode(&edits).len(), Delta::compress(messages::encode(&edits)));
+        assert!(delta.decode(plain - 1).unwrap().is_none());
+        delta.decode(plain).unwrap().unwrap()
     }
 
     proptest! {

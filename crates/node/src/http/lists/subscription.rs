@@ -14,12 +14,17 @@ use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex as AsyncMutex, watch};
 use uuid::Uuid;
 
+use super::cache::too_large;
 use super::messages::{self, Class, Grant, NewSubscription, POLL, PollRequest, PollResponse};
+use super::rows::Delta;
 use super::{ListQuery, Table};
 use crate::acl::Rights;
+use crate::budget::Resource;
 use crate::context;
 use crate::error::Error;
+use crate::http::server::held::Reservation;
 use crate::http::server::reply::{self, Failure};
+use crate::http::server::take_all;
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::lru::Lru;
@@ -49,6 +54,11 @@ struct Subscription {
 impl Subscriptions {
     pub fn new(capacity: usize) -> Subscriptions {
         Subscriptions(Mutex::new(Lru::new(usize::MAX, capacity)))
+    }
+
+    pub fn clear(&self) {
+        let evicted = take_all(&mut self.0.locked());
+        drop(evicted);
     }
 
     fn get(&self, key: &SubscriptionKey) -> Option<Shared> {
@@ -97,8 +107,17 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
     let key = (id, call.head.uri.path().into());
     call.edge.subscriptions.insert(key, shared.clone(), subscription.members(), call.edge.world.clock.now());
     let mut updates = BTreeMap::new();
+    let (mut reservation, mut bytes) = (Reservation::new(&call.account, Resource::Answers), 0);
     for (class, (rights, _)) in &subscription.classes {
-        updates.insert(*class, Box::pin(query.update(call, rights, request.digests.get(class).copied())).await?);
+        let update = Box::pin(query.update(call, rights, request.digests.get(class).copied())).await?;
+        bytes += update.deltas.iter().map(Delta::size).sum::<usize>();
+        if bytes > call.edge.max_whole_body {
+            return Err(too_large());
+        }
+        if !reservation.grow_to(bytes) {
+            return Err(call.account.refuse(Resource::Answers).into());
+        }
+        updates.insert(*class, update);
     }
     // After the rows, so that the remaining members had their permissions in the states of all of them (A1).
     subscription.evict(answer.value.unwrap_or_default());

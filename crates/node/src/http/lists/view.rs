@@ -9,8 +9,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use axum::body::Body;
 use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, HeaderValue, Request, StatusCode};
+use http_body_util::BodyExt;
 use tokio::sync::{Notify, oneshot};
 
 use super::messages::{Class, POLL, PollResponse};
@@ -21,6 +23,7 @@ use crate::budget::Account;
 use crate::error::Error;
 use crate::forward::{self, Content, Forwarder, OtherDatacenter};
 use crate::http::middleware::{self, gate};
+use crate::http::server::held;
 use crate::http::server::offload::Offload;
 use crate::http::server::reply::{self, Failure, Response};
 use crate::http::{Edge, Incoming};
@@ -49,6 +52,10 @@ pub struct Views {
     /// When a server has last said that it sends no deltas.
     unsupported: Mutex<Option<Instant>>,
     capacity: usize,
+    /// The most bytes of one list, and of the response to a poll.
+    max_list: usize,
+    /// Ends all views.
+    shed: Notify,
     memory: AtomicUsize,
     deltas: AtomicU64,
     snapshots: AtomicU64,
@@ -91,6 +98,21 @@ enum PollError {
     Invalid(#[from] InvalidDelta),
     #[error("the views have used up their part of limits.memory, or of the CPU time")]
     Overloaded,
+    #[error("the agent is short of memory")]
+    Shed,
+}
+
+/// Counts the response to a poll in [`Views::memory`] while it arrives.
+struct Arriving<'a> {
+    views: &'a Views,
+    bytes: Vec<u8>,
+    counted: usize,
+}
+
+impl Drop for Arriving<'_> {
+    fn drop(&mut self) {
+        self.views.memory.fetch_sub(self.counted, Relaxed);
+    }
 }
 
 impl ViewRequest {
@@ -112,8 +134,28 @@ impl ViewRequest {
 }
 
 impl Views {
-    pub fn new(capacity: usize) -> Arc<Views> {
-        Arc::new(Views { capacity, ..Views::default() })
+    pub fn new(capacity: usize, max_list: usize) -> Arc<Views> {
+        Arc::new(Views { capacity, max_list, ..Views::default() })
+    }
+
+    /// Drops the rows of all views. Their queries are forwarded for [`limits::VIEW_RETRY`].
+    pub fn shed(&self) {
+        self.shed.notify_waiters();
+    }
+
+    /// Reads the response to a poll, as long as the views have room for it.
+    async fn receive(&self, mut body: Body) -> Result<Vec<u8>, PollError> {
+        let mut arriving = Arriving { views: self, bytes: Vec::new(), counted: 0 };
+        while let Some(frame) = body.frame().await {
+            let data = frame.map_err(|_| PollError::Interrupted)?.into_data().unwrap_or_default();
+            arriving.counted += data.len();
+            let memory = self.memory.fetch_add(data.len(), Relaxed) + data.len();
+            if memory > self.capacity || arriving.counted > self.max_list {
+                return Err(PollError::Overloaded);
+            }
+            arriving.bytes.extend_from_slice(&data);
+        }
+        Ok(std::mem::take(&mut arriving.bytes))
     }
 
     /// Answers a request from a view. `None` if it must be forwarded, and then `head` has the rest of its wait.
@@ -127,7 +169,7 @@ impl Views {
         let (sender, receiver) = oneshot::channel();
         let _registration = Views::register(edge, forwarder, request, sender)?;
         let outcome = match receiver.await.ok()? {
-            Reply::Rows(headers, body) => Box::pin(body.respond(edge, &account, headers)).await,
+            Reply::Rows(headers, body) => Box::pin(held::make(&account, || body.response(edge, headers.clone()))).await,
             Reply::Failed(error) => Err(error.into()),
             Reply::Forward(wait) => {
                 let rest = if wait.is_zero() { "index=0".into() } else { format!("wait={}ns", wait.as_nanos()) };
@@ -225,10 +267,20 @@ impl Poller {
             tokio::select! {
                 biased;
                 () = stopped => {}
-                () = Box::pin(poller.run()) => {}
+                () = Box::pin(poller.run_until_shed()) => {}
             }
         });
         view
+    }
+
+    async fn run_until_shed(&mut self) {
+        let views = self.views.clone();
+        tokio::select! {
+            biased;
+            () = views.shed.notified() => {}
+            () = self.run() => return,
+        }
+        self.suspend(&Poll::default(), &PollError::Shed).await;
     }
 
     async fn run(&mut self) {
@@ -298,9 +350,8 @@ impl Poller {
         let response = Box::pin(self.forwarder.send(head, Content::nothing())).await.map_err(PollError::Unavailable)?;
         let (mut head, body) = response.into_parts();
         let body = async {
-            let body =
-                self.world.timeout(limits::POLL_BODY_TIMEOUT, axum::body::to_bytes(body, limits::MAX_VIEW_BYTES));
-            body.await.and_then(Result::ok).ok_or(PollError::Interrupted)
+            let body = self.world.timeout(limits::POLL_BODY_TIMEOUT, self.views.receive(body));
+            body.await.unwrap_or(Err(PollError::Interrupted))
         };
         head.headers.remove(CONTENT_LENGTH);
         if head.headers.remove(POLL).is_none() {
@@ -328,7 +379,16 @@ impl Poller {
                 tracing::info!("this agent receives the deltas of watched lists");
             }
             let bytes = deltas.iter().map(Delta::size).sum::<usize>() * limits::LIST_COMPRESSION;
-            let apply = move || deltas.iter().try_for_each(|delta| rows.apply(delta.decode()?)).map(|()| rows);
+            let most = self.views.max_list;
+            let apply = move || {
+                for delta in deltas {
+                    rows.apply(delta.decode(most)?.ok_or(PollError::Overloaded)?)?;
+                    if rows.bytes() > most {
+                        return Err(PollError::Overloaded);
+                    }
+                }
+                Ok(rows)
+            };
             let rows = self.offload.run_if(bytes > limits::INLINE_LIST_BYTES, apply).await;
             let rows = rows.map_err(|_| PollError::Overloaded)??;
             if rows.digest() != update.digest {

@@ -83,7 +83,7 @@ pub(in crate::http) async fn serve(edge: &Edge, mut incoming: Incoming, body: Bo
     let target = named.filter(|name| *name != edge.identity.datacenter);
     let translates =
         incoming.source.peer.is_some() && edge.config.translate && translate::applies(route, target.is_some());
-    let asked = translates.then(|| (incoming.head.headers.clone(), incoming.query.has("pretty")));
+    let asked = translates.then(|| incoming.head.headers.clone());
     if translates {
         incoming.head.headers.remove(ACCEPT_ENCODING);
     }
@@ -111,7 +111,7 @@ pub(in crate::http) async fn serve(edge: &Edge, mut incoming: Incoming, body: Bo
         (_, None) => local(incoming, body).await,
     };
     match asked {
-        Some((headers, pretty)) => translate::response(edge, &headers, pretty, response).await,
+        Some(headers) => translate::response(edge, route, &headers, response).await,
         None => Ok(response),
     }
 }

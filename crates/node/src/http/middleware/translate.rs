@@ -1,19 +1,23 @@
 //! `translate_wan_addrs`: an agent shows the nodes and services of other datacenters with their WAN addresses.
 //!
 //! It is a setting of the agent that the client asks. So this agent rewrites the answer, and filters see the addresses
-//! of the catalog, as in Consul.
+//! of the catalog, as in Consul. The answer can have any size, so only one node or instance at a time is parsed.
 
+use axum::body::Body;
+use bytes::Bytes;
+use futures_util::stream;
 use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, StatusCode};
-use http_body_util::{BodyExt, Limited};
+use http_body_util::BodyExt;
 use serde_json::Value;
 
 use crate::api::json::{self, Style};
 use crate::error::Error;
 use crate::http::routes::Route;
-use crate::http::server::reply::{self, Response};
+use crate::http::server::reply::{self, Gzip, Response};
 use crate::http::{Edge, Outcome};
 use crate::limits;
+use crate::world::World;
 
 /// It can have instances of another datacenter without being asked for one.
 const EXECUTE: &str = "/v1/query/{name}/execute";
@@ -27,48 +31,175 @@ pub fn applies(route: &Route, is_for_other_datacenter: bool) -> bool {
 }
 
 /// Rewrites an answer that is not compressed. `asked` are the headers of the client.
-pub async fn response(edge: &Edge, asked: &HeaderMap, pretty: bool, response: Response) -> Outcome {
+pub async fn response(edge: &Edge, route: &Route, asked: &HeaderMap, response: Response) -> Outcome {
     if response.status() != StatusCode::OK {
         return Ok(response);
     }
     let (mut head, body) = response.into_parts();
-    let failed = |why: String| Error::Retry(format!("Cannot translate the addresses of the answer: {why}"));
-    let body = Limited::new(body, limits::MAX_TRANSLATED).collect().await.map_err(|error| failed(error.to_string()))?;
-    let own = edge.identity.datacenter.clone();
-    let style = if pretty { Style::Pretty } else { Style::Compact };
-    let rewrite = move || {
-        let mut document: Value = serde_json::from_slice(&body.to_bytes()).map_err(|error| error.to_string())?;
-        translate(&mut document, &own);
-        Ok(json::to_vec(&document, style))
-    };
-    let body = edge.world.blocking(rewrite).await.map_err(|lost| failed(lost.to_string()))?.map_err(failed)?;
     head.headers.remove(CONTENT_LENGTH);
-    Ok(reply::json(asked, head.headers, body))
+    let translator = Translator::new(Shape::of(route.path), &edge.identity.datacenter);
+    let mut chunks = Chunks { world: edge.world.clone(), body, unread: Bytes::new(), translator };
+    let (first, is_last) = chunks.read().await?;
+    if is_last {
+        return Ok(reply::json(asked, head.headers, chunks.translator.push(&first)?));
+    }
+    let gzip = reply::accepts_gzip(asked);
+    let start = Some((chunks, gzip.then(Gzip::new), Some(first)));
+    let chunks = stream::try_unfold(start, |open| async move {
+        let Some((mut chunks, mut compressor, first)) = open else { return Ok::<_, Error>(None) };
+        let (chunk, is_last) = match first {
+            Some(first) => (first, false),
+            None => chunks.read().await?,
+        };
+        let world = chunks.world.clone();
+        let rewrite = move || {
+            let mut piece = chunks.translator.push(&chunk)?;
+            if let Some(compressor) = &mut compressor {
+                piece = compressor.push(Some(&piece));
+                piece.extend(if is_last { compressor.push(None) } else { Vec::new() });
+            }
+            Ok(Some((piece, (!is_last).then_some((chunks, compressor, None)))))
+        };
+        world.blocking(rewrite).await.map_err(failed)?
+    });
+    Ok(reply::json_stream(gzip, head.headers, Body::from_stream(chunks)))
 }
 
-fn translate(value: &mut Value, own: &str) {
-    let is_foreign = |node: &Value| node["Datacenter"].as_str().is_some_and(|name| name != own);
-    match value {
-        Value::Array(all) => all.iter_mut().for_each(|one| translate(one, own)),
-        // The result of a prepared query.
-        _ if value["Nodes"].is_array() => translate(&mut value["Nodes"], own),
-        // A node with one service, or with a list or a map of them.
-        _ if is_foreign(&value["Node"]) => {
-            node(&mut value["Node"]);
-            let services: Vec<&mut Value> = match value.get_mut("Services") {
-                Some(Value::Array(services)) => services.iter_mut().collect(),
-                Some(Value::Object(services)) => services.values_mut().collect(),
-                _ => Vec::new(),
-            };
-            services.into_iter().for_each(|one| service(one, ""));
-            value.get_mut("Service").into_iter().for_each(|one| service(one, ""));
+fn failed(why: impl std::fmt::Display) -> Error {
+    Error::Retry(format!("Cannot translate the addresses of the answer: {why}"))
+}
+
+struct Chunks {
+    world: World,
+    body: Body,
+    unread: Bytes,
+    translator: Translator,
+}
+
+impl Chunks {
+    /// The next chunk of the original answer, and whether it is the last.
+    async fn read(&mut self) -> Result<(Vec<u8>, bool), Error> {
+        let mut chunk = Vec::new();
+        while chunk.len() < limits::LIST_CHUNK {
+            if self.unread.is_empty() {
+                let Some(frame) = self.body.frame().await else { return Ok((chunk, true)) };
+                self.unread = frame.map_err(failed)?.into_data().unwrap_or_default();
+            }
+            chunk.extend_from_slice(&self.unread.split_to(self.unread.len().min(limits::LIST_CHUNK - chunk.len())));
         }
-        // A node, alone or with the fields of a service.
-        _ if is_foreign(value) => {
-            node(value);
-            service(value, "Service");
+        Ok((chunk, false))
+    }
+}
+
+/// Where the nodes and the instances of an answer are. A node always comes before its instances.
+#[derive(Clone, Copy)]
+enum Shape {
+    /// An array of nodes, each alone or with the fields of an instance.
+    Flat,
+    /// Objects with a `Node` and a `Service`, which are the only objects at this depth.
+    Entries(usize),
+    /// A `Node` with a list or a map of `Services`.
+    NodeServices,
+}
+
+impl Shape {
+    fn of(path: &str) -> Shape {
+        match path {
+            EXECUTE => Shape::Entries(3),
+            _ if path.starts_with("/v1/health/") => Shape::Entries(2),
+            "/v1/catalog/node/{*node}" | "/v1/catalog/node-services/{*node}" => Shape::NodeServices,
+            _ => Shape::Flat,
         }
-        _ => {}
+    }
+}
+
+/// Rewrites JSON that arrives in pieces. All bytes but those of a translated row stay as they are.
+struct Translator {
+    shape: Shape,
+    own: String,
+    /// The open arrays and objects.
+    depth: usize,
+    is_in_string: bool,
+    is_escaped: bool,
+    /// The start of the last string outside of a row. Before a value in an object, that is its name.
+    name: Vec<u8>,
+    /// The depth and the bytes of the node or instance that is being read.
+    row: Option<(usize, Vec<u8>)>,
+    /// Whether the last node is in another datacenter.
+    is_foreign: bool,
+}
+
+impl Translator {
+    fn new(shape: Shape, own: &str) -> Translator {
+        let (own, name) = (own.into(), Vec::new());
+        Translator { shape, own, depth: 0, is_in_string: false, is_escaped: false, name, row: None, is_foreign: false }
+    }
+
+    fn push(&mut self, piece: &[u8]) -> Result<Vec<u8>, Error> {
+        let mut out = Vec::with_capacity(piece.len());
+        for &byte in piece {
+            self.scan(byte);
+            self.row.as_mut().map_or(&mut out, |(_, row)| row).push(byte);
+            if let Some((depth, row)) = self.row.take_if(|(depth, _)| *depth == self.depth) {
+                out.extend(self.translate(depth, row)?);
+            }
+        }
+        match &self.row {
+            Some((_, row)) if row.len() > limits::MAX_TRANSLATED => Err(failed("a node or an instance is too large")),
+            _ => Ok(out),
+        }
+    }
+
+    fn scan(&mut self, byte: u8) {
+        if self.is_in_string {
+            self.is_in_string = self.is_escaped || byte != b'"';
+            self.is_escaped = !self.is_escaped && byte == b'\\';
+            if self.is_in_string && self.row.is_none() && self.name.len() <= "Service".len() {
+                self.name.push(byte);
+            }
+            return;
+        }
+        match byte {
+            b'"' => {
+                self.is_in_string = true;
+                if self.row.is_none() {
+                    self.name.clear();
+                }
+            }
+            b'{' | b'[' => {
+                let is_row = match self.shape {
+                    Shape::Flat => self.depth == 1,
+                    Shape::Entries(depth) => self.depth == depth,
+                    Shape::NodeServices => self.depth == 2 || (self.depth == 1 && self.name == b"Node"),
+                };
+                if byte == b'{' && is_row && self.row.is_none() {
+                    self.row = Some((self.depth, Vec::new()));
+                }
+                self.depth += 1;
+            }
+            b'}' | b']' => self.depth = self.depth.saturating_sub(1),
+            _ => {}
+        }
+    }
+
+    fn translate(&mut self, depth: usize, row: Vec<u8>) -> Result<Vec<u8>, Error> {
+        let mut value: Value = serde_json::from_slice(&row).map_err(failed)?;
+        let is_node = if matches!(self.shape, Shape::Entries(_)) { self.name == b"Node" } else { depth == 1 };
+        if is_node {
+            self.is_foreign = value["Datacenter"].as_str().is_some_and(|name| name != self.own);
+        }
+        if !self.is_foreign {
+            return Ok(row);
+        }
+        if is_node {
+            node(&mut value);
+        }
+        service(&mut value, if is_node { "Service" } else { "" });
+        if !row.contains(&b'\n') {
+            return Ok(json::to_vec(&value, Style::Compact));
+        }
+        let indented = String::from_utf8_lossy(&json::to_vec(&value, Style::Indented)).into_owned();
+        Ok(indented.replace('\n', &format!("\n{}", "    ".repeat(depth))).into_bytes())
     }
 }
 
@@ -99,18 +230,36 @@ mod tests {
         let node = |dc, address| json!({"Datacenter": dc, "Address": address, "TaggedAddresses": {"wan": "far"}});
         let service = |address, port| json!({"Address": address, "Port": port, "TaggedAddresses": {"wan": {"Address": "x", "Port": 0}}});
         let shapes = |dc, address, of_service| {
-            json!([
-                node(dc, address),
-                {"Node": node(dc, address), "Service": service(of_service, 1)},
-                {"Node": node(dc, address), "Services": {"a": service(of_service, 1), "b": {"Address": "", "Port": 2}}},
-                {"Nodes": [{"Node": node(dc, address), "Services": [service(of_service, 1)]}], "Datacenter": dc},
-                null,
-            ])
+            let check = json!({"Output": "\\\"}]{", "Definition": {"Node": node("dc2", "near")}});
+            let entry = json!({"Node": node(dc, address), "Service": service(of_service, 1), "Checks": [check]});
+            let services = json!({"Node": service(of_service, 1), "b": {"Address": "", "Port": 2}});
+            let wan = json!({"wan": {"Address": "x"}});
+            let flat = json!({"Datacenter": dc, "ServiceAddress": of_service, "ServiceTaggedAddresses": wan});
+            [
+                ("/v1/catalog/nodes", json!([node(dc, address), node("dc1", "near")])),
+                ("/v1/catalog/service/{*name}", json!([flat])),
+                ("/v1/health/service/{*service}", json!([entry, entry])),
+                (EXECUTE, json!({"Service": "web", "Nodes": [entry], "DNS": {"TTL": ""}, "Datacenter": dc})),
+                ("/v1/catalog/node/{*node}", json!({"Node": node(dc, address), "Services": services})),
+                ("/v1/catalog/node/{*node}", Value::Null),
+                (
+                    "/v1/catalog/node-services/{*node}",
+                    json!({"Node": node(dc, address), "Services": [service(of_service, 1)]}),
+                ),
+            ]
         };
         for (dc, address, of_service) in [("dc1", "near", "s"), ("dc2", "far", "x")] {
-            let mut document = shapes(dc, "near", "s");
-            translate(&mut document, "dc1");
-            assert_eq!(document, shapes(dc, address, of_service));
+            for ((path, original), (_, expected)) in shapes(dc, "near", "s").iter().zip(shapes(dc, address, of_service))
+            {
+                assert!(crate::http::routes::all().any(|route| route.path == *path), "{path}");
+                for (style, size) in [(Style::Compact, 1), (Style::Pretty, 7), (Style::Compact, usize::MAX)] {
+                    let (mut translator, original) =
+                        (Translator::new(Shape::of(path), "dc1"), json::to_vec(original, style));
+                    let pieces =
+                        Vec::from_iter(original.chunks(size).flat_map(|piece| translator.push(piece).unwrap()));
+                    assert_eq!(String::from_utf8(pieces), String::from_utf8(json::to_vec(&expected, style)), "{path}");
+                }
+            }
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Charges answers to their clients until they are sent, because slow clients must not use up the memory that the state
 //! needs.
 //!
-//! An answer that can be very large is made with [`make`]. Every other one passes [`metered`].
+//! An answer that is whole is made with [`make`]. Every other one passes [`metered`]. A [`Reservation`] pays for a body while
+//! it is being built.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -14,7 +15,7 @@ use http_body_util::BodyExt;
 use hyper::body::{Body as _, Frame, SizeHint};
 
 use super::reply::{Failure, Response};
-use crate::budget::Resource::Answers;
+use crate::budget::Resource::{self, Answers};
 use crate::budget::{Account, Permit};
 use crate::limits;
 use crate::serve::body::with_permit;
@@ -42,6 +43,9 @@ where
 {
     let size = {
         let response = make().await?;
+        if response.extensions().get::<Charged>().is_some() {
+            return Ok(response);
+        }
         let size = size(&response);
         match account.try_acquire(Answers, size) {
             Some(permit) => return charged(response, permit),
@@ -57,7 +61,7 @@ fn size(response: &Response) -> usize {
 }
 
 fn charged(response: Response, permit: Permit) -> Result<Response, Failure> {
-    if size(&response) <= limits::UNCOUNTED_BYTES {
+    if size(&response) <= limits::UNCOUNTED_BYTES || response.extensions().get::<Charged>().is_some() {
         return Ok(response);
     }
     let (mut head, body) = response.into_parts();
@@ -65,6 +69,50 @@ fn charged(response: Response, permit: Permit) -> Result<Response, Failure> {
     let whole = whole.ok_or_else(|| Failure::internal("bug: an answer is not in memory"))?;
     head.extensions.insert(Charged);
     Ok(Response::from_parts(head, Body::from(with_permit(whole.to_bytes(), permit))))
+}
+
+/// Charges memory that grows, one step after the other. Its first chunk is free.
+pub struct Reservation {
+    account: Account,
+    resource: Resource,
+    bytes: usize,
+    permits: Vec<Permit>,
+}
+
+impl Reservation {
+    pub fn new(account: &Account, resource: Resource) -> Reservation {
+        Reservation { account: account.clone(), resource, bytes: 0, permits: Vec::new() }
+    }
+
+    /// What it has charged.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Whether the client's share has room for this total.
+    pub fn grow_to(&mut self, bytes: usize) -> bool {
+        if bytes > self.bytes + limits::LIST_CHUNK {
+            let Some(permit) = self.account.try_acquire(self.resource, bytes - self.bytes) else { return false };
+            self.permits.push(permit);
+            self.bytes = bytes;
+        }
+        true
+    }
+
+    /// Appends to a buffer, if the share has room for its capacity.
+    pub fn append(&mut self, buffer: &mut Vec<u8>, piece: &[u8]) -> bool {
+        let length = buffer.len() + piece.len();
+        if length > buffer.capacity() {
+            // Doubling would use up the share at half the size.
+            let capacity = length + length / 4;
+            if !self.grow_to(capacity) {
+                return false;
+            }
+            buffer.reserve_exact(capacity - buffer.len());
+        }
+        buffer.extend_from_slice(piece);
+        true
+    }
 }
 
 /// Charges each piece of an answer, and makes the next one only while the share has room. Without room, a large answer

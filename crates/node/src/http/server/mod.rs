@@ -1,6 +1,7 @@
 //! Starts and stops the HTTP API of a node. The other files read bodies and write answers.
 
 pub(crate) mod body;
+pub(super) mod document;
 pub(crate) mod held;
 mod in_process;
 pub(super) mod offload;
@@ -15,21 +16,26 @@ use std::sync::{Arc, Weak};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use axum::body::Body;
-use quorate_cluster::internal::evicted;
+use quorate_agent::internal::AnswerCacheExt;
+use quorate_cluster::internal::{evicted, on_pressure};
 use tokio::sync::Semaphore;
 
 use self::offload::Offload;
+use self::rendered::Bodies;
 use self::reply::{Failure, Response};
 use super::lists::{ListCache, Subscriptions, Views};
 use super::middleware::traffic::Traffic;
 use super::router::Router;
+use super::v1::folder::Canaries;
 use super::v1::{activity, metrics};
 use super::{Edge, NodeParts, Settings};
+use crate::budget::Memory;
 use crate::config::Config;
 use crate::context::{self, Context};
 use crate::error::{Error, Result};
 use crate::forward::{AnswerCache, SharedQueries};
 use crate::limits;
+use crate::lru::Lru;
 use crate::opaque::Opaque;
 use crate::serve::{self, Acceptor, Capacity, Port, Ports, Protocol, Reload, Tls};
 use crate::telemetry::log;
@@ -61,6 +67,8 @@ pub(crate) async fn start(ports: &mut Ports, node: NodeParts, config: Settings) 
     let port = ports.open("HTTP", capacity);
     let edge = Opaque::new(Edge::new(context, node, config, &port));
     metrics::register(&edge);
+    let weak = Opaque::downgrade(&edge);
+    on_pressure(&edge.budgets, move || weak.upgrade().iter().for_each(|edge| edge.shed_caches()));
     if let Some(store) = edge.backend.store() {
         edge.world.spawn(activity::note(edge.clone(), store.clone()));
     }
@@ -73,6 +81,11 @@ pub(crate) async fn start(ports: &mut Ports, node: NodeParts, config: Settings) 
         Acceptor { router: router.clone(), budgets: edge.budgets.clone(), loopback, tls }.spawn(&port, listener);
     }
     Ok(Server { addrs, secure, port, router })
+}
+
+/// Empties a cache, and returns its values. Freeing them takes long, so it should come after the lock.
+pub(super) fn take_all<K: Ord, V>(cache: &mut Lru<K, V>) -> Vec<V> {
+    std::iter::from_fn(|| cache.evict_if(|_| true)).collect()
 }
 
 struct Listening {
@@ -109,6 +122,8 @@ impl Edge {
     fn new(context: Arc<Context>, node: NodeParts, config: Settings, port: &Port) -> Edge {
         let world = &context.world;
         let memory = usize::try_from(context.budgets.memory().bytes()).unwrap_or(usize::MAX);
+        let max_whole_body = (memory / limits::WHOLE_BODY_MEMORY_DIVISOR).min(limits::MAX_VIEW_BYTES);
+        let scaled = |bound: usize| (bound as u128 * memory as u128 / u128::from(Memory::default().bytes())) as usize;
         Edge {
             domain: ArcSwap::from_pointee(config.domain.clone()),
             log_level: ArcSwap::from_pointee(config.log_level),
@@ -122,20 +137,31 @@ impl Edge {
             activity: Default::default(),
             clients: Default::default(),
             backups: Default::default(),
-            bodies: Default::default(),
+            bodies: Bodies::new(scaled(limits::RENDERED_BYTES)),
             lists: ListCache::new(memory / limits::LIST_MEMORY_DIVISOR),
             subscriptions: Subscriptions::new(memory / limits::SUBSCRIPTION_MEMORY_DIVISOR),
             shared_bodies: Arc::new(Semaphore::new(memory / limits::SHARED_BODY_MEMORY_DIVISOR)),
-            views: Views::new(memory / limits::LIST_MEMORY_DIVISOR),
+            max_whole_body,
+            views: Views::new(memory / limits::LIST_MEMORY_DIVISOR, max_whole_body),
             shared_queries: SharedQueries::default(),
-            cache: AnswerCache::new(),
+            cache: AnswerCache::with_capacity(scaled(limits::KEPT_ANSWERS_KIB)),
             verifiers: Default::default(),
             leaves: Default::default(),
-            canaries: Default::default(),
+            canaries: Arc::new(Canaries::new(scaled(limits::CANARY_CACHE_BYTES))),
             context,
             node,
             config,
         }
+    }
+
+    /// Empties all caches. Requests build their contents again, and the watchers of a view are forwarded meanwhile.
+    pub(crate) fn shed_caches(&self) {
+        self.bodies.clear();
+        self.lists.clear();
+        self.subscriptions.clear();
+        self.canaries.clear();
+        self.views.shed();
+        self.cache.clear();
     }
 }
 

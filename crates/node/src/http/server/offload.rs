@@ -14,11 +14,11 @@ use quorate_api::internal::{REQUEST_STEPS, steps};
 use quorate_cluster::internal::{AccountExt, Turns};
 
 use super::reply::Failure;
-use crate::budget::{Client, Host};
+use crate::budget::{Account, Client, Host};
 use crate::error::Error;
 use crate::http::Call;
 use crate::limits;
-use crate::serve::list_timeout;
+use crate::serve::view;
 use crate::world::World;
 
 pub fn busy() -> Error {
@@ -118,13 +118,13 @@ impl Offload {
     }
 
     /// A body of chunks. Each chunk is made after the client has taken the one before.
-    pub fn body(&self, chunks: impl Iterator<Item = Vec<u8>> + Send + 'static) -> Body {
+    pub fn body(&self, account: &Account, chunks: impl Iterator<Item = Vec<u8>> + Send + 'static) -> Body {
         let offload = self.clone();
         let chunks = stream::try_unfold(chunks, move |mut chunks| {
             let offload = offload.clone();
             async move { offload.in_turn(pending(), move || chunks.next().map(|chunk| (chunk, chunks))).await }
         });
-        Body::from_stream(list_timeout::bounded(&self.pool.world, Box::pin(chunks)))
+        Body::from_stream(view::evictable(account, Box::pin(chunks)))
     }
 
     /// The turn lasts as long as the work, also if the client leaves.
@@ -160,7 +160,7 @@ mod tests {
     use http_body_util::BodyExt;
 
     use super::*;
-    use crate::serve::testing::test_world;
+    use crate::serve::testing::{test_account, test_world};
 
     fn request(node: &Offload, client: &str, steps: u64) -> Offload {
         Offload { client: Client::Host(Host::new(None, client)), steps: Some(Arc::new(steps.into())), ..node.clone() }
@@ -172,7 +172,7 @@ mod tests {
         assert!(offload.run(|| steps::spend(60)).await.is_ok_and(|is_granted| is_granted));
         let refused = offload.run(|| steps::spend(60)).await.unwrap_err();
         assert_eq!(refused.into_response().status(), 400);
-        let body = offload.body((0..9).map(|_| vec![u8::from(steps::spend(30))]));
+        let body = offload.body(&test_account(&test_world().0), (0..9).map(|_| vec![u8::from(steps::spend(30))]));
         assert!(body.collect().await.is_err());
     }
 
@@ -212,13 +212,16 @@ mod tests {
         let (at_once, server) = (Arc::new(AtomicUsize::new(0)), thread::current().id());
         let body = || {
             let at_once = at_once.clone();
-            offload.body((0..20).map(move |number| {
-                assert_ne!(thread::current().id(), server);
-                assert_eq!(at_once.fetch_add(1, Ordering::SeqCst), 0, "another chunk is being made");
-                thread::sleep(Duration::from_millis(1));
-                at_once.fetch_sub(1, Ordering::SeqCst);
-                vec![number]
-            }))
+            offload.body(
+                &test_account(&world),
+                (0..20).map(move |number| {
+                    assert_ne!(thread::current().id(), server);
+                    assert_eq!(at_once.fetch_add(1, Ordering::SeqCst), 0, "another chunk is being made");
+                    thread::sleep(Duration::from_millis(1));
+                    at_once.fetch_sub(1, Ordering::SeqCst);
+                    vec![number]
+                }),
+            )
         };
         // If the other thread panics, the body ends early with an error.
         let (one, other) = tokio::join!(body().collect(), body().collect());

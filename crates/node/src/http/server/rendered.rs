@@ -1,55 +1,79 @@
-//! Keeps the bodies of answers about the catalog until their rows change.
+//! Keeps the bodies of lists until their rows change.
 //!
-//! Many clients ask for the same service, and one change wakes all its watchers. Writing and compressing the JSON is
+//! Many clients ask for the same list, and one change wakes all its watchers. Writing and compressing the JSON is
 //! most of the cost of such a read, so the server does it once. Every read still gets its own state and its own rights
-//! first (R1, A1). It takes a kept body only if that body was made from the same rows for the same visibility.
+//! first (R1, A1). It takes a kept body only if that body was made from the same rows for the same audience.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use http::request::Parts;
+use quorate_state::internal::RightsExt;
+use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
 
-use super::reply::{self, Encoded};
-use crate::acl::Visibility;
+use super::reply;
+use super::shared_body::SharedBody;
+use crate::acl::{Authorizer, Visibility};
 use crate::http::lists::{NOT_SELECTING, target};
 use crate::limits;
 use crate::lru::Lru;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 
-/// Everything in a request that decides the body of its answer.
+/// Everything beside its rows that decides the body of an answer.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Question {
     /// The path and the parameters.
     target: String,
-    visibility: Visibility,
+    audience: Audience,
     gzip: bool,
+    epoch: u64,
+    /// The agent or the address that `near` stands for.
+    origin: String,
+}
+
+/// Clients that see the same rows in every state.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Audience {
+    /// Of nodes, services and checks.
+    Catalog(Visibility),
+    /// Of any list: a hash of their permissions. `None` while access control is off.
+    Any(Option<[u8; 32]>),
+}
+
+impl Audience {
+    pub fn of(authorizer: &Authorizer) -> Audience {
+        // Cryptographic, so that nobody can write a policy with the hash of another.
+        let encoded = || postcard::to_allocvec(&authorizer.rights().permissions()).expect("every map has a length");
+        Audience::Any((!authorizer.is_open()).then(|| Sha256::digest(encoded()).into()))
+    }
 }
 
 impl Question {
-    pub fn of(head: &Parts, visibility: Visibility) -> Question {
-        Question { target: target(&head.uri, NOT_SELECTING), visibility, gzip: reply::accepts_gzip(&head.headers) }
+    pub fn of(head: &Parts, audience: Audience, epoch: u64) -> Question {
+        let (target, gzip) = (target(&head.uri, NOT_SELECTING), reply::accepts_gzip(&head.headers));
+        Question { target, audience, gzip, epoch, origin: String::new() }
+    }
+
+    pub fn near(self, origin: String) -> Question {
+        Question { origin, ..self }
     }
 
     fn bytes(&self) -> usize {
-        self.target.len() + self.visibility.bytes()
+        let rules = if let Audience::Catalog(visibility) = &self.audience { visibility.bytes() } else { 0 };
+        size_of::<(Question, Entry, SharedBody)>() + self.target.len() + self.origin.len() + rules
     }
 }
 
 #[derive(Clone)]
 pub struct Rendered {
-    pub body: Encoded,
+    /// `None` if it is too large to be shared.
+    pub body: Option<Arc<SharedBody>>,
     /// Whether the body leaves out something that the client may not see.
     pub hides: bool,
 }
 
 pub struct Bodies(Mutex<Lru<Question, Arc<Entry>>>);
-
-impl Default for Bodies {
-    fn default() -> Self {
-        Bodies(Mutex::new(Lru::new(limits::RENDERED_BODIES, limits::RENDERED_BYTES)))
-    }
-}
 
 struct Entry {
     /// The first and the last index that is known to have this body.
@@ -63,24 +87,34 @@ struct Entry {
 pub type Unchanged<'a> = &'a (dyn Fn(u64, u64) -> bool + Sync);
 
 impl Bodies {
+    pub fn new(capacity: usize) -> Bodies {
+        Bodies(Mutex::new(Lru::new(limits::RENDERED_BODIES, capacity)))
+    }
+
+    pub fn clear(&self) {
+        let evicted = super::take_all(&mut self.lock());
+        drop(evicted);
+    }
+
     /// The kept body for this question, or else a new one.
     ///
     /// # Errors
     /// Those of `render`.
     pub async fn get<E>(
         &self,
-        question: Question,
+        question: &Question,
         (index, unchanged): (u64, Unchanged<'_>),
         render: impl Future<Output = Result<Rendered, E>>,
     ) -> Result<Rendered, E> {
-        let entry = self.entry(&question, index, unchanged);
-        let weighed = || async { render.await.inspect(|rendered| self.weigh(&question, &entry, rendered)) };
+        let entry = self.entry(question, index, unchanged);
+        let weighed = || async { render.await.inspect(|rendered| self.weigh(question, &entry, rendered)) };
         entry.body.get_or_try_init(weighed).await.cloned()
     }
 
     /// Counts a new body, unless its entry has been replaced.
     fn weigh(&self, question: &Question, entry: &Arc<Entry>, rendered: &Rendered) {
-        let (mut entries, bytes) = (self.lock(), question.bytes() + rendered.body.bytes.len());
+        let (mut entries, bytes) =
+            (self.lock(), question.bytes() + rendered.body.as_ref().map_or(0, |body| body.size()));
         let is_kept = entries.get(question).is_some_and(|kept| Arc::ptr_eq(kept, entry));
         let evicted = is_kept.then(|| entries.insert(question.clone(), entry.clone(), bytes));
         // Freeing takes long, so it comes after the lock.
@@ -121,7 +155,7 @@ mod tests {
 
     fn question(uri: &str, coding: &str) -> Question {
         let (head, ()) = Request::get(uri).header("Accept-Encoding", coding).body(()).unwrap().into_parts();
-        Question::of(&head, Visibility::new(&Rights::everything(), None))
+        Question::of(&head, Audience::Any(None), 0)
     }
 
     /// Whether a read has to make its body, which has this size.
@@ -129,12 +163,13 @@ mod tests {
         let mut rendered = false;
         let render = async {
             rendered = true;
-            Ok::<_, ()>(Rendered { body: Encoded::new(&HeaderMap::new(), vec![0; size].into()), hides: false })
+            let body = SharedBody::new(reply::Encoded::new(&HeaderMap::new(), vec![0; size].into()));
+            Ok::<_, ()>(Rendered { body: Some(body), hides: false })
         };
         // The rows change at index 6.
         let unchanged = |from, to| !(from + 1..=to).contains(&6);
-        let question = Question { visibility: Visibility::new(rights, None), ..question(uri, "") };
-        assert!(bodies.get(question, (index, &unchanged), render).now_or_never().unwrap().is_ok());
+        let question = Question { audience: Audience::Catalog(Visibility::new(rights, None)), ..question(uri, "") };
+        assert!(bodies.get(&question, (index, &unchanged), render).now_or_never().unwrap().is_ok());
         rendered
     }
 
@@ -149,7 +184,7 @@ mod tests {
 
     #[test]
     fn a_body_serves_only_the_same_rows_and_rights() {
-        let (bodies, all) = (Bodies::default(), Rights::everything());
+        let (bodies, all) = (Bodies::new(limits::RENDERED_BYTES), Rights::everything());
         let at = |index| renders(&bodies, "/web", index, &all, 1);
         assert_eq!([4, 5, 6, 5, 9, 7].map(at), [true, false, true, true, false, false]);
         let none = Rights::new(Bearer::Agent("n".into()), Rules::default(), Access::Deny);
@@ -157,9 +192,30 @@ mod tests {
     }
 
     #[test]
+    fn tokens_are_one_audience_only_with_equal_permissions() {
+        let of = |name: &str, rules: &str, otherwise| {
+            let rights = Rights::new(Bearer::Agent(name.into()), Rules::parse(rules).unwrap(), otherwise);
+            Audience::of(&Authorizer::new(rights, Default::default()))
+        };
+        let read = "session \"n\" { policy = \"read\" }";
+        assert_eq!(of("a", read, Access::Deny), of("b", read, Access::Deny));
+        for other in [of("a", "", Access::Deny), of("a", read, Access::Write), Audience::of(&Authorizer::open())] {
+            assert_ne!(other, of("a", read, Access::Deny));
+        }
+    }
+
+    #[test]
+    fn a_cleared_body_is_made_again() {
+        let (bodies, all) = (Bodies::new(limits::RENDERED_BYTES), Rights::everything());
+        assert!(renders(&bodies, "/web", 1, &all, 1) && !renders(&bodies, "/web", 1, &all, 1));
+        bodies.clear();
+        assert!(renders(&bodies, "/web", 1, &all, 1));
+    }
+
+    #[test]
     fn many_questions_take_no_more_room() {
         for (count, size) in [(limits::RENDERED_BODIES, 1), (4, limits::RENDERED_BYTES / 4)] {
-            let (bodies, all) = (Bodies::default(), Rights::everything());
+            let (bodies, all) = (Bodies::new(limits::RENDERED_BYTES), Rights::everything());
             assert!((0..=count).chain([0]).all(|number| renders(&bodies, &format!("/{number}"), 1, &all, size)));
         }
     }

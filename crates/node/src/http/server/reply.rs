@@ -16,6 +16,7 @@ use super::offload::Offload;
 use crate::acl::Denied;
 use crate::acl::UnknownToken;
 use crate::api::phrase::NO_LEADER;
+use crate::budget::Account;
 use crate::error::Error;
 use crate::forward::ELSEWHERE;
 use crate::http::extract;
@@ -266,24 +267,27 @@ pub fn json(request: &HeaderMap, headers: HeaderMap, body: Vec<u8>) -> Response 
     Encoded::new(request, body.into()).json(headers)
 }
 
-/// A JSON document in chunks. A single chunk is sent at once. More chunks are made as the client reads them.
+/// A JSON document whose chunks are made as the client reads them.
 pub fn json_chunks(
-    offload: &Offload,
-    request: &HeaderMap,
-    mut headers: HeaderMap,
-    mut chunks: impl Iterator<Item = Vec<u8>> + Send + 'static,
+    (offload, account): (&Offload, &Account),
+    gzip: bool,
+    headers: HeaderMap,
+    chunks: impl Iterator<Item = Vec<u8>> + Send + 'static,
 ) -> Response {
-    let first = chunks.next().unwrap_or_default();
-    let Some(second) = chunks.next() else { return json(request, headers, first) };
+    if !gzip {
+        return json_stream(false, headers, offload.body(account, chunks));
+    }
+    let mut compressor = Gzip::new();
+    let chunks = chunks.map(Some).chain([None]).map(move |chunk| compressor.push(chunk.as_deref()));
+    // An empty piece would cost a system call.
+    json_stream(true, headers, offload.body(account, chunks.filter(|piece| !piece.is_empty())))
+}
+
+/// A JSON document of unknown length, which is compressed already if it is `gzip`.
+pub fn json_stream(gzip: bool, mut headers: HeaderMap, body: Body) -> Response {
     headers.insert(CONTENT_TYPE, JSON);
     headers.insert(VARY, HeaderValue::from_static("Accept-Encoding"));
-    let chunks = [first, second].into_iter().chain(chunks);
-    let body = if accepts_gzip(request) {
-        headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-        offload.body(Gzip::new(chunks))
-    } else {
-        offload.body(chunks)
-    };
+    headers.extend(gzip.then_some((CONTENT_ENCODING, HeaderValue::from_static("gzip"))));
     finish(StatusCode::OK, headers, body)
 }
 
@@ -309,7 +313,7 @@ pub fn whole(request: &HeaderMap, headers: HeaderMap, body: Bytes) -> Response {
 #[derive(Clone)]
 pub struct Encoded {
     pub bytes: Bytes,
-    gzip: bool,
+    pub gzip: bool,
 }
 
 impl Encoded {
@@ -320,7 +324,11 @@ impl Encoded {
     /// The same for a client that accepts gzip, or does not.
     pub fn accepting(gzip: bool, body: Bytes) -> Encoded {
         let gzip = gzip && body.len() >= limits::GZIP_MIN;
-        Encoded { bytes: if gzip { Gzip::new(std::iter::once(body)).flatten().collect() } else { body }, gzip }
+        if !gzip {
+            return Encoded { bytes: body, gzip };
+        }
+        let mut compressor = Gzip::new();
+        Encoded { bytes: [compressor.push(Some(&body)), compressor.push(None)].concat().into(), gzip }
     }
 
     /// The answer, if the body is JSON.
@@ -357,34 +365,21 @@ pub fn accepts_gzip(request: &HeaderMap) -> bool {
 }
 
 /// Compresses chunks as they come. It uses the fastest level, because this thread has other work too.
-struct Gzip<I> {
-    chunks: I,
-    /// `None` after the end.
-    encoder: Option<GzEncoder<Vec<u8>>>,
-}
+pub struct Gzip(GzEncoder<Vec<u8>>);
 
-impl<I> Gzip<I> {
-    fn new(chunks: I) -> Self {
-        Gzip { chunks, encoder: Some(GzEncoder::new(Vec::new(), Compression::fast())) }
+impl Gzip {
+    pub fn new() -> Gzip {
+        Gzip(GzEncoder::new(Vec::new(), Compression::fast()))
     }
-}
 
-impl<T: AsRef<[u8]>, I: Iterator<Item = T>> Iterator for Gzip<I> {
-    type Item = Vec<u8>;
-
-    fn next(&mut self) -> Option<Vec<u8>> {
-        loop {
-            let Some(chunk) = self.chunks.next() else {
-                return Some(self.encoder.take()?.finish().expect("a Vec takes every byte"));
-            };
-            let encoder = self.encoder.as_mut()?;
-            encoder.write_all(chunk.as_ref()).expect("a Vec takes every byte");
-            let compressed = std::mem::take(encoder.get_mut());
-            // The encoder may hold back the bytes of a chunk. An empty piece would cost a system call.
-            if !compressed.is_empty() {
-                return Some(compressed);
-            }
+    /// Takes the next chunk, or `None` at the end. It may hold back bytes, and then returns nothing.
+    pub fn push(&mut self, chunk: Option<&[u8]>) -> Vec<u8> {
+        match chunk {
+            Some(chunk) => self.0.write_all(chunk),
+            None => self.0.try_finish(),
         }
+        .expect("a Vec takes every byte");
+        std::mem::take(self.0.get_mut())
     }
 }
 
@@ -397,7 +392,7 @@ mod tests {
     use http_body_util::BodyExt;
 
     use super::*;
-    use crate::serve::testing::test_world;
+    use crate::serve::testing::{test_account, test_world};
 
     fn request(accept: &'static str) -> HeaderMap {
         [(ACCEPT_ENCODING, HeaderValue::from_static(accept))].into_iter().collect()
@@ -442,9 +437,10 @@ mod tests {
             let chunks = move || (0..count).map(|n| vec![b'0' + n; 1000]);
             let whole = chunks().flatten().collect::<Vec<u8>>();
             for accept in ["", "gzip"] {
-                let response = json_chunks(&offload, &request(accept), HeaderMap::new(), chunks());
+                let response =
+                    json_chunks((&offload, &test_account(&world)), accept == "gzip", HeaderMap::new(), chunks());
                 let zipped = response.headers().contains_key(CONTENT_ENCODING);
-                assert_eq!(zipped, count > 1 && accept == "gzip");
+                assert_eq!(zipped, accept == "gzip");
                 let body = response.into_body().collect().await.unwrap().to_bytes().to_vec();
                 assert_eq!(if zipped { unzip(&body) } else { body }, whole);
             }

@@ -9,10 +9,10 @@ use bytes::Bytes;
 use http::HeaderMap;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::held::{self, Charged};
-use super::reply::Encoded;
-use crate::budget::Account;
-use crate::http::{Edge, Outcome};
+use super::held::Charged;
+use super::reply::{Encoded, Response};
+use crate::http::Edge;
+use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 
 pub struct SharedBody {
@@ -40,17 +40,15 @@ impl SharedBody {
         self.encoded.bytes.len()
     }
 
-    /// # Errors
-    /// As [`held::make`].
-    pub async fn respond(&self, edge: &Edge, account: &Account, headers: HeaderMap) -> Outcome {
+    /// Must be called inside of [`held::make`](super::held::make), which charges the client if the capacity is used up.
+    pub fn response(&self, edge: &Edge, headers: HeaderMap) -> Response {
         let mut encoded = self.encoded.clone();
-        let Some(permit) = self.acquire(&edge.shared_bodies) else {
-            return held::make(account, || encoded.clone().json(headers.clone())).await;
-        };
+        let permit = (self.size() > limits::UNCOUNTED_BYTES).then(|| self.acquire(&edge.shared_bodies));
+        let Some(permit) = permit.flatten() else { return encoded.json(headers) };
         encoded.bytes = Bytes::from_owner(InFlight { bytes: encoded.bytes, _permit: permit });
         let mut response = encoded.json(headers);
         response.extensions_mut().insert(Charged);
-        Ok(response)
+        response
     }
 
     fn acquire(&self, capacity: &Arc<Semaphore>) -> Option<Arc<OwnedSemaphorePermit>> {

@@ -7,6 +7,7 @@ mod primary;
 mod shown;
 pub mod templates;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
@@ -28,7 +29,9 @@ use crate::api::{json, phrase, time};
 use crate::http::parameters::{FRESH, Parameter, WAIT, flag, text};
 use crate::http::routes::{By, Content, Handler, Right, Route, ServerHandler, boxed};
 use crate::http::server::body::{self, Limit};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::Reuse;
 use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::limits;
 use crate::secret::Secret;
@@ -276,23 +279,29 @@ pub async fn tokens(call: ServerCall) -> Outcome {
         |name| call.query.text(name).filter(|id| !id.is_empty()).map(|id| Uuid::try_parse(&id).unwrap_or_default());
     let (policy, role) = (id("policy"), id("role"));
     let [service, method] =
-        ["servicename", "authmethod"].map(|name| call.query.text(name).filter(|name| !name.is_empty()));
-    // The first link is likely to have the fewest tokens.
-    let links = [
-        service.as_deref().map(Link::Service),
-        role.map(Link::Role),
-        policy.map(Link::Policy),
-        method.as_deref().map(Link::AuthMethod),
-    ];
-    let links = Vec::from_iter(links.into_iter().flatten());
-    let all = |state: &State, sight: &Authorizer| {
-        let (acl, now) = (state.acl(), call.edge.access.time());
-        let mut rows: Vec<_> = acl.tokens_with(&links).filter(|(_, row)| !row.has_expired(state, || now)).collect();
+        ["servicename", "authmethod"].map(|name| call.query.texts(name).next().filter(|name| !name.is_empty()));
+    let edge = call.edge.clone();
+    let all = move |state: &State, sight: &Authorizer| {
+        // The first link is likely to have the fewest tokens.
+        let links = [
+            service.as_deref().map(Link::Service),
+            role.map(Link::Role),
+            policy.map(Link::Policy),
+            method.as_deref().map(Link::AuthMethod),
+        ];
+        let links = Vec::from_iter(links.into_iter().flatten());
+        let (acl, now, has_secrets) = (state.acl().clone(), edge.access.time(), may_write(sight));
+        let mut rows = owned(acl.tokens_with(&links).filter(|(_, row)| !row.has_expired(state, || now)));
         // By age, with the anonymous token last, as in Consul.
         rows.sort_by_key(|(id, row)| (*id == ANONYMOUS, row.create_index));
-        Some(rows.into_iter().map(|(id, row)| token_of(acl, id, row, may_write(sight))).collect::<Vec<_>>())
+        Document::list(rows, move |(id, row)| token_of(&acl, *id, row, has_secrets))
     };
-    call.answer_subject(everything(), all).await
+    call.answer_subject(everything(), Reuse::Never, all).await
+}
+
+/// The handles of rows for a [`Document`].
+fn owned<'a, R: 'a>(rows: impl Iterator<Item = (Uuid, &'a Arc<R>)>) -> Vec<(Uuid, Arc<R>)> {
+    rows.map(|(id, row)| (id, row.clone())).collect()
 }
 
 /// `GET /v1/acl/token/self`
@@ -321,11 +330,11 @@ pub async fn token(call: ServerCall) -> Outcome {
         let row =
             acl.token(id).filter(|row| !row.has_expired(state, || call.edge.access.time())).ok_or_else(no_token)?;
         let token = token_of(acl, id, row, may_write(sight));
-        let shown = if expanded { behind(&call, acl, row, token) } else { json_of(&token) };
+        let shown = if expanded { behind(&call, acl, row, token) } else { Document::value(&token) };
         Ok(Found { value: Some(shown), index: state.index_of(Subject::Acl) })
     };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;
-    Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(&answer.value, call.style())))
+    call.send(reply::indexed(&answer), answer.value.ok_or_else(no_token)?).await
 }
 
 /// `PUT /v1/acl/token`, also with an accessor at the end.
@@ -440,11 +449,11 @@ pub async fn delete_token(call: ServerCall) -> Outcome {
 pub async fn policies(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let all = |state: &State, _: &Authorizer| {
-        let mut rows: Vec<_> = state.acl().all_policies().collect();
+        let mut rows = owned(state.acl().all_policies());
         rows.sort_by(|(_, a), (_, b)| a.policy.name.cmp(&b.policy.name));
-        Some(rows.into_iter().map(|(id, row)| api::PolicyHead::from(policy_of(id, row))).collect::<Vec<_>>())
+        Document::list(rows, |(id, row)| api::PolicyHead::from(policy_of(*id, row)))
     };
-    call.answer_subject(everything(), all).await
+    call.answer_subject(everything(), Reuse::Watchers, all).await
 }
 
 /// `GET /v1/acl/policy/:id`, and `name/:name`
@@ -504,13 +513,13 @@ pub async fn roles(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let policy =
         call.query.text("policy").filter(|id| !id.is_empty()).map(|id| Uuid::try_parse(&id).unwrap_or_default());
-    let all = |state: &State, _: &Authorizer| {
-        let acl = state.acl();
-        let mut rows: Vec<_> = acl.roles_with(policy).collect();
+    let all = move |state: &State, _: &Authorizer| {
+        let acl = state.acl().clone();
+        let mut rows = owned(acl.roles_with(policy));
         rows.sort_by(|(_, a), (_, b)| a.role.name.cmp(&b.role.name));
-        Some(rows.into_iter().map(|(id, row)| role_of(acl, id, row)).collect::<Vec<_>>())
+        Document::list(rows, move |(id, row)| role_of(&acl, *id, row))
     };
-    call.answer_subject(everything(), all).await
+    call.answer_subject(everything(), Reuse::Watchers, all).await
 }
 
 /// `GET /v1/acl/role/:id`, and `name/:name`

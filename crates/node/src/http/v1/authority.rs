@@ -11,7 +11,9 @@ use crate::api::time::date;
 use crate::error::Error;
 use crate::http::parameters::{CACHED, FRESH, WAIT, flag};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::Reuse;
 use crate::http::{Outcome, ServerCall};
 use crate::leader::authority;
 use crate::state::{Authority, Command, Reply, RootRow, State, Subject};
@@ -90,8 +92,8 @@ pub static ROUTES: &[Route] = &[
 /// `GET /v1/agent/connect/ca/roots`. Some clients wait for it also without a mesh.
 async fn roots(call: ServerCall) -> Outcome {
     let world = cluster_world(&call);
-    let roots = |state: &State, _: &Authorizer| Some(shown(&world, state.authority()));
-    call.answer_subject(Scope::Prefix(Subject::Root, "".into()), roots).await
+    let roots = move |state: &State, _: &Authorizer| Document::value(&shown(&world, state.authority()));
+    call.answer_subject(Scope::Prefix(Subject::Root, "".into()), Reuse::Never, roots).await
 }
 
 /// `GET /v1/connect/ca/roots`

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use http::{HeaderMap, Method};
+use quorate_state::internal::CatalogExt;
 
 use crate::acl::{Access, Authorizer};
 use crate::api::catalog::{Node, NodeServiceList, NodeServices};
@@ -14,12 +15,15 @@ use crate::api::register::Deregistration;
 use crate::convert::filter::{CatalogInstance, selector};
 use crate::convert::to_api;
 use crate::convert::to_state;
+use crate::filter::Filter;
 use crate::http::extract::{self, Query};
 use crate::http::lists::{Part, Table};
 use crate::http::parameters::{CACHED, FILTER, FRESH, IN_MESH, NEAR, NODE_META, TAG, WAIT};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::Reuse;
 use crate::http::{Call, Outcome, ServerCall};
 use crate::state::catalog::{NodeRow, ServiceRow, first_id, in_mesh};
 use crate::state::{Catalog, Command, Key, State, Subject};
@@ -142,7 +146,7 @@ pub async fn nodes(call: ServerCall) -> Outcome {
         let catalog = state.catalog();
         let nodes = part.nodes(catalog, &wanted.meta);
         let nodes = nodes.filter(|row| wanted.has_meta(&row.node.meta) && sight.node(&row.node.name));
-        to_api::all(near.sorted(catalog, nodes.filter(|row| filter.wants(row)), |row| &row.node.name), to_api::node)
+        Document::rows(near.sorted(catalog, nodes.filter(|row| filter.wants(row)), |row| &row.node.name), to_api::node)
     };
     call.answer_rows(table, nodes).await
 }
@@ -154,26 +158,47 @@ pub async fn services(call: ServerCall) -> Outcome {
     let services = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         if wanted.meta.is_empty() && filter.wants_all() {
-            let mut services = catalog.services();
-            if !sight.is_open() {
-                services.retain(|name, _| sight.service(name));
-            }
-            return services;
+            let offers = catalog.offers().filter(|offer| sight.service(split_offer(offer).0));
+            return service_map(offers.cloned(), split_offer);
         }
-        let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut found = BTreeMap::new();
         let rows = wanted.nodes(catalog).flat_map(|row| catalog.services_on(&row.node.name));
         for row in rows.filter(selector(&filter, catalog)).filter(|row| sight.service(&row.service.name)) {
-            let tags = found.entry(row.service.name.clone()).or_default();
-            tags.extend(row.service.tags.iter().cloned());
+            for position in (0..row.service.tags.len()).map(Some).chain([None]) {
+                found.insert((&row.service.name, position.map(|at| &row.service.tags[at])), (row, position));
+            }
         }
-        for tags in found.values_mut() {
-            tags.sort();
-            tags.dedup();
-        }
-        found
+        service_map(found.into_values().map(|(row, position)| (row.clone(), position)), |(row, position)| {
+            (&*row.service.name, position.map(|at| &*row.service.tags[at]))
+        })
     };
     // Checks do not change the list, so they end no wait. They do raise its index.
     call.answer_list((Scope::Prefix(Subject::NodeServices, "".into()), Subject::Service), services).await
+}
+
+/// The name and the tag in one of [`CatalogExt::offers`].
+fn split_offer(offer: &Key) -> (&str, Option<&str>) {
+    let offer = str::from_utf8(offer.as_bytes()).unwrap_or_default();
+    offer.split_once('\0').map_or((offer, None), |(name, tag)| (name, Some(tag)))
+}
+
+/// The tags of each service. `split` tells the service and the tag of an offer, and the offers are in that order.
+fn service_map<H: Send + Sync + 'static>(
+    offers: impl Iterator<Item = H>,
+    split: fn(&H) -> (&str, Option<&str>),
+) -> Document {
+    let mut services: Vec<(String, Vec<H>)> = Vec::new();
+    for offer in offers {
+        let (name, tag) = split(&offer);
+        if services.last().is_none_or(|(last, _)| last != name) {
+            services.push((name.into(), Vec::new()));
+        }
+        if let (Some(_), Some((_, tags))) = (tag, services.last_mut()) {
+            tags.push(offer);
+        }
+    }
+    let list = |tags: Vec<H>| Document::filter_list(tags, move |offer| split(offer).1.map(String::from));
+    Document::object(services.into_iter().map(|(name, tags)| (name, list(tags))))
 }
 
 /// `GET /v1/catalog/service/:name`
@@ -195,7 +220,8 @@ async fn listed(call: &ServerCall, name: String) -> Outcome {
         let catalog = state.catalog();
         let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
         let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
-        Vec::from_iter(rows.filter_map(|row| to_api::catalog_service(catalog, row)))
+        let catalog = catalog.clone();
+        Document::filter_list(rows.cloned(), move |row| to_api::catalog_service(&catalog, row))
     };
     call.answer_rows(table, instances).await
 }
@@ -215,34 +241,44 @@ pub fn listing(call: &Call, route: &str) -> Result<String, Failure> {
 /// `GET /v1/catalog/node/:node`
 pub async fn node(call: ServerCall) -> Outcome {
     let name = node_named(&call, NODE)?;
-    let filter = call.filter().await?;
-    let found = |state: &State, sight: &Authorizer| {
-        let node = state.catalog().node_called(&name).filter(|row| sight.node(&row.node.name))?;
-        let node = to_api::node(node);
-        let services = services_on(state, sight, &node.node);
-        let services = filter.of(to_api::all(services, to_api::service));
-        Some(NodeServices { node, services: services.into_iter().map(|row| (row.id.clone(), row)).collect() })
+    let (scope, filter) = (on_node(&name), call.filter().await?);
+    let found = move |state: &State, sight: &Authorizer| {
+        let Some((node, mut services)) = with_services(state, sight, &name, &filter) else {
+            return Document::value(&());
+        };
+        services.sort_by(|one, other| one.service.id.cmp(&other.service.id));
+        let services = Document::map(services, |row| &row.service.id, |row| to_api::service(row));
+        Document::envelope(&NodeServices { node, services: BTreeMap::new() }, [("Services", services)])
     };
-    call.answer_subject(on_node(&name), |state, sight| Some(found(state, sight))).await
+    call.answer_subject(scope, Reuse::Watchers, found).await
 }
 
 /// `GET /v1/catalog/node-services/:node`
 pub async fn node_services(call: ServerCall) -> Outcome {
     let name = node_named(&call, NODE_SERVICES)?;
     call.store.warn_if_read_is_exempt(&call.caller, &name);
-    let filter = call.filter().await?;
-    let found = |state: &State, sight: &Authorizer| {
-        let node = state.catalog().node_called(&name).filter(|row| sight.node(&row.node.name));
-        let node = node.map(|row| to_api::node(row));
-        let services = |node: &Node| filter.of(to_api::all(services_on(state, sight, &node.node), to_api::service));
-        Some(NodeServiceList { services: node.as_ref().map(services), node })
+    let (scope, filter) = (on_node(&name), call.filter().await?);
+    let found = move |state: &State, sight: &Authorizer| {
+        let Some((node, services)) = with_services(state, sight, &name, &filter) else {
+            return Document::value(&NodeServiceList::default());
+        };
+        let services = Document::list(services, |row| to_api::service(row));
+        Document::envelope(&NodeServiceList { node: Some(node), services: None }, [("Services", services)])
     };
-    call.answer_subject(on_node(&name), found).await
+    call.answer_subject(scope, Reuse::Watchers, found).await
 }
 
-/// The services on a node, as far as the client may see them.
-fn services_on<'a>(state: &'a State, sight: &'a Authorizer, node: &str) -> impl Iterator<Item = &'a Arc<ServiceRow>> {
-    state.catalog().services_on(node).filter(|row| sight.service(&row.service.name))
+/// A node and the services on it, as far as the client may see them and wants them.
+fn with_services(
+    state: &State,
+    sight: &Authorizer,
+    name: &str,
+    filter: &Filter<ServiceRow>,
+) -> Option<(Node, Vec<Arc<ServiceRow>>)> {
+    let row = state.catalog().node_called(name).filter(|row| sight.node(&row.node.name))?;
+    let services = state.catalog().services_on(&row.node.name);
+    let services = services.filter(|row| sight.service(&row.service.name) && filter.wants(row));
+    Some((to_api::node(row), services.cloned().collect()))
 }
 
 fn node_named(call: &Call, route: &str) -> Result<String, Failure> {

@@ -12,7 +12,9 @@ use crate::filter;
 use crate::http::middleware::datacenter::InSecondary;
 use crate::http::parameters::{FILTER, FRESH, Parameter, WAIT, number};
 use crate::http::routes::{By, Content, Handler, Owner, Right, Route, boxed};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::Reuse;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::state::config::{self, ConfigChange};
 use crate::state::replica::Dataset;
@@ -94,11 +96,16 @@ async fn get(call: ServerCall) -> Outcome {
         if let Some(path) = paths.iter().find(|path| !has_field(&kind, path)) {
             return Err(Failure::internal(format!("Invalid filter: entries of the kind {kind} have no field {path}")));
         }
-        let all = |state: &State, authorizer: &Authorizer| {
+        let scope = Scope::Prefix(Subject::Config, config::key(&kind, ""));
+        let all = move |state: &State, authorizer: &Authorizer| {
             let seen = state.config().of_kind(&kind).filter(|own| authorizer.config_entry(&kind, &own.entry.name));
-            Some(selected.of(seen.map(|own| own.entry.shown(own.indexes)).collect()))
+            let wanted = seen.filter(|own| selected.wants_all() || selected.wants(&own.entry.shown(own.indexes)));
+            let names = Vec::from_iter(wanted.map(|own| own.entry.name.clone()));
+            let (table, kind, bytes) = (state.config().clone(), kind.clone(), names.iter().map(String::len).sum());
+            let shown = move |name: &String| table.get(&kind, name).map(|own| own.entry.shown(own.indexes));
+            Document::filter_list(names, shown).holding(bytes)
         };
-        return call.answer_subject(Scope::Prefix(Subject::Config, config::key(&kind, "")), all).await;
+        return call.answer_subject(scope, Reuse::Watchers, all).await;
     }
     let one = |state: &State, authorizer: &Authorizer| {
         match acl::guarding(&kind) {

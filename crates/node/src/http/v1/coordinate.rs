@@ -14,7 +14,9 @@ use crate::gossip::{Gossip, Life};
 use crate::http::parameters::{FRESH, SEGMENT, WAIT};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::Reuse;
 use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::state::{Key, State, Subject};
 use crate::store::{Found, Scope};
@@ -107,11 +109,13 @@ fn of_wan(pool: &Gossip, sight: &Authorizer) -> Vec<Datacenter> {
 pub async fn nodes(call: ServerCall) -> Outcome {
     check_on(&call)?;
     let here = is_of_this_segment(&call);
-    let nodes = |state: &State, sight: &Authorizer| {
+    let nodes = move |state: &State, sight: &Authorizer| {
         let all = state.catalog().places().filter(|(node, _)| here && sight.node(node));
-        Some(all.map(|(node, at)| shown(node, at)).collect::<Vec<_>>())
+        let all = Vec::from_iter(all.map(|(node, at)| (node.to_owned(), at.clone())));
+        let names = all.iter().map(|(node, _)| node.len()).sum();
+        Document::list(all, |(node, at)| shown(node, at)).holding(names)
     };
-    call.answer_subject(Scope::Prefix(Subject::Place, "".into()), nodes).await
+    call.answer_subject(Scope::Prefix(Subject::Place, "".into()), Reuse::Watchers, nodes).await
 }
 
 /// `GET /v1/coordinate/node/:node`

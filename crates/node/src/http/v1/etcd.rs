@@ -10,12 +10,14 @@ use crate::api::json;
 use crate::http::parameters::{FRESH, WAIT, number, text};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::{Reuse, seen};
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::etcd::{self, Change, KeyRange, KeyRow, Query};
 use crate::state::{Command, Key, Reply, State, Subject};
-use crate::store::Scope;
+use crate::store::{Found, Scope};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -63,16 +65,21 @@ async fn keys(call: ServerCall) -> Outcome {
     let most = limits::ETCD_LISTED_KEYS as u64;
     let query =
         Query { limit: Some(call.query.number("limit")?.map_or(most, |limit| limit.min(most))), ..Query::all(range) };
-    let find = |state: &State, authorizer: &Authorizer| {
+    let authorized = |state: &State, authorizer: &Authorizer| {
         authorizer.rights().demand_range(&query.range, Access::Read)?;
-        let (space, entry) =
-            (state.etcd(), |(key, row): &(Key, _)| entry(key, std::sync::Arc::as_ref(row), one.is_some()));
-        let page = space.snapshot().read(&query);
-        let keys = page.rows.iter().map(entry).collect();
-        Ok(Some(Keys { revision: space.revision(), compacted: space.compacted(), count: page.count, keys }))
+        Ok(Found { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Etcd) })
     };
     let scope = Scope::Prefix(Subject::Etcd, query.range.common_prefix().into());
-    call.answer_checked(&[scope], find, || Failure::internal("a list is never missing")).await
+    let answer = call.read(&call.query.read_options()?, scope, authorized).await?;
+    let (headers, is_one) = (reply::indexed(&answer), one.is_some());
+    let select = move |state: &State, _: &Authorizer| {
+        let space = state.etcd();
+        let page = space.snapshot().read(&query);
+        let keys =
+            Keys { revision: space.revision(), compacted: space.compacted(), count: page.count, keys: Vec::new() };
+        Ok(Document::envelope(&keys, [("Keys", Document::list(page.rows, move |(key, row)| entry(key, row, is_one)))]))
+    };
+    call.show((answer, headers), !is_one, Reuse::Watchers, select).await
 }
 
 fn entry(key: &Key, row: &KeyRow, with_value: bool) -> Entry {

@@ -1,5 +1,7 @@
 //! `/v1/health`: checks, and instances with their checks.
 
+use std::sync::Arc;
+
 use http::Method;
 
 use super::catalog::{Wanted, listing};
@@ -10,10 +12,12 @@ use crate::http::extract;
 use crate::http::lists::{Part, Table};
 use crate::http::parameters::{CACHED, FILTER, FRESH, IN_MESH, NEAR, NODE_META, TAG, WAIT, flag};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::document::Document;
 use crate::http::server::reply::Failure;
+use crate::http::server_call::Reuse;
 use crate::http::{Call, Outcome, ServerCall};
-use crate::state::catalog::{CheckRow, Status, watch_node};
-use crate::state::{State, Subject};
+use crate::state::catalog::{CheckRow, ServiceRow, Status, watch_node};
+use crate::state::{Catalog, State, Subject};
 use crate::store::Scope;
 
 pub static ROUTES: &[Route] = &[
@@ -86,12 +90,12 @@ const STATE: &str = "/v1/health/state/";
 /// `GET /v1/health/node/:node`
 pub async fn node(call: ServerCall) -> Outcome {
     let name = named(&call, NODE, "Missing node name")?;
-    let filter = call.filter().await?;
-    let checks = |state: &State, sight: &Authorizer| {
-        let checks = state.catalog().checks_on(&name).filter(|row| sight.check(row));
-        Some(filter.of(to_api::all(checks, to_api::check)))
+    let (scope, filter) = (Scope::Prefix(Subject::Check, watch_node(&name)), call.filter::<CheckRow>().await?);
+    let checks = move |state: &State, sight: &Authorizer| {
+        let checks = state.catalog().checks_on(&name).filter(|row| sight.check(row) && filter.wants(row));
+        Document::rows(checks, to_api::check)
     };
-    call.answer_subject(Scope::Prefix(Subject::Check, watch_node(&name)), checks).await
+    call.answer_subject(scope, Reuse::Watchers, checks).await
 }
 
 /// `GET /v1/health/checks/:service`
@@ -103,7 +107,7 @@ pub async fn checks(call: ServerCall) -> Outcome {
         let catalog = state.catalog();
         let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
         let own = rows.flat_map(|row| catalog.own_checks(&row.node_name, &row.service.id));
-        to_api::all(near.sorted(catalog, own.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
+        Document::rows(near.sorted(catalog, own.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
     call.answer_rows(table, checks).await
 }
@@ -131,16 +135,28 @@ async fn instances(call: &ServerCall, name: String) -> Outcome {
     };
     let instances = move |state: &State, sight: &Authorizer, part: Part<'_>| {
         let catalog = state.catalog();
-        let well = |row: &crate::state::catalog::ServiceRow| {
+        let well = |row: &ServiceRow| {
             !passing
                 || catalog.checks_of(&row.node_name, &row.service.id).all(|row| row.check.status == Status::Passing)
         };
         let rows =
             part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && well(row) && sight.instance(row));
         let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
-        Vec::from_iter(rows.filter_map(|row| to_api::service_entry(catalog, row)))
+        service_entries(catalog, rows.cloned())
     };
     call.answer_rows(table, instances).await
+}
+
+/// The list of [`to_api::service_entry`]. Each instance repeats all checks of its node, so these are a list of their own.
+pub(super) fn service_entries(catalog: &Catalog, rows: impl IntoIterator<Item = Arc<ServiceRow>>) -> Document {
+    let catalog = catalog.clone();
+    Document::nested(rows, move |row| {
+        Some(Document::object([
+            ("Node", Document::value(&to_api::node(catalog.node(&row.node_name)?))),
+            ("Service", Document::value(&to_api::service(row))),
+            ("Checks", Document::rows(catalog.checks_of(&row.node_name, &row.service.id), to_api::check)),
+        ]))
+    })
 }
 
 /// `GET /v1/health/state/:state`
@@ -164,7 +180,7 @@ pub async fn state(call: ServerCall) -> Outcome {
         };
         let rows =
             candidates.filter(|row| in_state(row) && wanted.has_node(catalog, &row.node_name) && sight.check(row));
-        to_api::all(near.sorted(catalog, rows.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
+        Document::rows(near.sorted(catalog, rows.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
     call.answer_list((scope, Subject::Check), checks).await
 }

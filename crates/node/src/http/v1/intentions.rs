@@ -2,8 +2,7 @@
 //!
 //! An intention is found by its two names. One that was created by `POST` also has an id.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::body::Body;
 use base64::Engine as _;
@@ -27,12 +26,14 @@ use crate::api::time::date;
 use crate::client::path::Path;
 use crate::http::parameters::{CACHED, FILTER, FRESH, Parameter, WAIT, text, texts};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::{Reuse, no_state, seen};
 use crate::http::{Call, Edge, Outcome, ServerCall, extract};
 use crate::state::config::{self, ConfigChange, Selector};
 use crate::state::replica::Dataset;
 use crate::state::{AclMode, State, Subject};
-use crate::store::{ReadOptions, Scope};
+use crate::store::{Found, ReadOptions, Scope};
 use crate::tls::mesh::ServiceId;
 
 const ALL: &str = "/v1/connect/intentions";
@@ -195,20 +196,35 @@ fn shown(intention: &Intention) -> Intention {
     shown
 }
 
-fn sorted<'a>(intentions: impl Iterator<Item = &'a Intention>) -> Vec<Intention> {
-    let mut all = Vec::from_iter(intentions.map(shown));
-    all.sort_by(Intention::order);
+fn sorted<'a>(intentions: impl Iterator<Item = &'a Intention>) -> Vec<&'a Intention> {
+    let mut all = Vec::from_iter(intentions);
+    all.sort_by(|one, other| Intention::order(one, other));
     all
+}
+
+/// The handle of an intention is its destination, and its position in the entry of that.
+fn document<'a>(state: &'a State, intentions: impl Iterator<Item = &'a Intention>) -> Document {
+    let table = state.config().clone();
+    let handle = |own: &Intention| {
+        let entry = state.config().get(SERVICE_INTENTIONS, &own.destination_name)?;
+        Some((own.destination_name.clone(), entry.intentions.element_offset(own)?))
+    };
+    let handles = Vec::from_iter(sorted(intentions).into_iter().filter_map(handle));
+    let names = handles.iter().map(|(name, _)| name.len()).sum();
+    let find = move |(name, position): &(String, usize)| {
+        table.get(SERVICE_INTENTIONS, name)?.intentions.get(*position).map(shown)
+    };
+    Document::filter_list(handles, find).holding(names)
 }
 
 /// `GET /v1/connect/intentions`
 async fn list(call: ServerCall) -> Outcome {
     call.require_mesh()?;
     let filter = call.filter::<Intention>().await?;
-    let all = |state: &State, authorizer: &Authorizer| {
-        Some(sorted(state.config().intentions().filter(|own| filter.wants(own) && authorizer.intention(own))))
+    let all = move |state: &State, authorizer: &Authorizer| {
+        document(state, state.config().intentions().filter(|own| filter.wants(own) && authorizer.intention(own)))
     };
-    call.answer_subject(scope(), all).await
+    call.answer_subject(scope(), Reuse::Watchers, all).await
 }
 
 /// `GET /v1/connect/intentions/match`
@@ -218,27 +234,37 @@ async fn matching(call: ServerCall) -> Outcome {
     if !["source", "destination"].contains(&&*by) || names.is_empty() || names.len() > crate::limits::MAX_PAIRS {
         return Err(Failure::bad_request("Give by=source or by=destination, and one name or a few"));
     }
-    let allows = AtomicBool::new(false);
-    let found = |state: &State, authorizer: &Authorizer| {
-        allows.store(allows_by_default(&call.edge, state), Ordering::Relaxed);
-        let of = |text: &String| {
-            let (name, config) = (service_in(text).map_err(Failure::bad_request)?, state.config());
-            authorizer.demand(Resource::Intention, name, Access::Read)?;
-            let from = || sorted(config.intentions_from(name));
-            Ok((text.clone(), if by == "source" { from() } else { sorted(config.intentions_to(name)) }))
-        };
-        names.iter().map(of).collect::<Result<BTreeMap<_, _>, Failure>>().map(Some)
-    };
+    let is_by_source = by == "source";
     let of_destination = |name: &str| Scope::Key(Subject::Intention, name.to_ascii_lowercase().as_str().into());
     let scopes = match &names[..] {
         // Every proxy waits like this.
-        [name] if by == "destination" => vec![of_destination(service_in(name).unwrap_or(ANY)), of_destination(ANY)],
+        [name] if !is_by_source => vec![of_destination(service_in(name).unwrap_or(ANY)), of_destination(ANY)],
         _ => vec![scope()],
     };
-    let mut response = call.answer_checked(&scopes, found, missing).await?;
-    let default = if allows.into_inner() { ALLOW } else { DENY };
-    response.headers_mut().insert(DEFAULT_HEADER, HeaderValue::from_static(default));
-    Ok(response)
+    let authorized = |state: &State, authorizer: &Authorizer| {
+        for text in &names {
+            authorizer.demand(Resource::Intention, service_in(text).map_err(Failure::bad_request)?, Access::Read)?;
+        }
+        Ok(Found { value: Some(seen(state, authorizer)), index: state.index_of(scopes[0].subject()) })
+    };
+    let answer = call.read_any(&call.query.read_options()?, &scopes, authorized).await?;
+    let (state, _) = answer.value.as_deref().ok_or_else(no_state)?;
+    let mut headers = reply::discovered(&answer);
+    let default = if allows_by_default(&call.edge, state) { ALLOW } else { DENY };
+    headers.insert(DEFAULT_HEADER, HeaderValue::from_static(default));
+    let count = |text: &String| matches(state, text, is_by_source).take(crate::limits::INLINE_ROWS + 1).count();
+    let is_long = call.is_long(names.iter().map(count).sum());
+    let names = BTreeSet::from_iter(names);
+    let select = move |state: &State, _: &Authorizer| {
+        let of = |text: &String| (text.clone(), document(state, matches(state, text, is_by_source)));
+        Ok(Document::object(names.iter().map(of)))
+    };
+    call.show((answer, headers), is_long, Reuse::Watchers, select).await
+}
+
+fn matches<'a>(state: &'a State, text: &'a str, is_by_source: bool) -> Box<dyn Iterator<Item = &'a Intention> + 'a> {
+    let (name, config) = (service_in(text).unwrap_or(text), state.config());
+    if is_by_source { Box::new(config.intentions_from(name)) } else { Box::new(config.intentions_to(name)) }
 }
 
 /// `GET /v1/connect/intentions/check`
@@ -249,8 +275,8 @@ async fn check(call: ServerCall) -> Outcome {
     }
     let allowed = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(Resource::Service, &destination, Access::Read)?;
-        Ok(decide(&sorted(state.config().intentions_to(&destination)), &source, allows_by_default(&call.edge, state))
-            .authorized)
+        let intentions = Vec::from_iter(sorted(state.config().intentions_to(&destination)).into_iter().cloned());
+        Ok(decide(&intentions, &source, allows_by_default(&call.edge, state)).authorized)
     };
     answer(&call, &json!({"Allowed": call.glance(&call.query.freshness()?, allowed).await?.value == Some(true)}))
 }

@@ -10,11 +10,14 @@ use crate::api::duration::GoDuration;
 use crate::api::join_token::{CreateJoinTokenRequest, EnrolledHost, JoinTokenInfo};
 use crate::api::json;
 use crate::api::time::date;
+use crate::budget::Account;
 use crate::config::JoinToken;
 use crate::http::parameters::FRESH;
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::{Reuse, seen};
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
 use crate::secret::Secret;
@@ -120,7 +123,10 @@ fn describe(row: &JoinTokenRow) -> JoinTokenInfo {
 
 async fn list_tokens(call: ServerCall) -> Outcome {
     let now = call.edge.access.time();
-    list(&call, |state| state.join_tokens().filter(|token| now < token.expires).map(describe).collect()).await
+    list(&call, move |state, account| {
+        Document::built(account, state.join_tokens().filter(|token| now < token.expires).map(describe))
+    })
+    .await
 }
 
 async fn list_hosts(call: ServerCall) -> Outcome {
@@ -130,12 +136,16 @@ async fn list_hosts(call: ServerCall) -> Outcome {
         join_time: date(row.joined / 1000),
         accessor_id: row.accessor,
     };
-    list(&call, |state| state.enrolled_hosts().map(describe).collect()).await
+    list(&call, move |state, account| Document::built(account, state.enrolled_hosts().map(describe))).await
 }
 
-async fn list<T: serde::Serialize>(call: &ServerCall, rows: impl FnOnce(&State) -> Vec<T>) -> Outcome {
-    let answer = call.glance(&call.query.freshness()?, |state, _| Ok(rows(state))).await?;
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&answer.value, call.style())))
+async fn list(
+    call: &ServerCall,
+    rows: impl Fn(&State, &Account) -> Result<Document, Failure> + Send + Sync + 'static,
+) -> Outcome {
+    let answer = call.glance(&call.query.freshness()?, |state, authorizer| Ok(seen(state, authorizer))).await?;
+    let account = call.account.clone();
+    call.show((answer, HeaderMap::new()), true, Reuse::Never, move |state, _| rows(state, &account)).await
 }
 
 async fn revoke(call: ServerCall, kind: &'static str, change: fn(String) -> Change) -> Outcome {

@@ -2,10 +2,11 @@
 
 use axum::body::Body;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use hyper::body::Body as _;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use uuid::Uuid;
 
-use super::listing::{self, Listing, Selection, Shape};
+use super::listing::{self, Page, Selection, Shape};
 use crate::acl::{Access, Authorizer, Resource};
 use crate::api::json::{self, Writer};
 use crate::api::phrase;
@@ -16,10 +17,10 @@ use crate::http::server::body::Limit;
 use crate::http::server::held;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
+use crate::limits;
 use crate::state::txn::KvVerb;
 use crate::state::{Command, Key, KvRow, KvTable, Reply, State, Subject};
 use crate::store::{Answer, Found, Scope};
-use crate::{budget, limits};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -221,6 +222,10 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
         reading.await?
     };
     let mut headers = reply::indexed(&answer);
+    let sharing = answer
+        .value
+        .as_ref()
+        .and_then(|(_, selection)| call.sharing_at((answer.epoch, answer.index), &selection.sight));
     let (table, selection) = match answer.value {
         Some(found) => found,
         None if never_missing => {
@@ -228,16 +233,19 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
         }
         None => return Ok(reply::empty(StatusCode::NOT_FOUND, headers)),
     };
-    // The first pieces are made at once.
-    call.account.room(budget::Resource::Answers).await;
     let end = limit.and_then(|limit| selection.page_end(&table, limit));
     if let Some(end) = &end {
         let next = HeaderValue::try_from(percent_encode(end, ESCAPED).to_string());
         headers.insert(reply::NEXT, next.expect("percent-encoding is ASCII"));
     }
-    let listing =
-        Listing::new(selection, table, end, call.style(), call.edge.world.entropy.portion(limits::LIST_CHUNK));
-    Ok(reply::json_chunks(&call.offload(), &call.head.headers, headers, listing))
+    let page = Page { selection, table, end };
+    let own = page.clone();
+    let response = call.respond(headers, false, sharing, move || Ok(own.clone())).await?;
+    // The chunks would tell only after the headers that a key is hidden.
+    if response.body().size_hint().exact().is_none() && !call.caller.filtered().get() && page.may_hide() {
+        Box::pin(call.offload().run(move || page.authorize())).await?;
+    }
+    Ok(response)
 }
 
 /// The keys as they were at `?at=`, and what the client may see of them now. `None` without `?at=`. `undo` gets the

@@ -2,9 +2,10 @@
 //!
 //! The table is a snapshot, so the whole list shows one moment, even if it is sent slowly.
 
-use crate::acl::Authorizer;
+use crate::acl::{Access, Authorizer, Resource};
 use crate::api::json::{Style, Writer};
 use crate::api::kv::KvEntryRef;
+use crate::http::server::document::{Chunked, Chunks};
 use crate::state::{Key, KvRow, KvTable};
 
 /// What the list shows of each key.
@@ -101,6 +102,38 @@ pub(crate) struct Element<'a> {
     pub row: &'a KvRow,
     /// Whether the name was cut, so that it stands for all keys that begin with it.
     pub cut: bool,
+}
+
+/// The keys of a selection, up to the name `end`.
+#[derive(Clone)]
+pub struct Page {
+    pub selection: Selection,
+    pub table: KvTable,
+    pub end: Option<Vec<u8>>,
+}
+
+impl Page {
+    /// Whether the client lacks the right to some key that could be in it.
+    pub fn may_hide(&self) -> bool {
+        let Selection { prefix, sight, .. } = &self.selection;
+        !sight.is_open() && !sight.rights().allows_all(Resource::Key, prefix.as_bytes(), Access::Read)
+    }
+
+    /// Shows the authorizer all keys that the chunks will.
+    pub fn authorize(&self) {
+        let elements = self.selection.elements(&self.table, self.selection.start_after.as_deref());
+        elements.take_while(|element| self.end.as_deref().is_none_or(|end| element.name <= end)).for_each(drop);
+    }
+}
+
+impl Chunked for Page {
+    fn chunks(&self, style: Style, size: usize) -> Chunks {
+        Box::new(Listing::new(self.selection.clone(), self.table.clone(), self.end.clone(), style, size))
+    }
+
+    fn memory(&self) -> usize {
+        0
+    }
 }
 
 /// Writes a list as a JSON array, in chunks.

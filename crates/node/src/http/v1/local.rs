@@ -24,8 +24,9 @@ use crate::convert::to_api;
 use crate::http::parameters::{FILTER, FORMAT, FRESH, MAINTENANCE, NOTE, WAIT, flag, text};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
-use crate::http::{Call, Outcome, extract};
+use crate::http::{Call, Edge, Outcome, extract};
 use crate::limits;
 use crate::state::catalog::Status;
 
@@ -193,37 +194,42 @@ const REASON: HeaderName = HeaderName::from_static("x-consul-reason");
 
 /// `GET /v1/agent/services`
 pub async fn services(call: Call) -> Outcome {
-    let filter = call.filter().await?;
+    let filter = call.filter::<AgentService>().await?;
     let sight = call.demand(&|_| Ok(())).await?;
-    let services = call.edge.node.agent.look(|local| {
-        let seen = local.services().filter(|own| sight.service(&own.service.name));
-        seen.map(|own| service_of(&call, own)).collect()
-    });
-    let services: BTreeMap<String, AgentService> =
-        filter.of(services).into_iter().map(|service| (service.id.clone(), service)).collect();
-    let body = json::to_vec(&services, call.style());
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), body))
+    let (edge, account) = (call.edge.clone(), call.account.clone());
+    let is_long = call.is_long(edge.node.agent.look(|local| local.services().take(limits::INLINE_ROWS + 1).count()));
+    let select = move || {
+        let services = edge.node.agent.look(|local| {
+            let seen = local.services().filter(|own| sight.service(&own.service.name));
+            seen.map(|own| service_of(&edge, own)).collect()
+        });
+        let services = filter.of(services).into_iter().map(|service| (service.id.clone(), service));
+        Document::built_map(&account, BTreeMap::from_iter(services))
+    };
+    call.respond(HeaderMap::new(), is_long, None, select).await
 }
 
 /// `GET /v1/agent/checks`
 pub async fn checks(call: Call) -> Outcome {
-    let (query, edge) = (&call.query, &call.edge);
-    let (filter, counted, now) = (call.filter::<api::Check>().await?, query.has("changes"), edge.world.clock.now());
+    let (filter, counted) = (call.filter::<api::Check>().await?, call.query.has("changes"));
     let sight = call.demand(&|_| Ok(())).await?;
-    let seen = |own: &&OwnCheck| match &own.check.service_name {
-        node if node.is_empty() => sight.node(&edge.identity.name),
-        service => sight.service(service),
+    let (edge, account, now) = (call.edge.clone(), call.account.clone(), call.edge.world.clock.now());
+    let is_long = call.is_long(edge.node.agent.look(|local| local.checks().take(limits::INLINE_ROWS + 1).count()));
+    let select = move || {
+        let seen = |own: &&OwnCheck| match &own.check.service_name {
+            node if node.is_empty() => sight.node(&edge.identity.name),
+            service => sight.service(service),
+        };
+        let shown = |own: &OwnCheck| {
+            let check = to_api::check_on(&edge.identity.name, &own.check);
+            AgentCheck { check, changes: counted.then(|| Local::turns(own, now)) }
+        };
+        // A pattern can take long, and all checks of the agent would wait for its lock.
+        let all: Vec<AgentCheck> = edge.node.agent.look(|local| local.checks().filter(seen).map(shown).collect());
+        let wanted = all.into_iter().filter(|own| filter.wants(&own.check));
+        Document::built_map(&account, BTreeMap::from_iter(wanted.map(|own| (own.check.check_id.clone(), own))))
     };
-    let shown = |own: &OwnCheck| {
-        let check = to_api::check_on(&edge.identity.name, &own.check);
-        AgentCheck { check, changes: counted.then(|| Local::turns(own, now)) }
-    };
-    // A pattern can take long, and all checks of the agent would wait for its lock.
-    let all: Vec<AgentCheck> = edge.node.agent.look(|local| local.checks().filter(seen).map(shown).collect());
-    let wanted = all.into_iter().filter(|own| filter.wants(&own.check));
-    let checks: BTreeMap<String, AgentCheck> = wanted.map(|own| (own.check.check_id.clone(), own)).collect();
-    let body = json::to_vec(&checks, call.style());
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), body))
+    call.respond(HeaderMap::new(), is_long, None, select).await
 }
 
 /// `GET /v1/agent/service/:id`. With `hash`, it waits until the service has another hash.
@@ -233,7 +239,7 @@ pub async fn service(call: Call) -> Outcome {
     let wait = query.read_options()?.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
     let until = call.edge.world.clock.now() + wait;
     loop {
-        let (found, seen) = look(&call, &id, |_, own| service_of(&call, own)).await?;
+        let (found, seen) = look(&call, &id, |_, own| service_of(&call.edge, own)).await?;
         let mut service =
             found.ok_or_else(|| Failure::new(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")))?;
         let text = json::to_vec(&service, json::Style::Compact);
@@ -395,7 +401,7 @@ fn health(call: &Call, local: &Local, own: &OwnService) -> ServiceHealth {
     ServiceHealth {
         aggregated_status: status,
         checks: Some(checks.map(|check| to_api::check_on(node, check)).collect()),
-        service: Some(service_of(call, own)),
+        service: Some(service_of(&call.edge, own)),
     }
 }
 
@@ -428,7 +434,7 @@ fn health_answer(call: &Call, status: StatusCode, reason: String, body: &impl se
 }
 
 /// A service of this node as the API shows it.
-fn service_of(call: &Call, own: &OwnService) -> AgentService {
+fn service_of(edge: &Edge, own: &OwnService) -> AgentService {
     let api::Service { kind, id, service, tags, address, tagged_addresses, meta, port, weights, socket_path, .. } =
         to_api::instance(&own.service);
     AgentService {
@@ -446,7 +452,7 @@ fn service_of(call: &Call, own: &OwnService) -> AgentService {
         proxy: own.definition.proxy.clone(),
         connect: own.definition.connect.shown(),
         locality: own.definition.locality.clone(),
-        datacenter: call.edge.identity.datacenter.clone(),
+        datacenter: edge.identity.datacenter.clone(),
         content_hash: None,
     }
 }

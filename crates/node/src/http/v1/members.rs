@@ -1,6 +1,7 @@
 //! `/v1/agent/members`, `join`, `leave` and `force-leave`: the nodes of the datacenter, as this node sees them.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use http::{HeaderMap, Method, StatusCode};
 use tokio::sync::oneshot;
@@ -12,6 +13,7 @@ use crate::error::Error;
 use crate::gossip::{self, Gossip, Life};
 use crate::http::parameters::{FILTER, flag};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Ask, Call, Edge, Outcome, extract};
 use crate::store::Store;
@@ -67,26 +69,32 @@ pub static ROUTES: &[Route] = &[
 pub async fn members(call: Call) -> Outcome {
     let (query, edge) = (&call.query, &call.edge);
     let wide = query.switch("wan").unwrap_or(true);
-    let filter = call.filter().await?;
+    let filter = call.filter::<Member>().await?;
     if wide && !edge.identity.server {
         // Client agents do not know other datacenters.
         return Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&(), call.style())));
     }
     let pool = edge.node.wan.as_ref().filter(|_| wide).and_then(Wan::pool);
     let mut members = match pool.as_ref().or(edge.node.gossip.as_ref()) {
-        Some(gossip) => (*gossip.members()).clone(),
-        None => without_gossip(edge)?.members().await,
+        Some(gossip) => gossip.members(),
+        None => Arc::new(without_gossip(edge)?.members().await),
     };
     if wide && pool.is_none() {
         // No other datacenter has joined, so the WAN pool would have the servers of this one.
-        members.retain(|member| member.server_port.is_some());
-        members.iter_mut().for_each(|member| member.name = format!("{}.{}", member.name, member.datacenter));
+        let mut servers = Vec::from_iter(members.iter().filter(|member| member.server_port.is_some()).cloned());
+        servers.iter_mut().for_each(|member| member.name = format!("{}.{}", member.name, member.datacenter));
+        members = Arc::new(servers);
     }
     let sight = call.demand(&|_| Ok(())).await?;
-    let members = current(&members).filter(|member| sight.node(if wide { node_name(member) } else { &member.name }));
-    let members = members.map(|member| shown(edge, member));
-    let members = filter.of(members.collect());
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&members, call.style())))
+    let (is_long, edge) = (call.is_long(members.len()), edge.clone());
+    let select = move || {
+        let seen = current(&members).filter(|member| sight.node(if wide { node_name(member) } else { &member.name }));
+        let wanted = seen.filter(|member| filter.wants_all() || filter.wants(&shown(&edge, member)));
+        let positions = wanted.filter_map(|member| members.element_offset(member));
+        let (edge, members) = (edge.clone(), members.clone());
+        Ok(Document::list(positions, move |position| shown(&edge, &members[*position])))
+    };
+    call.respond(HeaderMap::new(), is_long, None, select).await
 }
 
 /// The name of a member of the WAN pool within its datacenter.

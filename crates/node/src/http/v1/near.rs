@@ -6,7 +6,7 @@ use std::sync::Arc;
 use http::HeaderName;
 
 use crate::http::{Call, extract};
-use crate::prepared_query::near::{Asking, sort};
+use crate::prepared_query::near::{Asking, CLIENT, sort};
 use crate::state::Catalog;
 
 /// The address of the client. Proxies and client agents add it.
@@ -22,6 +22,16 @@ pub struct Near {
 }
 
 impl Near {
+    /// What the order depends on, beside the parameter and the catalog. `None` for the usual order.
+    pub fn origin(&self) -> Option<String> {
+        match self.node.as_str() {
+            "" => None,
+            "_agent" => Some(self.agent.clone()),
+            CLIENT => Some(self.client.map(|client| client.to_string()).unwrap_or_default()),
+            _ => Some(String::new()),
+        }
+    }
+
     /// Sorts rows.
     pub fn sorted<'a, R>(
         &self,

@@ -2,9 +2,11 @@
 
 use axum::body::Body;
 use http::{HeaderMap, Method, StatusCode};
+use quorate_agent::internal::find_instances;
 use uuid::Uuid;
 
 use super::acl;
+use super::health::service_entries;
 use crate::acl::{Access, Authorizer, Resource};
 use crate::api::decode::Unknown;
 use crate::api::json;
@@ -14,12 +16,14 @@ use crate::http::extract;
 use crate::http::parameters::{CACHED, FRESH, NEAR, WAIT, flag, number};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::{Reuse, seen};
 use crate::http::{Call, Outcome, ServerCall};
-use crate::prepared_query;
-use crate::state::{Command, Key, QueryRow, Reply, State, Subject};
+use crate::prepared_query::{self, near::Asking};
+use crate::state::{Command, Key, QueryRow, Reply, State, Subject, catalog};
 use crate::store::{Answer, Found, Scope};
-use crate::wan::query::{fail_over, instances, resolve_token};
+use crate::wan::query::{fail_over, resolve_token};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -109,9 +113,10 @@ const QUERY: &str = "/v1/query/";
 pub async fn all(call: ServerCall) -> Outcome {
     let all = |state: &State, sight: &Authorizer| {
         let rows = state.queries().iter().filter(|(_, row)| sight.query(&row.query.name, row.query.template));
-        Some(rows.map(|(id, row)| shown_to(sight, id, row)).collect::<Vec<_>>())
+        let own = sight.clone();
+        Document::list(rows.map(|(id, row)| (id, row.clone())), move |(id, row)| shown_to(&own, *id, row))
     };
-    call.answer_subject(Scope::Prefix(Subject::Query, "".into()), all).await
+    call.answer_subject(Scope::Prefix(Subject::Query, "".into()), Reuse::Watchers, all).await
 }
 
 /// `POST /v1/query`
@@ -170,18 +175,31 @@ pub async fn execute(call: ServerCall) -> Outcome {
     let found = resolved(&call, "/execute", |state, sight, mut query| {
         query.service.connect |= in_mesh;
         query.service.near = asked_near.clone().unwrap_or(query.service.near);
-        let order = (call.asking(), seed, limit);
-        Ok((instances((state, &call.edge.access), (&call.caller, sight), &query, order)?, query))
+        Ok((seen(state, sight), query))
     });
     let (origin, headers, found) = found.await?;
-    let Some((nodes, query)) = found else { return Ok(missing(&origin, headers)) };
+    let Some((seen, query)) = found else { return Ok(missing(&origin, headers)) };
+    let service = &query.service.service;
+    let listing = if query.service.connect { catalog::in_mesh(service) } else { service.clone() };
+    let is_long = call.is_long(seen.0.catalog().instance_count(&listing));
+    let (edge, caller, client) = (call.edge.clone(), call.caller.clone(), call.asking().client);
+    let agent = call.asking().agent.to_owned();
+    let select = move || {
+        let ((state, sight), order) = (&*seen, (Asking { agent: &agent, client }, seed, limit));
+        let rows = find_instances((state, &edge.access), (&caller, sight), &query, order)?;
+        Ok::<_, Failure>(((!rows.is_empty()).then(|| service_entries(state.catalog(), rows)), query))
+    };
+    let (nodes, query) = call.offload().run_if(is_long, select).await??;
     let (service, dns, datacenter) = (query.service.service.clone(), query.dns.clone(), identity.datacenter.clone());
-    let mut execution = Execution { service, nodes, dns, datacenter, ..Execution::default() };
-    if let Some(wan) = call.edge.node.wan.as_ref().filter(|_| execution.nodes.is_empty()) {
+    let mut execution = Execution { service, dns, datacenter, ..Execution::default() };
+    if let Some(wan) = call.edge.node.wan.as_ref().filter(|_| nodes.is_none()) {
         fail_over(wan, &call.store, &call.caller, query, limit, &call.query.freshness()?, &mut execution).await;
     }
     execution.origin = Origin { results_filtered_by_acls: call.left_out()(), ..origin };
-    Ok(reply::json(&call.head.headers, headers, json::to_vec(&execution, call.style())))
+    let remote = std::mem::take(&mut execution.nodes);
+    let nodes = nodes.map_or_else(|| Document::built(&call.account, remote), Ok)?;
+    let document = Document::envelope(&execution, [("Nodes", nodes)]);
+    call.send(headers, document).await
 }
 
 /// `GET /v1/query/:name/explain`

@@ -1,5 +1,7 @@
 //! `/v1/session`: sessions and their leases (G1).
 
+use std::sync::Arc;
+
 use axum::body::Body;
 use http::{Method, StatusCode};
 use uuid::Uuid;
@@ -7,16 +9,18 @@ use uuid::Uuid;
 use crate::acl::Authorizer;
 use crate::api::decode::Unknown;
 use crate::api::json;
-use crate::api::session::{Created, NewSession, Session};
+use crate::api::session::{Created, NewSession};
 use crate::convert::to_api;
 use crate::error::Error;
 use crate::http::extract;
 use crate::http::parameters::{FRESH, WAIT, flag};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::Reuse;
 use crate::http::{Call, Outcome, ServerCall};
-use crate::state::{Command, Key, Quota, State, Subject};
+use crate::state::{Command, Key, Quota, SessionRow, State, Subject};
 use crate::store::{AccessError, Scope, WriteError};
 
 pub static ROUTES: &[Route] = &[
@@ -162,11 +166,9 @@ pub async fn renew(call: ServerCall) -> Outcome {
 pub async fn info(call: ServerCall) -> Outcome {
     let id = named(&call, INFO)?.unwrap_or_default();
     let scope = Scope::Key(Subject::Session, Key::from(&id.as_bytes()[..]));
-    let one = move |state: &State, sight: &Authorizer| {
-        let row = state.sessions().get(id).filter(|row| sight.session(row));
-        row.map(|row| to_api::session(id, row)).into_iter().collect()
-    };
-    list(call, scope, one).await
+    let one = move |state: &State, sight: &Authorizer| list(sight, state.sessions().get(id).map(|row| (id, row)));
+    // A session has one owner, so its watchers have nothing to share.
+    call.answer_subject(scope, Reuse::Never, one).await
 }
 
 /// `GET /v1/session/node/:node`
@@ -176,24 +178,18 @@ pub async fn node(call: ServerCall) -> Outcome {
         return Err(Failure::bad_request("Missing node name"));
     }
     let scope = Scope::Key(Subject::NodeSessions, Key::from(&*node.to_ascii_lowercase()));
-    let on_node = move |state: &State, sight: &Authorizer| {
-        let rows = state.sessions().on_node(&node).filter(|(_, row)| sight.session(row));
-        rows.map(|(id, row)| to_api::session(id, row)).collect()
-    };
-    list(call, scope, on_node).await
+    call.answer_subject(scope, Reuse::Watchers, move |state, sight| list(sight, state.sessions().on_node(&node))).await
 }
 
 /// `GET /v1/session/list`
 pub async fn all(call: ServerCall) -> Outcome {
-    let all = |state: &State, sight: &Authorizer| {
-        let rows = state.sessions().iter().filter(|(_, row)| sight.session(row));
-        rows.map(|(id, row)| to_api::session(id, row)).collect()
-    };
-    list(call, Scope::Prefix(Subject::Session, "".into()), all).await
+    let scope = Scope::Prefix(Subject::Session, "".into());
+    call.answer_subject(scope, Reuse::Watchers, |state, sight| list(sight, state.sessions().iter())).await
 }
 
-async fn list(call: ServerCall, scope: Scope, of: impl Fn(&State, &Authorizer) -> Vec<Session> + Sync) -> Outcome {
-    call.answer_subject(scope, |state, sight| Some(of(state, sight))).await
+fn list<'a>(sight: &Authorizer, rows: impl IntoIterator<Item = (Uuid, &'a Arc<SessionRow>)>) -> Document {
+    let rows = rows.into_iter().filter(|(_, row)| sight.session(row)).map(|(id, row)| (id, row.clone()));
+    Document::list(rows, |(id, row)| to_api::session(*id, row))
 }
 
 /// The session in the path, or `None` if the id is invalid.

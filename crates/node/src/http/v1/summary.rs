@@ -15,20 +15,21 @@ use super::listing::{Selection, Shape};
 use super::{folder, kv};
 use crate::acl::{Access, Authorizer, Resource};
 use crate::api::folder::KeyVersion;
-use crate::api::json;
 use crate::api::summary::{self as api, Health, List};
+use crate::budget::Account;
 use crate::convert::to_api;
-use crate::http::extract::{self, Query};
+use crate::http::extract;
 use crate::http::parameters::{BELOW, FAILING, FILTER, FRESH, PART, WAIT, number, text};
 use crate::http::routes::{Right, Route, boxed};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::whole;
+use crate::http::server_call::{Reuse, Seen, no_state, seen, whole};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
 use crate::state::catalog::{CheckRow, ServiceRow, Status};
 use crate::state::folder::Content;
 use crate::state::{Catalog, Key, KvRow, State, Subject};
-use crate::store::{Found, Scope};
+use crate::store::{Answer, Found, Scope};
 
 pub static ROUTES: &[Route] = &[
     Route::summary(
@@ -109,7 +110,7 @@ pub async fn overview(call: ServerCall) -> Outcome {
         let nodes = catalog.nodes().filter(|row| sight.node(&row.node.name));
         let keys = state.kv().prefix(b"").filter(|(key, _)| listing.shows(sight, key));
         let waited = state.queues().locks().filter(|key| listing.shows(sight, key));
-        api::Overview {
+        let overview = api::Overview {
             services: health(offers.values().map(Offer::status)),
             instances: offers.values().map(|offer| offer.instances).sum(),
             nodes: health(nodes.map(|row| status_of(catalog, &row.node.name, ""))),
@@ -118,17 +119,18 @@ pub async fn overview(call: ServerCall) -> Outcome {
             sessions: state.sessions().iter().filter(|(_, row)| sight.session(row)).count(),
             locks: state.kv().holds().filter(|(_, key)| listing.shows(sight, key)).count(),
             waiting: waited.map(|key| state.queues().of(&key).count()).sum(),
-            failing: failing.into_iter().take(limit).map(|row| failing_check(row)).collect(),
-        }
+            failing: Vec::new(),
+        };
+        let failing = Document::rows(failing.into_iter().take(limit), failing_check);
+        Ok(Document::envelope(&overview, [("Failing", failing)]))
     };
     let scopes = [Subject::NodeServices, Subject::Check, Subject::Kv, Subject::Session, Subject::Lock].map(whole);
-    let (headers, found) = look(&call, &scopes, overview).await?;
-    Ok(answer(&call, headers, &found))
+    look(&call, &scopes, Reuse::Watchers, overview).await
 }
 
 /// `GET /v1/summary/services`
 pub async fn services(call: ServerCall) -> Outcome {
-    let (part, filter) = (Part::of(&call.query)?, call.filter().await?);
+    let (part, filter) = (Part::of(&call)?, call.filter().await?);
     let only_failing = call.query.has("failing");
     let services = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
@@ -140,20 +142,19 @@ pub async fn services(call: ServerCall) -> Outcome {
             found.into_iter().filter(|(name, offer)| part.has(name) || offer.tags.iter().any(|tag| part.has(tag)));
         part.judged(only_failing, wanted.map(|(name, offer)| (offer.status(), (name, offer))), |(name, offer)| {
             api::Service {
-                name: name.into(),
+                name: (*name).into(),
                 status: to_api::status(offer.status()),
                 instances: offer.instances,
-                tags: offer.tags.into_iter().map(String::from).collect(),
+                tags: offer.tags.iter().copied().map(String::from).collect(),
             }
         })
     };
-    let (headers, list) = look(&call, &[whole(Subject::Service)], services).await?;
-    Ok(answer(&call, headers, &list))
+    look(&call, &[whole(Subject::Service)], Reuse::Watchers, services).await
 }
 
 /// `GET /v1/summary/nodes`
 pub async fn nodes(call: ServerCall) -> Outcome {
-    let (part, filter) = (Part::of(&call.query)?, call.filter().await?);
+    let (part, filter) = (Part::of(&call)?, call.filter().await?);
     let only_failing = call.query.has("failing");
     let nodes = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
@@ -171,18 +172,18 @@ pub async fn nodes(call: ServerCall) -> Outcome {
             api::Node { node: name.clone(), address: row.node.address.clone(), status, instances }
         })
     };
-    let (headers, list) = look(&call, &[Subject::NodeServices, Subject::Check].map(whole), nodes).await?;
-    Ok(answer(&call, headers, &list))
+    look(&call, &[Subject::NodeServices, Subject::Check].map(whole), Reuse::Watchers, nodes).await
 }
 
 /// `GET /v1/summary/keys`
 pub async fn keys(call: ServerCall) -> Outcome {
-    let (query, part) = (&call.query, Part::of(&call.query)?);
+    let (query, part) = (&call.query, Part::of(&call)?);
     let prefix = extract::bounded(query.bytes("prefix").unwrap_or_default())?;
     let shape = Shape::Names { separator: query.bytes("separator").unwrap_or_default().to_vec() };
     let below = prefix.clone();
     let keys = move |state: &State, sight: &Authorizer| {
-        let selection = Selection { prefix: below, shape, start_after: None, sight: sight.clone() };
+        let selection =
+            Selection { prefix: below.clone(), shape: shape.clone(), start_after: None, sight: sight.clone() };
         let (table, beyond) = (state.kv(), selection.prefix.as_bytes().len());
         let elements = selection.elements(table, None);
         let wanted = elements.filter(|element| part.has(&String::from_utf8_lossy(&element.name[beyond..])));
@@ -200,60 +201,82 @@ pub async fn keys(call: ServerCall) -> Outcome {
             }
         })
     };
-    let (headers, list) = Box::pin(look(&call, &[Scope::Prefix(Subject::Kv, prefix)], keys)).await?;
-    Ok(answer(&call, headers, &list))
+    Box::pin(look(&call, &[Scope::Prefix(Subject::Kv, prefix)], Reuse::Watchers, keys)).await
 }
 
 /// `GET /v1/summary/locks`
 pub async fn locks(call: ServerCall) -> Outcome {
-    let part = Part::of(&call.query)?;
+    let part = Part::of(&call)?;
     let prefix = extract::bounded(call.query.bytes("prefix").unwrap_or_default())?;
     let listing = KeyListing::new(&call, prefix.clone());
-    let locks = move |state: &State, sight: &Authorizer| {
+    let (answer, headers) = Box::pin(wait(&call, &[whole(Subject::Lock)])).await?;
+    let seen = answer.value.clone().ok_or_else(no_state)?;
+    let (own_part, own_listing) = (part.clone(), listing.clone());
+    let select = move || {
+        let ((state, sight), part, listing) = (&*seen, own_part, own_listing);
         let held = state.kv().holds().map(|(_, key)| key.clone());
         let all: BTreeSet<Key> = held.chain(state.queues().locks()).collect();
-        let holder = |key: &Key| state.kv().get(key.as_bytes()).and_then(|row| row.holder);
-        let all = all.iter();
+        let all = all.into_iter();
         let all = all.filter(|key| key.as_bytes().starts_with(prefix.as_bytes()) && listing.shows(sight, key));
         let wanted = all.filter(|key| {
             part.has(&key.to_string())
-                || holder(key).is_some_and(|holder| part.has_session(state, sight, holder.session))
+                || holder(state, key).is_some_and(|holder| part.has_session(state, sight, holder))
         });
-        part.list(wanted, |key| {
-            let queue = state.queues().of(key).map(|(_, waiter)| waiter.session);
-            api::Lock {
-                key: key.to_string(),
-                fence: holder(key).map_or(0, |holder| holder.fence),
-                holder: holder(key).and_then(|holder| session(state, sight, &listing, holder.session)),
-                waiting: state.queues().of(key).count(),
-                queue: queue.filter_map(|id| session(state, sight, &listing, id)).take(limits::SUMMARY_NAMES).collect(),
-            }
+        let page = part.page(wanted);
+        let sessions = page.rows.iter().flat_map(|key| holder(state, key).into_iter().chain(queue(state, sight, key)));
+        let sessions = sessions.filter(|id| is_visible(state, sight, *id)).collect();
+        (page, sessions)
+    };
+    let (page, sessions) = call.offload().run(select).await?;
+    let leases = Box::pin(leases(&call, sessions)).await;
+    let locks = move |state: &State, sight: &Authorizer| {
+        let session = |id| session(state, sight, (&listing, &leases), id);
+        part.document(&page, |key| api::Lock {
+            key: key.to_string(),
+            fence: state.kv().get(key.as_bytes()).and_then(|row| row.holder).map_or(0, |holder| holder.fence),
+            holder: holder(state, key).and_then(session),
+            waiting: state.queues().of(key).count(),
+            queue: queue(state, sight, key).into_iter().filter_map(session).collect(),
         })
     };
-    let (headers, mut list) = Box::pin(look(&call, &[whole(Subject::Lock)], locks)).await?;
-    let sessions = list.rows.iter_mut().flat_map(|lock| lock.holder.iter_mut().chain(&mut lock.queue));
-    with_leases(&call, sessions.collect()).await;
-    Ok(answer(&call, headers, &list))
+    call.show((answer, headers), true, Reuse::Never, locks).await
+}
+
+fn holder(state: &State, key: &Key) -> Option<Uuid> {
+    Some(state.kv().get(key.as_bytes())?.holder?.session)
+}
+
+/// The first waiters for a lock that the client may see.
+fn queue(state: &State, sight: &Authorizer, key: &Key) -> Vec<Uuid> {
+    let waiters = state.queues().of(key).map(|(_, waiter)| waiter.session);
+    waiters.filter(|id| is_visible(state, sight, *id)).take(limits::SUMMARY_NAMES).collect()
+}
+
+fn is_visible(state: &State, sight: &Authorizer, session: Uuid) -> bool {
+    state.sessions().get(session).is_some_and(|row| sight.session(row))
 }
 
 /// `GET /v1/summary/sessions`
 pub async fn sessions(call: ServerCall) -> Outcome {
-    let part = Part::of(&call.query)?;
+    let part = Part::of(&call)?;
     let listing = KeyListing::new(&call, "".into());
-    let sessions = move |state: &State, sight: &Authorizer| {
-        let wanted = state.sessions().iter();
-        let wanted = wanted.filter(|(id, _)| part.has_session(state, sight, *id));
-        let List { total, failing, rows } = part.list(wanted, |(id, _)| session(state, sight, &listing, id));
-        List { total, failing, rows: rows.into_iter().flatten().collect() }
+    let (answer, headers) = wait(&call, &[Subject::Session, Subject::Lock].map(whole)).await?;
+    let (seen, own) = (answer.value.clone().ok_or_else(no_state)?, part.clone());
+    let select = move || {
+        let (state, sight) = &*seen;
+        own.page(state.sessions().iter().map(|(id, _)| id).filter(|id| own.has_session(state, sight, *id)))
     };
-    let (headers, mut list) = look(&call, &[Subject::Session, Subject::Lock].map(whole), sessions).await?;
-    with_leases(&call, list.rows.iter_mut().collect()).await;
-    Ok(answer(&call, headers, &list))
+    let page = call.offload().run(select).await?;
+    let leases = Box::pin(leases(&call, page.rows.iter().copied().collect())).await;
+    let sessions = move |state: &State, sight: &Authorizer| {
+        part.document(&page, |id| session(state, sight, (&listing, &leases), *id))
+    };
+    call.show((answer, headers), true, Reuse::Never, sessions).await
 }
 
 /// `GET /v1/versions/:key`
 pub async fn versions(call: ServerCall) -> Outcome {
-    let part = Part::of(&call.query)?;
+    let part = Part::of(&call)?;
     let key = extract::key_after(&call.head.uri, VERSIONS)?;
     if key.as_bytes().is_empty() {
         return Err(Failure::bad_request("Missing key name"));
@@ -262,7 +285,7 @@ pub async fn versions(call: ServerCall) -> Outcome {
     let (edge, now) = (call.edge.clone(), call.edge.world.clock.wall().0);
     let versions = move |state: &State, sight: &Authorizer| {
         if !sight.key(key.as_bytes()) {
-            return part.list(std::iter::empty(), |version: KeyVersion| version);
+            return part.list(std::iter::empty(), |&()| ());
         }
         let dated = |version: api::Version, erased| {
             let stamp = state.versions().get(key.as_bytes(), version.modify_index);
@@ -301,18 +324,22 @@ pub async fn versions(call: ServerCall) -> Outcome {
         let mut found: BTreeMap<u64, api::Version> =
             first.map(|row| (row.modify_index, version(Some(row), row.modify_index))).into_iter().collect();
         found.extend(changes.map(|change| (change.revision, version(change.after.as_deref(), change.revision))));
-        part.list(found.into_values().rev(), |version| dated(version, false))
+        part.list(found.into_values().rev(), |version| dated(version.clone(), false))
     };
-    let (headers, list) = look(&call, &[scope, whole(Subject::Folder)], versions).await?;
-    Ok(answer(&call, headers, &list))
+    look(&call, &[scope, whole(Subject::Folder)], Reuse::Never, versions).await
 }
 
 /// Reads a state, after a wait if the client asks for one, and evaluates it on another thread.
-async fn look<T: Send + 'static>(
+async fn look(
     call: &ServerCall,
     scopes: &[Scope],
-    look: impl FnOnce(&State, &Authorizer) -> T + Send + 'static,
-) -> Result<(HeaderMap, T), Failure> {
+    reuse: Reuse,
+    look: impl Fn(&State, &Authorizer) -> Result<Document, Failure> + Send + Sync + 'static,
+) -> Outcome {
+    call.show(wait(call, scopes).await?, true, reuse, look).await
+}
+
+async fn wait(call: &ServerCall, scopes: &[Scope]) -> Result<(Answer<Seen>, HeaderMap), Failure> {
     let options = call.query.read_options()?;
     let index = |state: &State, scope: &Scope| match scope {
         Scope::Prefix(Subject::Kv, prefix) => state.kv().prefix_index(prefix.as_bytes()),
@@ -324,19 +351,15 @@ async fn look<T: Send + 'static>(
             call.edge.access.authorize_listing(sight, prefix.as_bytes())?;
         }
         let index = scopes.iter().map(|scope| index(state, scope)).fold(0, u64::max);
-        Ok(Found { value: Some(Box::new((state.clone(), sight.clone()))), index })
+        Ok(Found { value: Some(seen(state, sight)), index })
     };
     let answer = call.read_any(&options, scopes, found).await?;
     let headers = reply::indexed(&answer);
-    let view = answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?;
-    Ok((headers, call.offload().run(move || look(&view.0, &view.1)).await?))
-}
-
-fn answer(call: &Call, headers: HeaderMap, body: &impl Serialize) -> reply::Response {
-    reply::json(&call.head.headers, headers, json::to_vec(body, call.style()))
+    Ok((answer, headers))
 }
 
 /// Decides which keys a summary of other things may name or count.
+#[derive(Clone)]
 struct KeyListing {
     /// `acl.enable_key_list_policy`
     needs_list: bool,
@@ -356,6 +379,7 @@ impl KeyListing {
 }
 
 /// The part of the rows that the client wants.
+#[derive(Clone)]
 struct Part {
     /// Only rows with this text in a name. In lower case.
     contains: String,
@@ -363,11 +387,14 @@ struct Part {
     offset: usize,
     /// The largest number of rows.
     limit: usize,
+    /// It is charged for them.
+    account: Account,
 }
 
 impl Part {
-    fn of(query: &Query) -> Result<Part, Failure> {
+    fn of(Call { query, account, .. }: &Call) -> Result<Part, Failure> {
         Ok(Part {
+            account: account.clone(),
             contains: query.text("contains").unwrap_or_default().to_lowercase(),
             offset: usize::try_from(query.index("offset")?.unwrap_or(0)).unwrap_or(usize::MAX),
             limit: kv::page_limit(query)?.unwrap_or(limits::SUMMARY_ROWS),
@@ -383,25 +410,42 @@ impl Part {
         state.sessions().get(id).is_some_and(|row| sight.session(row) && (self.has(&id.to_string()) || named(row)))
     }
 
-    /// Counts all rows and converts those of the wanted part.
-    fn list<R, T>(&self, rows: impl Iterator<Item = R>, make: impl Fn(R) -> T) -> List<T> {
-        let (mut total, mut made) = (0, Vec::new());
+    /// Counts all rows, and keeps those of the wanted part.
+    fn page<R>(&self, rows: impl Iterator<Item = R>) -> List<R> {
+        let (mut total, mut kept) = (0, Vec::new());
         for row in rows {
-            if total >= self.offset && made.len() < self.limit {
-                made.push(make(row));
+            if total >= self.offset && kept.len() < self.limit {
+                kept.push(row);
             }
             total += 1;
         }
-        List { total, failing: None, rows: made }
+        List { total, failing: None, rows: kept }
+    }
+
+    fn document<R, T: Serialize>(&self, page: &List<R>, make: impl Fn(&R) -> T) -> Result<Document, Failure> {
+        let rows = Document::built(&self.account, page.rows.iter().map(make))?;
+        Ok(Document::envelope(
+            &List::<()> { total: page.total, failing: page.failing, rows: Vec::new() },
+            [("Rows", rows)],
+        ))
+    }
+
+    /// Counts all rows and converts those of the wanted part.
+    fn list<R, T: Serialize>(
+        &self,
+        rows: impl Iterator<Item = R>,
+        make: impl Fn(&R) -> T,
+    ) -> Result<Document, Failure> {
+        self.document(&self.page(rows), make)
     }
 
     /// The same for rows with a status: also counts those that are not passing.
-    fn judged<R, T>(
+    fn judged<R, T: Serialize>(
         &self,
         only_failing: bool,
         rows: impl Iterator<Item = (Status, R)>,
-        make: impl Fn(R) -> T,
-    ) -> List<T> {
+        make: impl Fn(&R) -> T,
+    ) -> Result<Document, Failure> {
         let (mut total, mut failing) = (0, 0);
         let wanted = rows.filter(|(status, _)| {
             let fails = *status != Status::Passing;
@@ -409,8 +453,8 @@ impl Part {
             failing += usize::from(fails);
             fails || !only_failing
         });
-        let rows = self.list(wanted, |(_, row)| make(row)).rows;
-        List { total, failing: Some(failing), rows }
+        let rows = self.page(wanted).rows;
+        self.document(&List { total, failing: Some(failing), rows }, |(_, row)| make(row))
     }
 }
 
@@ -477,18 +521,22 @@ fn failing_check(row: &CheckRow) -> api::Failing {
 }
 
 /// A session and its locks, as far as the client may see them.
-fn session(state: &State, sight: &Authorizer, listing: &KeyListing, id: Uuid) -> Option<api::Session> {
+fn session(
+    state: &State,
+    sight: &Authorizer,
+    (listing, leases): (&KeyListing, &BTreeMap<Uuid, u64>),
+    id: Uuid,
+) -> Option<api::Session> {
     let session = to_api::session(id, state.sessions().get(id).filter(|row| sight.session(row))?);
     let mut held = state.kv().held_by(id);
     held.retain(|key| listing.shows(sight, key));
     let locks = held.iter().take(limits::SUMMARY_NAMES).map(Key::to_string).collect();
-    Some(api::Session { session, lease_ms: None, holds: held.len(), locks })
+    Some(api::Session { session, lease_ms: leases.get(&id).copied(), holds: held.len(), locks })
 }
 
-/// Asks the leader how much of each lease is left, because only it knows.
-async fn with_leases(call: &ServerCall, sessions: Vec<&mut api::Session>) {
-    let left = call.store.unchecked().leases(sessions.iter().map(|session| session.session.id).collect()).await;
-    for (session, left) in sessions.into_iter().zip(left) {
-        session.lease_ms = left.map(|left: Duration| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
-    }
+/// Asks the leader how many milliseconds of each lease are left, because only it knows.
+async fn leases(call: &ServerCall, sessions: BTreeSet<Uuid>) -> BTreeMap<Uuid, u64> {
+    let left = call.store.unchecked().leases(sessions.iter().copied().collect()).await;
+    let millis = |left: Duration| u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
+    sessions.into_iter().zip(left).filter_map(|(id, left)| Some((id, millis(left?)))).collect()
 }

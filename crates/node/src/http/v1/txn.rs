@@ -1,5 +1,8 @@
 //! `PUT /v1/txn`: executes several operations, all or none.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use axum::body::Body;
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
@@ -20,8 +23,9 @@ use crate::convert::to_state;
 use crate::http::parameters::FRESH;
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
-use crate::http::server::held;
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::no_state;
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits::{self, MAX_TXN_OPERATIONS};
 use crate::state::refusal::{FailedOperation, Refusal};
@@ -42,7 +46,6 @@ pub static ROUTES: &[Route] = &[Route {
 
 /// `PUT /v1/txn`
 pub async fn put(call: ServerCall, body: Body) -> Outcome {
-    let style = call.style();
     // Base64 makes a value larger by a third. The size of each value is checked later.
     let bytes = call.edge.config.max_body.max(call.edge.config.max_value);
     let limit = Limit::new("Request body", bytes, "limits.txn_max_req_len");
@@ -54,13 +57,13 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     }
     let operations = match translated(&call, asked)? {
         Ok(operations) => operations,
-        Err(failures) => return Ok(answer(&call, HeaderMap::new(), Err(failures), style)),
+        Err(failures) => return Ok(answer(&call, Err(failures))),
     };
     let only_reads = operations.iter().all(Operation::only_reads);
     let options = if only_reads { call.query.freshness()? } else { ReadOptions::default() };
     let refused = call.store.refused_parts(&call.caller, &options, &operations).await?;
     if !refused.is_empty() {
-        return Ok(answer(&call, HeaderMap::new(), Err(refused), style));
+        return Ok(answer(&call, Err(refused)));
     }
     if only_reads {
         let plan = |state: &State, sight: &Authorizer| {
@@ -70,14 +73,30 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         let mut headers = reply::indexed(&read);
         // Consul does not send this header here.
         headers.remove(reply::INDEX);
-        let given = || {
-            let Some((state, sight, plan)) = &read.value else { return Ok(Vec::new()) };
-            let mut given = state.read_transaction(&plan.operations)?;
-            given.retain(|given| sight.given(given));
-            Ok(given)
+        let (state, sight, plan) = read.value.ok_or_else(no_state)?;
+        let (filtered, is_on) = (call.caller.filtered().clone(), call.edge.access.is_on());
+        let is_long = call.is_long(plan.size / limits::KIB);
+        let has_failed = Arc::new(AtomicBool::new(false));
+        let failed = has_failed.clone();
+        let select = move || {
+            let given = state.read_transaction(&plan.operations).map(|mut given| {
+                given.retain(|given| sight.given(given));
+                given
+            });
+            let filtered = is_on.then(|| filtered.get());
+            failed.store(given.is_err(), Relaxed);
+            Ok(match given {
+                Ok(given) => results(given, plan.size, filtered),
+                Err(failures) => Document::value(&rolled_back(failures, filtered)),
+            })
         };
-        let shown = || answer(&call, headers.clone(), given(), style);
-        return held::make(&call.account, shown).await;
+        let mut response = call.respond(headers, is_long, None, select).await?;
+        // The body says it, so the header is not needed.
+        call.caller.filtered().set(false);
+        if has_failed.load(Relaxed) {
+            *response.status_mut() = StatusCode::CONFLICT;
+        }
+        return Ok(response);
     }
     let here = ReadOptions { consistency: Consistency::Stale, ..ReadOptions::default() };
     let size =
@@ -102,9 +121,9 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
                 // The token was deleted since. Its owner may see nothing, but must learn that the transaction is done.
                 Err(_) => given.clear(),
             }
-            Ok(answer(&call, HeaderMap::new(), Ok(given), style))
+            Ok(answer(&call, Ok(given)))
         }
-        Reply::RolledBack(failures) => Ok(answer(&call, HeaderMap::new(), Err(failures), style)),
+        Reply::RolledBack(failures) => Ok(answer(&call, Err(failures))),
         reply => super::kv::done(reply),
     }
 }
@@ -140,41 +159,47 @@ fn worded(failed: &FailedOperation) -> txn::Failure {
     }
 }
 
-fn answer(
-    call: &Call,
-    headers: HeaderMap,
-    outcome: Result<Vec<Given>, Vec<txn::Failure>>,
-    style: json::Style,
-) -> reply::Response {
-    let error = |txn::Failure { operation, why }| TxnError { op_index: operation as usize, what: why };
-    let only_read = call.edge.access.is_on() && headers.contains_key(reply::KNOWN_LEADER);
-    // The body says it, so the header is not needed.
-    let filtered = only_read.then(|| call.caller.filtered().set(false));
+/// The whole answer, if it is small: that of a write, or the operations that have failed.
+fn answer(call: &Call, outcome: Result<Vec<Given>, Vec<txn::Failure>>) -> reply::Response {
     let (status, body) = match outcome {
         Ok(given) => {
-            let results = given.into_iter().map(result).collect();
-            (StatusCode::OK, TxnAnswer { results: Some(results), errors: None, filtered })
+            let results = given.iter().map(result).collect();
+            (StatusCode::OK, TxnAnswer { results: Some(results), errors: None, filtered: None })
         }
-        Err(failures) => {
-            let errors = failures.into_iter().map(error).collect();
-            (StatusCode::CONFLICT, TxnAnswer { results: None, errors: Some(errors), filtered })
-        }
+        Err(failures) => (StatusCode::CONFLICT, rolled_back(failures, None)),
     };
-    let mut response = reply::json(&call.head.headers, headers, json::to_vec(&body, style));
+    let mut response = reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style()));
     *response.status_mut() = status;
     response
 }
 
-fn result(given: Given) -> TxnResult {
+fn rolled_back(failures: Vec<txn::Failure>, filtered: Option<bool>) -> TxnAnswer {
+    let error = |txn::Failure { operation, why }| TxnError { op_index: operation as usize, what: why };
+    TxnAnswer { results: None, errors: Some(failures.into_iter().map(error).collect()), filtered }
+}
+
+/// The answer to reads that return so many `bytes`.
+fn results(given: Vec<Given>, bytes: usize, filtered: Option<bool>) -> Document {
+    // Keys and values are shared with the state, and the rows of the catalog are copies.
+    let shared = given.iter().map(|given| match given {
+        Given::Kv(key, row) => key.as_bytes().len() + row.value.len() + size_of::<KvRow>(),
+        _ => 0,
+    });
+    let copied = bytes.saturating_sub(shared.sum());
+    let results = Document::list(given, result).holding(copied);
+    Document::envelope(&TxnAnswer { results: None, errors: None, filtered }, [("Results", results)])
+}
+
+fn result(given: &Given) -> TxnResult {
     match given {
-        Given::Kv(key, row) => TxnResult::Kv(entry(&key, row)),
-        Given::Node(row) => TxnResult::Node(to_api::node(&row)),
-        Given::Service(row) => TxnResult::Service(to_api::service(&row).into()),
-        Given::Check(row) => TxnResult::Check(to_api::check(&row).into()),
+        Given::Kv(key, row) => TxnResult::Kv(entry(key, row)),
+        Given::Node(row) => TxnResult::Node(to_api::node(row)),
+        Given::Service(row) => TxnResult::Service(to_api::service(row).into()),
+        Given::Check(row) => TxnResult::Check(to_api::check(row).into()),
     }
 }
 
-fn entry(key: &Key, row: KvRow) -> KvEntry {
+fn entry(key: &Key, row: &KvRow) -> KvEntry {
     KvEntry {
         lock_index: row.lock_index,
         key: String::from_utf8_lossy(key.as_bytes()).into_owned(),

@@ -11,13 +11,15 @@ use crate::api::zookeeper::{self as api, Import, Listing, Node};
 use crate::http::parameters::{FRESH, WAIT, number, text};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::{Reuse, seen};
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::zookeeper::{self, Acl, Change, Credentials, Grant, Identity, Kind, Permission, Znode, path};
 use crate::state::{Command, Reply, State, Subject};
-use crate::store::Scope;
 use crate::store::zookeeper::Rights;
+use crate::store::{Found, Scope};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -53,27 +55,40 @@ pub static ROUTES: &[Route] = &[
 /// `GET /v1/zookeeper/nodes`. The caller has no identity, so it needs a node that everybody may read.
 async fn nodes(call: ServerCall) -> Outcome {
     let text = |name| call.query.bytes(name).filter(|text| !text.is_empty()).map(String::from_utf8_lossy);
-    let (path, after) = (text("path").unwrap_or(path::ROOT.into()), text("after").unwrap_or_default());
+    let path = text("path").unwrap_or(path::ROOT.into()).into_owned();
+    let after = text("after").unwrap_or_default().into_owned();
     let most = limits::ZOOKEEPER_LISTED_NODES;
     let limit = call.query.number("limit")?.map_or(most, |limit| limit.min(most as u64) as usize);
-    let find = |state: &State, authorizer: &Authorizer| {
-        authorizer.rights().demand(Resource::Znode, path.as_bytes(), Access::Read)?;
-        let (namespace, rights) = (state.zookeeper(), Rights::of(Some(authorizer)));
-        let empty = Listing { zxid: namespace.zxid(), ..Listing::default() };
-        let Some(node) = namespace.get(&path) else { return Ok(Some(empty)) };
-        let is_listed = |wanted| rights.is_listed(&node.acl, &Credentials::default(), wanted);
-        if !is_listed(Permission::Read) {
-            let why = "Permission denied: the access list of this node does not let everybody read it. A token with acl = \"write\" can";
-            return Err(Failure::new(StatusCode::FORBIDDEN, why));
-        }
-        let acl = if is_listed(Permission::Admin) { node.acl.clone() } else { node.acl.redacted() };
-        let all = namespace.children(&path);
-        let mut names = all.after(&after).map(|(name, _)| String::from_utf8_lossy(name).into_owned());
-        let children = names.by_ref().take(limit).collect();
-        Ok(Some(Listing { node: Some(shown(&path, node, &acl)), children, has_more: names.next().is_some(), ..empty }))
+    let authorized = |state: &State, authorizer: &Authorizer| {
+        readable(state, authorizer, &path)?;
+        Ok(Found { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Znode) })
     };
-    call.answer_checked(&[Scope::Key(Subject::Znode, "".into())], find, || Failure::internal("a list is never missing"))
-        .await
+    let answer = call.read(&call.query.read_options()?, Scope::Key(Subject::Znode, "".into()), authorized).await?;
+    let (headers, account) = (reply::indexed(&answer), call.account.clone());
+    let select = move |state: &State, authorizer: &Authorizer| {
+        let namespace = state.zookeeper();
+        let mut listing = Listing { zxid: namespace.zxid(), ..Listing::default() };
+        let Some((node, acl)) = readable(state, authorizer, &path)? else { return Ok(Document::value(&listing)) };
+        let all = namespace.children(&path);
+        let mut names = all.after(&after).map(|(name, _)| String::from_utf8_lossy(name));
+        let children = Document::built(&account, names.by_ref().take(limit))?;
+        (listing.node, listing.has_more) = (Some(shown(&path, node, &acl)), names.next().is_some());
+        Ok(Document::envelope(&listing, [("Children", children)]))
+    };
+    call.show((answer, headers), call.is_long(limit), Reuse::Watchers, select).await
+}
+
+/// A node, and what the client may see of its access list.
+fn readable<'a>(state: &'a State, authorizer: &Authorizer, path: &str) -> Result<Option<(&'a Znode, Acl)>, Failure> {
+    authorizer.rights().demand(Resource::Znode, path.as_bytes(), Access::Read)?;
+    let Some(node) = state.zookeeper().get(path) else { return Ok(None) };
+    let rights = Rights::of(Some(authorizer));
+    let is_listed = |wanted| rights.is_listed(&node.acl, &Credentials::default(), wanted);
+    if !is_listed(Permission::Read) {
+        let why = "Permission denied: the access list of this node does not let everybody read it. A token with acl = \"write\" can";
+        return Err(Failure::new(StatusCode::FORBIDDEN, why));
+    }
+    Ok(Some((node, if is_listed(Permission::Admin) { node.acl.clone() } else { node.acl.redacted() })))
 }
 
 fn shown(path: &str, node: &Znode, acl: &Acl) -> Node {

@@ -7,6 +7,7 @@
 //! A read that waits for a service waits for the service's name in lower case and a zero byte. It also wakes up when a
 //! check or a node of an instance changes.
 
+pub(crate) mod ext;
 mod node_delta;
 mod places;
 mod write;

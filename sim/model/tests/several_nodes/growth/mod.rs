@@ -5,6 +5,7 @@
 //! `allowed.rs` lists what may grow, and why.
 
 mod allowed;
+mod lists;
 mod operations;
 mod rows;
 mod watches;

@@ -19,7 +19,9 @@ use crate::api::login as api;
 use crate::convert::acl::{auth_method, binding_rule};
 use crate::http::parameters::{FRESH, WAIT, text};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure, Response};
+use crate::http::server_call::Reuse;
 use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
@@ -225,11 +227,9 @@ fn invalid_method(why: String) -> Failure {
 async fn methods(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let all = |state: &State, _: &Authorizer| {
-        Some(Vec::from_iter(
-            state.acl().all_auth_methods().map(|row| api::AuthMethod { config: None, ..auth_method(row) }),
-        ))
+        Document::rows(state.acl().all_auth_methods(), |row| api::AuthMethod { config: None, ..auth_method(row) })
     };
-    call.answer_subject(everything(), all).await
+    call.answer_subject(everything(), Reuse::Watchers, all).await
 }
 
 async fn method(call: ServerCall) -> Outcome {
@@ -315,11 +315,13 @@ fn stranded_tokens(call: &ServerCall, acl: &Acl, name: &str) -> Vec<Uuid> {
 
 async fn rules(call: ServerCall) -> Outcome {
     is_on(&call)?;
-    let method = call.query.text("authmethod").filter(|name| !name.is_empty());
-    let all = |state: &State, _: &Authorizer| {
-        Some(Vec::from_iter(state.acl().binding_rules_of(method.as_deref()).map(|(id, row)| binding_rule(id, row))))
+    let method = call.query.texts("authmethod").next().filter(|name| !name.is_empty());
+    let all = move |state: &State, _: &Authorizer| {
+        Document::list(super::owned(state.acl().binding_rules_of(method.as_deref())), |(id, row)| {
+            binding_rule(*id, row)
+        })
     };
-    call.answer_subject(everything(), all).await
+    call.answer_subject(everything(), Reuse::Watchers, all).await
 }
 
 async fn rule(call: ServerCall) -> Outcome {

@@ -4,10 +4,11 @@ use serde_json::Value;
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
-use super::{HIDDEN, json_of};
+use super::{HIDDEN, json_of, owned};
 use crate::api::acl as api;
 use crate::api::login::Extended;
 use crate::http::Call;
+use crate::http::server::document::Document;
 use crate::state::Acl;
 use crate::state::acl::{
     Extension, Grants, NodeIdentity, Owner, Policy, PolicyRow, Role, RoleRow, ServiceIdentity, Token, TokenRow,
@@ -107,17 +108,15 @@ fn nodes(grants: &Grants) -> Vec<api::NodeIdentity> {
 }
 
 /// A token with its policies and roles in full.
-pub(super) fn behind(call: &Call, acl: &Acl, row: &TokenRow, token: Extended<api::Token>) -> Value {
+pub(super) fn behind(call: &Call, acl: &Acl, row: &TokenRow, token: Extended<api::Token>) -> Document {
     let grants = &row.token.grants;
-    let roles: Vec<_> = grants.roles.iter().filter_map(|id| Some((*id, acl.role(*id)?))).collect();
-    let mut ids = grants.policies.clone();
-    ids.extend(roles.iter().flat_map(|(_, row)| row.role.grants.policies.iter().copied()));
+    let roles = owned(grants.roles.iter().filter_map(|id| Some((*id, acl.role(*id)?))));
+    let ids = grants.policies.iter().chain(roles.iter().flat_map(|(_, row)| &row.role.grants.policies));
     let mut seen = std::collections::BTreeSet::new();
-    let policies = ids.into_iter().filter(|id| seen.insert(*id)).filter_map(|id| Some(policy_of(id, acl.policy(id)?)));
-    let roles: Vec<_> = roles.into_iter().map(|(id, row)| role_of(acl, id, row)).collect();
+    let policies = owned(ids.filter(|id| seen.insert(**id)).filter_map(|id| Some((*id, acl.policy(*id)?))));
     let base = api::Expanded {
         token: token.base,
-        expanded_policies: Some(policies.collect()).filter(|policies: &Vec<_>| !policies.is_empty()),
+        expanded_policies: None,
         expanded_roles: None,
         agent_acl_default_policy: call.edge.default_acl_policy().into(),
         agent_acl_down_policy: call.edge.context.down_policy().into(),
@@ -125,8 +124,9 @@ pub(super) fn behind(call: &Call, acl: &Acl, row: &TokenRow, token: Extended<api
         namespace_default_policy_ids: None,
         namespace_default_role_ids: None,
     };
-    let mut shown = json_of(&Extended { base, extension: token.extension });
-    // The type of the field has no room for a role's templated policies.
-    shown["ExpandedRoles"] = json_of(&Some(roles).filter(|roles| !roles.is_empty()));
-    shown
+    let (acl, null) = (acl.clone(), || Document::value(&()));
+    let policies = if policies.is_empty() { null() } else { Document::list(policies, |(id, row)| policy_of(*id, row)) };
+    let roles = if roles.is_empty() { null() } else { Document::list(roles, move |(id, row)| role_of(&acl, *id, row)) };
+    let lists = [("ExpandedPolicies", policies), ("ExpandedRoles", roles)];
+    Document::envelope(&Extended { base, extension: token.extension }, lists)
 }

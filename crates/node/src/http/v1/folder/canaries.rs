@@ -7,7 +7,7 @@ use quorate_api::internal::steps;
 use crate::api::folder::Host;
 use crate::api::rollout::{OPT_IN_FILTER, OPT_IN_META};
 use crate::filter::{self, Filter};
-use crate::limits;
+use crate::http::server::take_all;
 use crate::lru::Lru;
 use crate::sync::{Mutex, MutexExt};
 
@@ -20,13 +20,16 @@ type Compiled = Option<Arc<Filter<Host>>>;
 /// By their texts, so a change of a draft needs no invalidation.
 pub(crate) struct Canaries(Mutex<Lru<String, Compiled>>);
 
-impl Default for Canaries {
-    fn default() -> Canaries {
-        Canaries(Mutex::new(Lru::new(usize::MAX, limits::CANARY_CACHE_BYTES)))
-    }
-}
-
 impl Canaries {
+    pub(crate) fn new(capacity: usize) -> Canaries {
+        Canaries(Mutex::new(Lru::new(usize::MAX, capacity)))
+    }
+
+    pub(crate) fn clear(&self) {
+        let evicted = take_all(&mut self.0.locked());
+        drop(evicted);
+    }
+
     /// An empty filter selects no host.
     pub(super) fn selects(&self, text: &str, host: &Host) -> bool {
         let (name, value) = OPT_IN_META;
@@ -60,6 +63,7 @@ impl Canaries {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits;
 
     #[test]
     fn a_filter_whose_compiling_was_cut_off_is_not_remembered_as_invalid() {
@@ -70,7 +74,7 @@ mod tests {
 
     #[test]
     fn a_filter_is_compiled_once_until_others_need_its_memory() {
-        let canaries = Canaries::default();
+        let canaries = Canaries::new(limits::CANARY_CACHE_BYTES);
         let compiled = |number: usize| canaries.compiled(format!("Host matches `{number}(.{{100}}){{200}}`")).unwrap();
         let first = compiled(0);
         assert!(Arc::ptr_eq(&first, &compiled(0)));

@@ -8,12 +8,13 @@ use http::{HeaderMap, StatusCode};
 use sha2::{Digest as _, Sha256};
 
 use super::merge::{Conflict, Merger};
-use super::read::{Seen, show};
 use super::write::{read_change, required, submit, written};
 use super::{no_draft, prefix};
 use crate::acl::{Access, Authorizer, Resource};
 use crate::api::folder as api;
+use crate::http::server::document::Document;
 use crate::http::server::reply::Failure;
+use crate::http::server_call::Seen;
 use crate::http::{Outcome, ServerCall};
 use crate::state::folder::{Commit, Draft, Edit, FolderChange, NewDraft, Value};
 use crate::state::{Key, MERGE_VERSION, State};
@@ -96,8 +97,9 @@ pub async fn preview(call: ServerCall) -> Outcome {
         |draft: &&Draft| authorizer.key(prefix.as_bytes()) || readable(state, authorizer, draft).next().is_some();
     let draft = state.draft(&prefix, &name).filter(is_listed).ok_or_else(|| no_draft(&prefix, &name))?.clone();
     let position = state.author_position(&draft, &call.store.stamp(&call.caller, state, ""));
-    let merges = merge(&call, seen.clone(), draft.clone()).await?;
-    let preview = move |state: &State, authorizer: &Authorizer| {
+    let merges = Arc::new(merge(&call, seen.clone(), draft.clone()).await?);
+    let preview = move || {
+        let (state, authorizer) = &*seen;
         let mut preview = api::Preview::default();
         preview.revision = state.folder_revision(prefix.as_bytes());
         preview.draft_revision = draft.revision;
@@ -105,10 +107,9 @@ pub async fn preview(call: ServerCall) -> Outcome {
         preview.author = draft.stamp.author.clone();
         preview.own = position == Some(0);
         preview.contributed = position.is_some();
-        let mut size = 0;
-        for edit in readable(state, authorizer, &draft) {
-            let shown = preview_key(state, &draft, edit, merges.get(&edit.key));
-            size += shown.before.as_ref().map_or(0, |entry| entry.value.len());
+        let (edits, mut size) = (Vec::from_iter(readable(state, authorizer, &draft).cloned()), 0);
+        for edit in &edits {
+            size += state.kv().get(edit.key.as_bytes()).map_or(0, |row| row.value.len());
             if size > limits::MAX_FOLDER_ANSWER {
                 let text = format!(
                     "Draft {name:?} replaces more than {} MiB: split it",
@@ -116,11 +117,13 @@ pub async fn preview(call: ServerCall) -> Outcome {
                 );
                 return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
             }
-            preview.keys.push(shown);
         }
-        Ok(preview)
+        let merged = merges.values().flatten().map(|value| value.bytes.len()).sum();
+        let (seen, draft, merges) = (seen.clone(), draft.clone(), merges.clone());
+        let keys = Document::list(edits, move |edit| preview_key(&seen.0, &draft, edit, merges.get(&edit.key)));
+        Ok(Document::envelope(&preview, [("Keys", keys.holding(merged))]))
     };
-    show(&call, (seen, HeaderMap::new()), preview).await
+    call.respond(HeaderMap::new(), true, None, preview).await
 }
 
 fn preview_key(

@@ -1,9 +1,13 @@
 //! The log of a folder: the versions of its keys and the changes of its rules, by revision.
 
+use std::sync::Arc;
+
 use super::read::{Also, accessor, answer, may_read_rule};
 use super::{date, prefix};
 use crate::acl::Authorizer;
 use crate::api::folder as api;
+use crate::http::server::document::Document;
+use crate::http::server_call::Reuse;
 use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
@@ -26,40 +30,47 @@ pub async fn get(call: ServerCall) -> Outcome {
         before: call.query.index("before")?.unwrap_or(u64::MAX),
         has_rules: call.query.has("rules"),
     };
-    answer(&call, (&prefix, Also::RulesAndDrafts), move |state, authorizer| Ok(page.entries(state, authorizer))).await
+    let select = move |state: &State, authorizer: &Authorizer| Ok(page.entries(state, authorizer));
+    answer(&call, (&prefix, Also::RulesAndDrafts), Reuse::Watchers, select).await
 }
 
 impl Page {
     /// Newest first.
-    fn entries(&self, state: &State, authorizer: &Authorizer) -> Vec<api::ExtendedLogEntry> {
+    fn entries(&self, state: &State, authorizer: &Authorizer) -> Document {
         let versions = state.versions();
         let keys = versions.newest_under(self.folder.as_bytes(), self.before);
         let mut keys = keys.filter(|(_, key)| authorizer.key(key.as_bytes())).peekable();
         let mut rules = if self.has_rules { self.rule_changes(state, authorizer) } else { Vec::new() };
-        let mut log = Vec::new();
-        let mut size = 0;
+        let (mut log, mut size, mut memory) = (Vec::new(), 0, 0);
         while log.len() < self.limit
             && size <= limits::MAX_FOLDER_ANSWER
             && let Some(revision) = keys.peek().map(|key| key.0).max(rules.last().map(|rule| rule.1.revision))
         {
             let rule = rules.pop_if(|(_, change)| change.revision == revision);
             let stamp = rule.as_ref().map(|(_, change)| &change.stamp).or(versions.stamp(revision));
+            let stamp_size = stamp.map_or(0, |stamp| stamp.author.len() + stamp.message.len());
+            size += stamp_size + rule.as_ref().map_or(0, |(prefix, _)| prefix.as_bytes().len());
+            let own = std::iter::from_fn(|| keys.next_if(|key| key.0 == revision).map(|(_, key)| key));
+            let own = Vec::from_iter(own);
+            size += own.iter().map(|key| key.as_bytes().len() + size_of::<api::LogKey>()).sum::<usize>();
+            // Each key is also in the list of the entry that is being encoded. The stamp of a rule is a copy.
+            memory += own.capacity() * 2 * size_of::<Key>() + rule.as_ref().map_or(0, |_| stamp_size);
+            log.push((revision, rule.map(|(prefix, change)| (prefix, change.clone())), own));
+        }
+        let versions = Arc::new(versions.clone());
+        let entry = move |(revision, rule, keys): &(u64, Option<(Key, RuleChange)>, Vec<Key>)| {
+            let (versions, revision) = (versions.clone(), *revision);
+            let stamp = rule.as_ref().map(|(_, change)| &change.stamp).or(versions.stamp(revision));
             let mut shown = api::ExtendedLogEntry::default();
             shown.entry = head(revision, stamp.cloned().unwrap_or_default());
-            shown.rule = rule.map(shown_change);
-            size += shown.entry.author.len() + shown.entry.message.len();
-            size += shown.rule.as_ref().map_or(0, |rule| rule.prefix.len());
-            while let Some((_, key)) = keys.next_if(|key| key.0 == revision) {
+            shown.rule = rule.as_ref().map(shown_change);
+            let keys = Document::list(keys.iter().rev().cloned(), move |key| {
                 let is = |content| versions.get(key.as_bytes(), revision).is_some_and(|it| it.content == content);
-                let key =
-                    api::LogKey { key: key.to_string(), deleted: is(Content::Deleted), erased: is(Content::Erased) };
-                size += key.key.len() + size_of::<api::LogKey>();
-                shown.entry.keys.push(key);
-            }
-            shown.entry.keys.reverse();
-            log.push(shown);
-        }
-        log
+                api::LogKey { key: key.to_string(), deleted: is(Content::Deleted), erased: is(Content::Erased) }
+            });
+            Some(Document::envelope(&shown, [("Keys", keys)]))
+        };
+        Document::nested(log, entry).holding(memory)
     }
 
     /// Oldest first.
@@ -77,7 +88,7 @@ fn head(revision: u64, stamp: Stamp) -> api::LogEntry {
     api::LogEntry { revision, time: date(time), author, accessor, message, keys: Vec::new() }
 }
 
-fn shown_change((prefix, change): (Key, &RuleChange)) -> api::RuleChange {
+fn shown_change((prefix, change): &(Key, RuleChange)) -> api::RuleChange {
     let mut shown = api::RuleChange::default();
     shown.prefix = prefix.to_string();
     shown.before = change.before.clone();

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use http::{HeaderMap, StatusCode};
 use quorate_api::internal::steps;
-use serde::Serialize;
 
 use super::search::Search;
 use super::{Canaries, date, gone, no_draft, prefix};
 use crate::acl::{Access, Authorizer, Bearer, Resource};
-use crate::api::{folder as api, json};
-use crate::http::server::held;
-use crate::http::server::reply::{self, Encoded, Failure};
+use crate::api::folder as api;
+use crate::http::server::document::Document;
+use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::{Reuse, Seen, no_state, seen};
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::folder::{Draft, Rule, RuleExtension, Rules, Stamp};
@@ -28,19 +28,17 @@ pub(super) enum Also {
     Rollouts,
 }
 
-/// A state, and what the client may see of it.
-pub(super) type Seen = Arc<(State, Authorizer)>;
-
-/// Waits as the request says, and makes the answer on another thread.
-pub(super) async fn answer<T: Serialize>(
+/// Waits as the request says, and selects the answer on another thread.
+pub(super) async fn answer(
     call: &ServerCall,
     awaited: (&Key, Also),
-    make: impl Fn(&State, &Authorizer) -> Result<T, Failure> + Send + Sync + 'static,
+    reuse: Reuse,
+    select: impl Fn(&State, &Authorizer) -> Result<Document, Failure> + Send + Sync + 'static,
 ) -> Outcome {
-    show(call, wait(call, awaited).await?, make).await
+    call.show(wait(call, awaited).await?, true, reuse, select).await
 }
 
-async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(Seen, HeaderMap), Failure> {
+async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(Answer<Seen>, HeaderMap), Failure> {
     let options = call.query.read_options()?;
     let other = match also {
         Also::RulesAndDrafts => Scope::Prefix(Subject::Folder, prefix.clone()),
@@ -52,37 +50,21 @@ async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(Seen, 
         // With the revocations, because a change of rights changes what the client sees.
         let others = [other.subject(), Subject::Folder, Subject::Revoked].map(|subject| state.index_of(subject));
         let index = others.into_iter().fold(state.folder_revision(prefix.as_bytes()), u64::max);
-        Ok(Found { value: Some(Arc::new((state.clone(), sight.clone()))), index })
+        Ok(Found { value: Some(seen(state, sight)), index })
     };
     let keys = Box::pin(call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), &found));
     let drafts = async { Box::pin(call.read(&options, Scope::Prefix(Subject::Folder, prefix.clone()), &found)).await };
-    seen(tokio::select! {
+    Ok(with_headers(tokio::select! {
         biased;
         answer = keys => answer?,
         answer = Box::pin(call.read(&options, other.clone(), &found)), if options.index > 0 => answer?,
         answer = drafts, if options.index > 0 && matches!(also, Also::Rollouts) => answer?,
-    })
+    }))
 }
 
-fn seen(answer: Answer<Seen>) -> Result<(Seen, HeaderMap), Failure> {
+fn with_headers(answer: Answer<Seen>) -> (Answer<Seen>, HeaderMap) {
     let headers = reply::indexed(&answer);
-    Ok((answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))?, headers))
-}
-
-/// Makes an answer on another thread.
-pub(super) async fn show<T: Serialize>(
-    call: &ServerCall,
-    (seen, headers): (Seen, HeaderMap),
-    make: impl Fn(&State, &Authorizer) -> Result<T, Failure> + Send + Sync + 'static,
-) -> Outcome {
-    let (make, style, gzip) = (Arc::new(make), call.style(), reply::accepts_gzip(&call.head.headers));
-    let shown = || async {
-        let (seen, make) = (seen.clone(), make.clone());
-        let render =
-            move || make(&seen.0, &seen.1).map(|body| Encoded::accepting(gzip, json::to_vec(&body, style).into()));
-        Ok(call.offload().run(render).await??.json(headers.clone()))
-    };
-    Box::pin(held::make_with(&call.account, shown)).await
+    (answer, headers)
 }
 
 fn shown_rule((prefix, rule): (&Key, &Rule)) -> api::Rule {
@@ -127,32 +109,35 @@ pub async fn rules(call: ServerCall) -> Outcome {
     let is_extended = call.query.has("extended");
     let rules = move |state: &State, sight: &Authorizer| {
         let readable = state.rules().under(b"").filter(|(prefix, _)| may_read_rule(sight, prefix));
-        Ok(Vec::from_iter(readable.map(|(prefix, rule)| {
-            let mut shown = api::ExtendedRule::from(shown_rule((prefix, rule)));
-            if let Some(stored) = state.rules().at(prefix).filter(|_| is_extended) {
+        let rules = state.rules().clone();
+        Ok(Document::filter_list(readable.map(|(prefix, _)| prefix.clone()), move |prefix| {
+            let mut shown = api::ExtendedRule::from(shown_rule(rules.of(prefix.as_bytes())?));
+            if let Some(stored) = rules.at(prefix).filter(|_| is_extended) {
                 extend_rule(&mut shown, stored.extension.clone());
             }
-            shown
-        })))
+            Some(shown)
+        }))
     };
-    show(&call, wait_for_rules(&call).await?, rules).await
+    call.show(wait_for_rules(&call).await?, true, Reuse::Watchers, rules).await
 }
 
-async fn wait_for_rules(call: &ServerCall) -> Result<(Seen, HeaderMap), Failure> {
+async fn wait_for_rules(call: &ServerCall) -> Result<(Answer<Seen>, HeaderMap), Failure> {
     let found = |state: &State, sight: &Authorizer| {
-        Ok(Found { value: Some(Arc::new((state.clone(), sight.clone()))), index: state.index_of(Subject::Folder) })
+        Ok(Found { value: Some(seen(state, sight)), index: state.index_of(Subject::Folder) })
     };
     let answer = call.read(&call.query.read_options()?, Scope::Prefix(Subject::Folder, "".into()), found).await?;
-    seen(answer)
+    Ok(with_headers(answer))
 }
 
 /// `GET /v1/folder/secrecy`
 pub async fn secrecy(call: ServerCall) -> Outcome {
-    let secrecy = |state: &State, authorizer: &Authorizer| {
+    let account = call.account.clone();
+    let secrecy = move |state: &State, authorizer: &Authorizer| {
         let readable = state.rules().copied_secrecy().filter(|(prefix, _)| may_read_rule(authorizer, prefix));
-        Ok(BTreeMap::from_iter(readable.map(|(prefix, is_secret)| (prefix.to_string(), is_secret))))
+        let readable = readable.map(|(prefix, is_secret)| (prefix.to_string(), is_secret));
+        Document::built_map(&account, BTreeMap::from_iter(readable))
     };
-    show(&call, wait_for_rules(&call).await?, secrecy).await
+    call.show(wait_for_rules(&call).await?, true, Reuse::Watchers, secrecy).await
 }
 
 /// What a client asks of the keys of a folder.
@@ -193,19 +178,21 @@ pub async fn content(call: ServerCall) -> Outcome {
     if selection.at.is_some_and(|at| store.here(|state| state.revision() < at)) {
         store.glance(&ReadOptions { consistency: Consistency::Default, ..ReadOptions::default() }, |_| ()).await?;
     }
-    let (seen, headers) = wait(&call, (&selection.prefix, Also::RulesAndDrafts)).await?;
+    let (answer, headers) = wait(&call, (&selection.prefix, Also::RulesAndDrafts)).await?;
     // Only now, so that a waiting query does not hold it.
     if let Some(text) = filled("contains") {
         selection.contains = Some(Search::new(&call, text).await?);
     }
     // A change wakes all hosts at once. The other threads have a low priority, and few turns.
+    let (state, sight) = answer.value.as_deref().ok_or_else(no_state)?;
     let most = call.edge.world.entropy.portion(limits::INLINE_ROWS);
-    let short = || selection.is_short(&seen.0, &seen.1, most).then(|| selection.content(&seen.0, &seen.1));
+    let short = || selection.is_short(state, sight, most).then(|| selection.content(state, sight));
     if let Some(content) = steps::within(limits::INLINE_STEPS, short).flatten() {
-        let body = json::to_vec(&content?, call.style());
-        return Ok(reply::json(&call.head.headers, headers, body));
+        return call.send(headers, content?).await;
     }
-    show(&call, (seen, headers), move |state, sight| selection.content(state, sight)).await
+    // The changes since a revision depend on the age of the token, and no two hosts have one name.
+    let reuse = if selection.since.is_some() || selection.host.is_some() { Reuse::Never } else { Reuse::Watchers };
+    call.show((answer, headers), true, reuse, move |state, sight| selection.content(state, sight)).await
 }
 
 impl Selection {
@@ -238,7 +225,7 @@ impl Selection {
             && matches!(self.draft(state), Ok(None))
     }
 
-    fn content(&self, state: &State, sight: &Authorizer) -> Result<api::Content, Failure> {
+    fn content(&self, state: &State, sight: &Authorizer) -> Result<Document, Failure> {
         let prefix = self.prefix.as_bytes();
         // A part of the folder in place of a refusal would make a host delete its other files.
         if self.host.is_some() || !sight.rights().allows_some(Resource::Key, prefix, Access::Read) {
@@ -277,20 +264,30 @@ impl Selection {
             let text = format!("The keys under \"{}\" have more than {most} MiB: read a longer prefix", self.prefix);
             return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
         }
-        let keys = rows.into_iter().map(|(key, (value, flags, modify_index))| {
-            let secret = state.rules().is_secret(key.as_bytes());
-            api::Entry { key: key.to_string(), value: value.to_vec(), flags, modify_index, secret }
+        let rules = state.rules().clone();
+        let rows = rows.into_iter().map(|(key, (value, flags, index))| (key.clone(), value.clone(), flags, index));
+        let keys = Document::list(rows, move |(key, value, flags, modify_index)| {
+            let secret = rules.is_secret(key.as_bytes());
+            api::Entry {
+                key: key.to_string(),
+                value: value.to_vec(),
+                flags: *flags,
+                modify_index: *modify_index,
+                secret,
+            }
         });
-        Ok(api::Content {
+        let content = api::Content {
             revision: self.at.unwrap_or(revision),
             // Its schema can be larger than any change.
             rule: deleted.is_none().then(|| effective_rule(state.rules(), prefix)).flatten(),
             draft: draft.map_or(String::new(), |draft| draft.name.clone()),
             draft_revision: draft.map_or(0, |draft| draft.revision),
             complete: deleted.is_none(),
-            keys: keys.collect(),
-            deleted: deleted.iter().flatten().filter(|key| sight.key(key.as_bytes())).map(Key::to_string).collect(),
-        })
+            keys: Vec::new(),
+            deleted: Vec::new(),
+        };
+        let deleted = deleted.into_iter().flatten().filter(|key| sight.key(key.as_bytes()));
+        Ok(Document::envelope(&content, [("Keys", keys), ("Deleted", Document::list(deleted, Key::to_string))]))
     }
 
     /// The draft that the client names, or the newest with keys of this folder whose canary selects the host.
@@ -312,7 +309,7 @@ pub(super) fn accessor(stamp: &Stamp) -> String {
 /// `GET /v1/folder/drafts/:prefix`
 pub async fn drafts(call: ServerCall) -> Outcome {
     let prefix = prefix(&call)?;
-    let folder = prefix.clone();
+    let (folder, account) = (prefix.clone(), call.account.clone());
     let drafts = move |state: &State, sight: &Authorizer| {
         let shown = |draft: &Draft| {
             let keys = state.edits_of(draft).filter(|edit| sight.key(edit.key.as_bytes())).count() as u64;
@@ -329,15 +326,15 @@ pub async fn drafts(call: ServerCall) -> Outcome {
                 keys,
             })
         };
-        Ok(Vec::from_iter(state.drafts(folder.as_bytes()).filter_map(shown)))
+        Document::built(&account, state.drafts(folder.as_bytes()).filter_map(shown))
     };
-    answer(&call, (&prefix, Also::RulesAndDrafts), drafts).await
+    answer(&call, (&prefix, Also::RulesAndDrafts), Reuse::Watchers, drafts).await
 }
 
 /// `GET /v1/folder/status/:prefix`
 pub async fn status(call: ServerCall) -> Outcome {
     let prefix = prefix(&call)?;
-    let folder = prefix.clone();
+    let (folder, account) = (prefix.clone(), call.account.clone());
     let status = move |state: &State, sight: &Authorizer| {
         let folder = folder.as_bytes();
         sight.demand(Resource::Key, folder, Access::Read)?;
@@ -352,7 +349,8 @@ pub async fn status(call: ServerCall) -> Outcome {
             let revision = if is_current { revision.max(report.revision) } else { report.revision };
             api::HostStatus { host, revision, draft: report.draft, error: report.error, time }
         });
-        Ok(api::Status { revision, hosts: hosts.collect() })
+        let hosts = Document::built(&account, hosts)?;
+        Ok(Document::envelope(&api::Status { revision, hosts: Vec::new() }, [("Hosts", hosts)]))
     };
-    answer(&call, (&prefix, Also::Reports), status).await
+    answer(&call, (&prefix, Also::Reports), Reuse::Watchers, status).await
 }

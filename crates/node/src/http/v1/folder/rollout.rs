@@ -6,7 +6,9 @@ use super::read::{Also, answer};
 use super::{date, no_draft, prefix};
 use crate::acl::{self, Access, Authorizer, Resource};
 use crate::api::rollout::{HostState, Rollout, RolloutHost};
+use crate::http::server::document::Document;
 use crate::http::server::reply::Failure;
+use crate::http::server_call::Reuse;
 use crate::http::{Outcome, ServerCall};
 use crate::state::folder::{ExpectedHost, FolderChange};
 use crate::state::{Key, State};
@@ -19,7 +21,7 @@ pub async fn get(call: ServerCall) -> Outcome {
     let folder = prefix.clone();
     let revision = call.query.index("revision")?;
     let draft = call.query.text("draft").filter(|name| !name.is_empty()).map(String::from);
-    let canaries = call.edge.canaries.clone();
+    let (canaries, account) = (call.edge.canaries.clone(), call.account.clone());
     let rollout = move |state: &State, authorizer: &Authorizer| {
         authorizer.demand(Resource::Key, folder.as_bytes(), Access::Read)?;
         let newest = state.revision().max(1);
@@ -40,10 +42,10 @@ pub async fn get(call: ServerCall) -> Outcome {
         };
         // The name of a folder above is a part of the one that the client has named.
         let is_visible = |host: &ExpectedHost<'_>| host.prefix <= folder || may_read(authorizer, &host.prefix);
-        rollout.hosts = hosts.into_iter().filter(is_visible).map(|host| encode(host, authorizer)).collect();
-        Ok(rollout)
+        let hosts = hosts.into_iter().filter(is_visible).map(|host| encode(host, authorizer));
+        Ok(Document::envelope(&rollout, [("Hosts", Document::built(&account, hosts)?)]))
     };
-    answer(&call, (&prefix, Also::Rollouts), rollout).await
+    answer(&call, (&prefix, Also::Rollouts), Reuse::Watchers, rollout).await
 }
 
 fn may_read(authorizer: &Authorizer, prefix: &Key) -> bool {

@@ -1,0 +1,6 @@
+//! What only quorate's own crates need. This module promises nothing: any release can change or remove its items.
+//!
+//! A method of a public type would be public too, so such methods are in traits here.
+
+pub use crate::forward::cache::AnswerCacheExt;
+pub use crate::wan::found::find_instances;
