@@ -3,19 +3,46 @@
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-thread_local! {
+#[derive(Clone, Copy)]
+struct Counts {
     /// Negative if the thread has freed what others have allocated.
-    static USED: Cell<isize> = const { Cell::new(0) };
-    static PEAK: Cell<isize> = const { Cell::new(0) };
+    used: isize,
+    peak: isize,
+    uncharged_peak: isize,
+    /// See [`Measurement::start_with_charges`].
+    charged: Option<fn() -> usize>,
+}
+
+thread_local! {
+    static COUNTS: Cell<Counts> = const { Cell::new(Counts { used: 0, peak: 0, uncharged_peak: 0, charged: None }) };
 }
 
 /// A program that uses [`Measurement`] makes this its `#[global_allocator]`.
 pub struct CountingAllocator;
 
+/// It calls as little as it can, because a build without optimization inlines nothing.
 fn count(bytes: isize) {
-    let used = USED.get().wrapping_add(bytes);
-    USED.set(used);
-    PEAK.set(PEAK.get().max(used));
+    COUNTS.with(|cell| {
+        let mut counts = cell.get();
+        counts.used += bytes;
+        if counts.used > counts.peak {
+            counts.peak = counts.used;
+        }
+        if counts.used > counts.uncharged_peak
+            && let Some(charged) = counts.charged
+        {
+            counts.uncharged_peak = counts.uncharged_peak.max(counts.used - charged().cast_signed());
+        }
+        cell.set(counts);
+    });
+}
+
+/// Runs work whose memory stands for something else, such as a disk. Free that memory in the same way.
+pub fn uncounted<T>(work: impl FnOnce() -> T) -> T {
+    let counts = COUNTS.get();
+    let result = work();
+    COUNTS.set(counts);
+    result
 }
 
 // SAFETY: each method passes its arguments to `System` and returns its result. `count` neither allocates nor panics.
@@ -49,22 +76,34 @@ impl Measurement {
     /// # Panics
     /// If the program has another allocator, with which every bound would hold.
     pub fn start() -> Measurement {
-        let start = USED.get();
+        let start = COUNTS.get().used;
         let probe = std::hint::black_box(Box::new(0_u8));
-        assert!(USED.get() > start, "CountingAllocator is not the global allocator");
+        assert!(COUNTS.get().used > start, "CountingAllocator is not the global allocator");
         drop(probe);
-        PEAK.set(start);
+        COUNTS.set(Counts { used: start, peak: start, uncharged_peak: start, charged: None });
         Measurement(start)
+    }
+
+    /// Also compares each allocation with what `charged` returns at that moment. That function must not allocate.
+    pub fn start_with_charges(charged: fn() -> usize) -> Measurement {
+        let measurement = Measurement::start();
+        COUNTS.set(Counts { charged: Some(charged), ..COUNTS.get() });
+        measurement
+    }
+
+    /// The most bytes that were allocated and not charged at once.
+    pub fn uncharged_peak(&self) -> usize {
+        usize::try_from(COUNTS.get().uncharged_peak - self.0).unwrap_or(0)
     }
 
     /// The bytes that are still allocated.
     pub fn retained(&self) -> usize {
-        usize::try_from(USED.get() - self.0).unwrap_or(0)
+        usize::try_from(COUNTS.get().used - self.0).unwrap_or(0)
     }
 
     /// The most bytes that were allocated at once.
     pub fn peak(&self) -> usize {
-        usize::try_from(PEAK.get() - self.0).unwrap_or(0)
+        usize::try_from(COUNTS.get().peak - self.0).unwrap_or(0)
     }
 }
 

@@ -1,0 +1,29 @@
+//! What the search has found, and which of it `exceptions.txt` excuses.
+
+use std::collections::BTreeMap;
+
+use crate::script;
+
+/// For each item, such as `memory of GET /v1/kv/{*key}`, the size and the description of its worst case.
+#[derive(Default)]
+pub struct Findings(BTreeMap<String, (u64, String)>);
+
+impl Findings {
+    pub fn add(&mut self, item: String, size: u64, description: String) {
+        let worst = self.0.entry(item).or_default();
+        *worst = (size, description).max(worst.clone());
+    }
+
+    /// Fails for each finding without an exception, and for each exception without a finding.
+    pub fn conclude(mut self, section: &str) {
+        let mut errors = Vec::new();
+        for line in script::section("exceptions.txt", section) {
+            let (item, _reason) = line.split_once(": ").expect("an exception has a reason");
+            if self.0.remove(item).is_none() && script::only().is_none() {
+                errors.push(format!("{item}: nothing is found, so remove this line from exceptions.txt"));
+            }
+        }
+        errors.extend(self.0.iter().map(|(item, (_, description))| format!("{item}: {description}")));
+        assert!(errors.is_empty(), "{} findings:\n{}\n", errors.len(), errors.join("\n"));
+    }
+}

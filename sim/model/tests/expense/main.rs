@@ -1,0 +1,45 @@
+//! Finds the requests and procedures that cost more than the server has charged or predicted for them.
+//!
+//! Nodes run in memory on one thread, so a counting allocator and the counter of visits see all that they do. `requests.rs`
+//! sends every route, call of etcd, opcode of ZooKeeper and command, and `procedures.rs` runs what concerns every table.
+//! `data.txt` has the data, `seeds.txt` the requests that `variants.rs` inflates, and `exceptions.txt` what may fail.
+//!
+//! | variable | effect |
+//! |---|---|
+//! | `EXPENSE_ONLY=TEXT` | sends only the operations whose names contain the text, and prints each cost |
+//! | `EXPENSE_SCALE=10` | multiplies the rows of each table |
+//! | `EXPENSE_EXPORT=FILE` | writes the most expensive requests and their data, for `tests/run overload` |
+#![allow(clippy::unwrap_used, reason = "a test")]
+
+mod client;
+mod doubles;
+mod export;
+mod findings;
+mod inventory;
+mod meter;
+mod procedures;
+mod requests;
+mod script;
+mod server;
+mod variants;
+
+use quorate_testkit::machine::Site;
+use quorate_testkit::memory::CountingAllocator;
+
+#[global_allocator]
+static ALLOCATOR: CountingAllocator = CountingAllocator;
+
+const MIB: usize = 1 << 20;
+
+#[test]
+#[cfg_attr(not(debug_assertions), ignore = "only a build with debug assertions counts visits and charges")]
+fn no_request_costs_more_than_was_charged() {
+    let (runtime, site) = Site::new(1);
+    runtime.block_on(Box::pin(requests::run(&site))).conclude("requests");
+}
+
+#[test]
+#[cfg_attr(not(debug_assertions), ignore = "only a build with debug assertions counts visits and charges")]
+fn no_procedure_has_a_step_that_grows_with_the_data() {
+    procedures::run().conclude("procedures");
+}
