@@ -63,7 +63,7 @@ impl Cost {
         Cost { commands: 1, kib: bytes / limits::KIB, work }
     }
 
-    fn is_large(self) -> bool {
+    pub(super) fn is_large(self) -> bool {
         self.kib > limits::SMALL_WRITE_BYTES / limits::KIB || self.work > limits::SMALL_WRITE_ROWS
     }
 
@@ -190,7 +190,7 @@ impl Lane {
 
     /// Admits one write of each client in turn, while there is room.
     fn serve(&self, Ledger { used, shares, turns, .. }: &mut Ledger) {
-        let mut position = 0;
+        let (mut position, mut passed) = (0, 0);
         while let Some(&client) = turns.get(position)
             && let Some(share) = shares.get_mut(&client)
             && let Some(cost) = share.queue.values().next().map(|oldest| oldest.cost)
@@ -199,9 +199,14 @@ impl Lane {
                 position += 1;
                 continue;
             }
-            // Smaller writes must not pass, or there might never be room for this one.
-            if !self.has_room(*used, cost) {
+            // Smaller writes must not take what this one lacks, or there might never be room for it.
+            if !self.has_room(*used, Cost { kib: 0, ..cost }) || passed >= limits::BUDGET_SCAN {
                 return;
+            }
+            // Bulky writes can wait long for a checkpoint. A deletion needs none of their bytes, and so may pass.
+            if cost.kib > 0 && (passed > 0 || !self.has_room(*used, cost)) {
+                (position, passed) = (position + 1, passed + 1);
+                continue;
             }
             share.charge(used, cost);
             if let Some((_, waiter)) = share.queue.pop_first() {

@@ -205,8 +205,17 @@ impl Raft {
         let client = Proposer::of(origin.guard, host.map(Host::id), None);
         // An older server could not read a guard.
         origin.guard.take_if(|_| self.view().state.cluster_version() < ISOLATION_VERSION);
-        let mut carrying =
-            Carrying { raft: self, client, origin, needs_id, permit: None, own: None, copies: 0, lost: None };
+        let mut carrying = Carrying {
+            raft: self,
+            client,
+            origin,
+            needs_id,
+            permit: None,
+            is_large: false,
+            own: None,
+            copies: 0,
+            lost: None,
+        };
         let start = self.inner.world.clock.now();
         loop {
             let outcome = match self.whereabouts() {
@@ -242,6 +251,7 @@ struct Carrying<'a> {
     needs_id: bool,
     /// Its turn among the writes that this server forwards.
     permit: Option<Permit>,
+    is_large: bool,
     /// The id that this server gave to the write.
     own: Option<Open<'a>>,
     /// The number of copies that may have reached a leader.
@@ -255,11 +265,12 @@ impl Carrying<'_> {
         let inner = &self.raft.inner;
         if *leader != Leader::Here && self.permit.is_none() {
             let cost = Cost::of(&self.raft.view().state, command, encoded_size(command));
+            self.is_large = cost.is_large();
             self.permit = Some(inner.forwarding.admit(&inner.world, self.client, cost).await?);
         }
         let id = match self.origin.request.or(self.own.as_ref().map(|open| open.id)) {
             None if self.needs_id || *leader != Leader::Here => {
-                Some(self.own.insert(self.raft.inner.numbers.open(self.raft).await?).id)
+                Some(self.own.insert(inner.numbers[usize::from(self.is_large)].open(self.raft).await?).id)
             }
             id => id,
         };
@@ -317,7 +328,7 @@ impl Carrying<'_> {
         };
         let view = self.raft.linearizable().await?;
         let fresh = self.raft.inner.world.entropy.uuid();
-        self.raft.inner.numbers.forget(open.id.incarnation, view.state.entries(), fresh);
+        open.numbers.forget(open.id.incarnation, view.state.entries(), fresh);
         self.copies = 0;
         Ok(())
     }

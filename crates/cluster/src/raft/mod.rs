@@ -158,7 +158,8 @@ struct Inner {
     joining: Joining,
     multiplier: u32,
     read_replica: bool,
-    numbers: Numbers,
+    /// For small and for large writes. A large one can wait for seconds, and would hold up the ids of all after it.
+    numbers: [Numbers; 2],
     reads: Reads,
     leadership: Leadership,
     activity: Arc<Activity>,
@@ -265,7 +266,7 @@ impl Raft {
             joining: Joining::new(id, options.member, options.discovery),
             multiplier: options.multiplier,
             read_replica: options.read_replica,
-            numbers: Numbers::default(),
+            numbers: Default::default(),
             reads,
             leadership,
             activity,

@@ -82,6 +82,13 @@ fn small_writes_do_not_wait_behind_bulky_ones() {
 }
 
 #[test]
+fn a_large_deletion_passes_writes_that_wait_only_for_bytes() {
+    let admission = admission();
+    let _queue = writes(&admission, GREEDY, Cost::new(500_000, 1), 150);
+    assert_eq!(admitted(&mut writes(&admission, OTHER, Cost::new(50, 100_000), 1)), 1);
+}
+
+#[test]
 fn an_entry_that_is_larger_than_its_lane_gets_it_alone_and_is_not_passed() {
     let admission = Admission::new(64, limits::MIB);
     let first = writes(&admission, GREEDY, Cost::new(100_000, 1), 1);
