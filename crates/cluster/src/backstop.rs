@@ -15,7 +15,7 @@ use quorate_state::internal::{MemoryPlan, StateExt};
 use crate::budget::Budgets;
 use crate::budget::gauge::Pressure;
 use crate::limits;
-use crate::store::Store;
+use crate::store::{AuthorizedStore, Store};
 use crate::world::{Instant, ProblemKind, World};
 
 const MIB: u64 = limits::MIB as u64;
@@ -23,14 +23,15 @@ const MIB: u64 = limits::MIB as u64;
 /// Keeps the process below the memory limit of its world. It ends at once if the world does not know what is used.
 ///
 /// Run it beside Raft, where no load of clients delays it.
-pub fn run(world: World, budgets: Arc<Budgets>, store: Option<Store>) -> BoxFuture<'static, ()> {
+pub fn run(world: World, budgets: Arc<Budgets>, store: Option<AuthorizedStore>) -> BoxFuture<'static, ()> {
     Box::pin(watch(world, budgets, store))
 }
 
-async fn watch(world: World, budgets: Arc<Budgets>, store: Option<Store>) {
+async fn watch(world: World, budgets: Arc<Budgets>, authorized: Option<AuthorizedStore>) {
     if world.spawn.memory_used().is_none() {
         return;
     }
+    let store = authorized.as_ref().map(|store| store.unchecked().clone());
     if let Some(store) = &store {
         store.raft().attach_gauge(budgets.gauge.clone());
     }
@@ -49,11 +50,14 @@ async fn watch(world: World, budgets: Arc<Budgets>, store: Option<Store>) {
         let now = world.clock.now();
         let usage = || format!("{} of {} MiB are in use", used / MIB, limit / MIB);
         if policy.drops_caches(used, now) {
-            let budgets = budgets.clone();
-            world.spawn.blocking(Box::new(move || budgets.drop_caches()));
             if let Some(store) = &store {
                 store.raft().request_checkpoint();
             }
+            let (budgets, authorized) = (budgets.clone(), authorized.clone());
+            world.spawn.blocking(Box::new(move || {
+                budgets.drop_caches();
+                authorized.iter().for_each(AuthorizedStore::drop_caches);
+            }));
             world.problems().report(ProblemKind::LimitReached, "memory", format!("{}; see limits.memory", usage()));
         }
         if policy.may_evict(used, now) {

@@ -270,7 +270,7 @@ async fn serve_on(world: &World, workers: World, config: Config, joined: Joined)
     let started = workers.run(Box::pin(edges::start(workers.clone(), config, joined, opened))).await;
     world.spawn(async move { drop(open) });
     let mut node = started.map_err(|lost| Error::Bug(format!("starting: {lost}")))??;
-    let (budgets, store) = (node.context.budgets.clone(), node.server.as_ref().map(|server| server.store.clone()));
+    let (budgets, store) = (node.context.budgets.clone(), node.context.backend.store().cloned());
     node.backstop = Some(Stopping(world.spawn(run_backstop(world.clone(), budgets, store))));
     Ok(node)
 }

@@ -2,6 +2,7 @@
 //!
 //! A method of a public type would be public too, so such methods are in traits here.
 
+pub use crate::acl::control::shed_compiled_rules;
 pub use crate::acl::rights::RightsExt;
 pub use crate::state::catalog::ext::CatalogExt;
 pub use crate::state::cluster::SHARES_VERSION;

@@ -137,6 +137,8 @@ pub(crate) const MAX_DESCRIPTION: usize = 16 * KIB;
 pub const MAX_POLICY: usize = 128 * KIB;
 /// A server's cache of compiled ACL rules, measured by the length of the policies' text.
 pub const COMPILED_RULES_BYTES: usize = 128 * MIB;
+/// A cache of compiled rules up to this size is not dropped under memory pressure.
+pub(crate) const KEPT_COMPILED_RULES: usize = MIB;
 /// Tokens whose permissions a node caches after another node has resolved them, and the most tokens being resolved at
 /// once.
 pub const RIGHTS_KEPT: usize = 4096;

@@ -54,6 +54,14 @@ impl Compiled {
         self.of(acl, &sources).0
     }
 
+    /// A small cache stays, because every request would have to fill it again.
+    pub fn shed(&self) {
+        let mut cache = self.lock();
+        let dropped = (cache.bytes > limits::KEPT_COMPILED_RULES).then(|| std::mem::take(&mut *cache));
+        drop(cache);
+        drop(dropped);
+    }
+
     fn lock(&self) -> MutexGuard<'_, Cache> {
         self.0.locked()
     }

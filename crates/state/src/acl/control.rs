@@ -126,6 +126,11 @@ pub struct AccessControl {
     pub(super) resolver: OnceLock<Arc<dyn TokenResolver>>,
 }
 
+/// Frees the compiled rules of tokens. Each is compiled again at its next use.
+pub fn shed_compiled_rules(access: &AccessControl) {
+    access.compiled.shed();
+}
+
 impl AccessControl {
     /// Access control that is on.
     pub fn new(otherwise: Access, key_lists: bool, datacenter: &str) -> AccessControl {

@@ -8,7 +8,7 @@
 mod authorize;
 mod authorizer;
 mod compiled;
-mod control;
+pub(crate) mod control;
 pub mod etcd;
 mod permission;
 mod policy;

@@ -176,6 +176,12 @@ impl AuthorizedStore {
         if bytes <= limits::INLINE_VALIDATION { Ok(parser()) } else { self.parse(caller, parser).await }
     }
 
+    /// Frees what the parsers have compiled: schemas, and the rules of tokens.
+    pub(crate) fn drop_caches(&self) {
+        self.0.parsers.schemas.clear();
+        quorate_state::internal::shed_compiled_rules(&self.0.access);
+    }
+
     /// Runs a parser on another thread, in the caller's turn.
     pub(super) async fn parse<T: Send + 'static>(
         &self,

@@ -100,6 +100,10 @@ impl Default for SchemaCache {
 }
 
 impl SchemaCache {
+    pub(crate) fn clear(&self) {
+        let _dropped = std::mem::replace(&mut *self.0.locked(), Lru::new(usize::MAX, SCHEMA_CACHE_BYTES));
+    }
+
     /// Compiles without the lock, so that a large schema delays no other client.
     pub(super) fn get(&self, text: &str) -> Result<Arc<Schema>> {
         let text = text.to_owned();

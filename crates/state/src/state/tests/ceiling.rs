@@ -117,7 +117,8 @@ fn no_command_adds_to_a_state_at_its_ceiling_and_each_that_adds_says_so() {
 fn the_histories_yield_to_the_data_and_to_a_restore() {
     let value = Bytes::from(vec![7; MIB]);
     let write = |state: &mut State, key: &str| {
-        must(state, Command::KvSet { key: key.into(), value: value.clone(), flags: 0, cas: None });
+        let flags = state.revision();
+        must(state, Command::KvSet { key: key.into(), value: value.clone(), flags, cas: None });
     };
     let mut state = with_quota(&empty(), 20 * MIB as u64);
     (0..64).for_each(|_| write(&mut state, "k"));
