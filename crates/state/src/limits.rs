@@ -24,6 +24,8 @@ pub const MAX_TOMBSTONES: usize = 100_000;
 pub const HISTORY_REVISIONS: u64 = 100_000;
 /// Bytes of the history, in memory and in each checkpoint. `history.bytes` changes it.
 pub const HISTORY_BYTES: u64 = 64 * MIB as u64;
+/// Rows that a cursor takes from its table at once, so that it searches for its position only once for all of them.
+pub(crate) const CURSOR_PAGE: usize = 32;
 /// Bytes charged for each change in the history, in addition to its key and value. Measured: 100,000 overwritten values
 /// of 256 bytes take 103 MB.
 pub const HISTORY_OVERHEAD: usize = 768;

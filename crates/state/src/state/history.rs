@@ -136,6 +136,17 @@ impl<R> History<R> {
     /// The changes after a revision, in order. They are complete only if the revision is not below the
     /// [floor](History::floor).
     pub fn after(&self, revision: u64) -> impl Iterator<Item = &Arc<Change<R>>> {
+        let start = self.position_after(revision);
+        self.changes.focus().narrow(start..).into_iter().inspect(|_| quorate_base::visits::record())
+    }
+
+    pub(super) fn get(&self, position: usize) -> Option<&Arc<Change<R>>> {
+        quorate_base::visits::record();
+        self.changes.get(position)
+    }
+
+    /// The position of the first change after a revision.
+    pub(super) fn position_after(&self, revision: u64) -> usize {
         let search = || {
             let (Ok(start) | Err(start)) = self.changes.binary_search_by(|change| match change.revision <= revision {
                 true => std::cmp::Ordering::Less,
@@ -145,8 +156,7 @@ impl<R> History<R> {
         };
         // Most readers are only a few changes behind, and each step of a search goes through the whole tree.
         let behind = self.changes.iter().rev().take(16).position(|change| change.revision <= revision);
-        let start = behind.map_or_else(search, |behind| self.changes.len() - behind);
-        self.changes.focus().narrow(start..).into_iter().inspect(|_| quorate_base::visits::record())
+        behind.map_or_else(search, |behind| self.changes.len() - behind)
     }
 }
 

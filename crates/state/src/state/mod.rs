@@ -20,6 +20,7 @@ pub(crate) mod cluster;
 mod command;
 mod comparison;
 pub mod config;
+pub(crate) mod cursor;
 mod declared;
 mod delays;
 mod digest;

@@ -334,9 +334,17 @@ impl Catalog {
     }
 
     pub fn instances(&self, name: &str) -> impl Iterator<Item = &Arc<ServiceRow>> + use<'_> {
+        self.instances_after(name, Key::default()).map(|(_, row)| row)
+    }
+
+    pub(super) fn instances_after(
+        &self,
+        name: &str,
+        last: Key,
+    ) -> impl Iterator<Item = (&Key, &Arc<ServiceRow>)> + use<'_> {
         let name = node_key(name);
-        let from = (name.clone(), Key::from(""));
-        self.by_name.range(from..).take_while(move |((own, _), _)| *own == name).map(|(_, (_, row))| row)
+        let later = self.by_name.range((std::ops::Bound::Excluded((name.clone(), last)), std::ops::Bound::Unbounded));
+        later.take_while(move |((own, _), _)| *own == name).map(|((_, key), (_, row))| (key, row))
     }
 
     pub fn instance_count(&self, name: &str) -> usize {

@@ -198,7 +198,7 @@ pub struct KeySpace {
     pub(super) leases: Table<Lease>,
     pub(super) endpoints: Table<Endpoint>,
     /// The keys of each lease. Derived from the rows, not stored.
-    attached: OrdSet<(i64, Key)>,
+    pub(super) attached: OrdSet<(i64, Key)>,
 }
 
 impl Default for KeySpace {

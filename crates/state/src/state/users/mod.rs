@@ -66,8 +66,8 @@ pub(super) struct Enabled;
 /// Cloning is O(1).
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Users {
-    users: Table<User>,
-    roles: Table<Role>,
+    pub(super) users: Table<User>,
+    pub(super) roles: Table<Role>,
     enabled: Table<Enabled>,
     // Derived from the rows, not stored.
     names: OrdMap<Uuid, Key>,

@@ -164,6 +164,14 @@ impl Namespace {
         self.sessions.rows.prefix(b"", None).map(|(_, session)| session)
     }
 
+    pub(super) fn session_rows(&self) -> &Table<Session> {
+        &self.sessions.rows
+    }
+
+    pub(super) fn ephemeral_index(&self) -> &super::index::OrdSet<(i64, super::Key)> {
+        &self.nodes.ephemeral
+    }
+
     /// The events of the writes after a zxid, in order. `None` if some of them are forgotten.
     pub fn events_after(&self, zxid: u64) -> Option<impl Iterator<Item = &Event>> {
         self.events.after(zxid)

@@ -21,8 +21,8 @@ pub(super) struct Nodes {
 /// The children of a node at one moment. Taking it costs nothing, however many there are.
 #[derive(Debug, Clone)]
 pub struct Children {
-    rows: Table<Znode>,
-    prefix: Vec<u8>,
+    pub(in crate::state) rows: Table<Znode>,
+    pub(in crate::state) prefix: Vec<u8>,
 }
 
 impl Children {

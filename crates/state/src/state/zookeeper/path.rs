@@ -39,7 +39,7 @@ pub(super) fn key(path: &str) -> Option<Key> {
 }
 
 /// The opposite of [`key`].
-pub(super) fn of(key: &Key) -> String {
+pub(in crate::state) fn of(key: &Key) -> String {
     if key.as_bytes().is_empty() { ROOT.into() } else { key.to_string().replace('\0', "/") }
 }
 
