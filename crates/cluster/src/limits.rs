@@ -60,6 +60,9 @@ pub const SESSION_TTL_MIN: Duration = Duration::from_secs(1);
 pub const EXPIRY_RETRY: Duration = Duration::from_millis(250);
 /// Session expiries that can be proposed but uncommitted. After an election, very many can be due at once.
 pub const EXPIRIES_IN_FLIGHT: usize = 256;
+/// Leases that a leader loads or updates in one step, which takes about a millisecond. Heartbeats and renewals run
+/// between the steps.
+pub(crate) const LEASES_AT_ONCE: usize = 512;
 
 // --- The catalog -----------------------------------------------------------------------------------------------------
 
@@ -635,12 +638,10 @@ pub(crate) const ETCD_SNAPSHOT_IDLE: Duration = Duration::from_secs(30);
 pub(crate) const ETCD_NEAR_PAST: usize = 256;
 /// Expensive reads that run at once. Further reads wait for at most [`LEADER_WAIT`].
 pub(crate) const ETCD_LONG_READS: usize = 2;
-/// Changes that a watch scans per batch, and the bytes that it collects. A batch never splits a revision.
+/// Changes that a watch scans per batch, and the bytes that it collects. A batch never splits a revision. A revision
+/// that exceeds these bounds by itself is sent in chunks.
 pub(crate) const ETCD_WATCH_SCAN: usize = 1_000;
 pub(crate) const ETCD_WATCH_BYTES: usize = MIB;
-/// A watch builds all events of a revision at once. With more events than this, the watch is cancelled as compacted.
-/// Does not apply if `etcd.history_bytes` bounds the history.
-pub(crate) const ETCD_WATCH_EVENTS: usize = 500_000;
 /// How soon a call that waits for a lock or observes an election notices a revoked permission.
 pub(crate) const ETCD_RIGHTS_CHECK: Duration = Duration::from_secs(5);
 /// A shorter lease TTL is raised to this many seconds, so that a lease survives an election. As in etcd.

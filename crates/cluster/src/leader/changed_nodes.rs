@@ -21,9 +21,11 @@ pub(super) struct Changed {
 
 impl ChangedNodes {
     pub(super) fn published(&self, touched: Option<&[Touched]>) {
+        // Raft's thread takes this lock, so the changes of a heavy entry are searched without it.
+        let names = Vec::from_iter(touched.unwrap_or_default().iter().filter_map(node_of));
         if let Some(changed) = &mut *self.0.locked() {
             changed.all |= touched.is_none();
-            changed.names.extend(touched.unwrap_or_default().iter().filter_map(node_of).map(String::from));
+            changed.names.extend(names.into_iter().map(String::from));
         }
     }
 

@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,7 +38,9 @@ pub(super) struct Hosts {
     cursor: Option<String>,
     /// Nodes in the catalog that had an agent, but are not members.
     unknown: BTreeMap<String, Unknown>,
-    /// The same by [`Unknown::due`].
+    /// While all of them are compared: the last name so far.
+    unknown_cursor: Option<String>,
+    /// The same nodes by [`Unknown::due`].
     timers: BTreeSet<(Instant, String)>,
     /// How often a comparison of all nodes has begun, and whether the current batch belongs to the first one.
     scans: u64,
@@ -74,7 +77,12 @@ impl Hosts {
 
     /// Whether another batch should follow soon.
     pub(super) fn has_more(&self) -> bool {
-        !self.pass.is_empty() || self.cursor.is_some()
+        !self.pass.is_empty() || self.cursor.is_some() || self.unknown_cursor.is_some()
+    }
+
+    /// About the number of names that it keeps.
+    pub(super) fn count(&self) -> usize {
+        self.by_name.len() + self.unknown.len() + self.pass.len() + self.next_pass.len()
     }
 
     /// Takes the changes, and returns what to compare now.
@@ -85,7 +93,8 @@ impl Hosts {
             self.scans += 1;
             self.cursor = Some(String::new());
             // A restore can have removed their nodes.
-            self.next_pass.extend(self.by_name.iter().map(|(name, _)| name).chain(self.unknown.keys()).cloned());
+            self.next_pass.extend(self.by_name.iter().map(|(name, _)| name).cloned());
+            self.unknown_cursor = Some(String::new());
         }
         if self.pass.is_empty() {
             self.pass = std::mem::take(&mut self.next_pass);
@@ -99,6 +108,12 @@ impl Hosts {
             let nodes = catalog.nodes_after(last).take(limits::HOSTS_AT_ONCE);
             names.extend(nodes.map(|row| row.node.name.to_ascii_lowercase()));
             self.cursor = names.last().filter(|_| names.len() == limits::HOSTS_AT_ONCE).cloned();
+        }
+        if let Some(last) = self.unknown_cursor.take() {
+            let later = self.unknown.range((Bound::Excluded(last), Bound::Unbounded)).take(limits::HOSTS_AT_ONCE);
+            let later = Vec::from_iter(later.map(|(name, _)| name.clone()));
+            self.unknown_cursor = later.get(limits::HOSTS_AT_ONCE - 1).cloned();
+            names.extend(later);
         }
         names.extend(std::iter::from_fn(|| self.pass.pop_first()).take(limits::HOSTS_AT_ONCE));
         Batch { hosts: names.iter().flat_map(|name| self.hosts_called(name)).collect(), names }
@@ -397,6 +412,20 @@ mod tests {
             leader.look(&[], true, secs + 1);
             assert_eq!((leader.compared, leader.hosts.has_more()), (0, false));
         }
+    }
+
+    #[test]
+    fn the_nodes_that_a_restore_has_removed_are_forgotten_in_batches() {
+        let mut leader = Leader::default();
+        for number in 0..=2 * limits::HOSTS_AT_ONCE {
+            let node = Node { name: format!("N{number}"), address: "10.0.0.9".into(), ..Node::default() };
+            leader.apply(register(node, true, leader.state.catalog()).unwrap());
+        }
+        (0..3).for_each(|_| _ = leader.look(&[], true, 0));
+        leader.state = State::default();
+        leader.changed.published(None);
+        let left = [(); 3].map(|()| (leader.look(&[], true, 0), leader.hosts.count()).1);
+        assert_eq!((left, leader.hosts.has_more()), ([limits::HOSTS_AT_ONCE + 1, 1, 0], false));
     }
 
     #[test]

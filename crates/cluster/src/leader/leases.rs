@@ -3,7 +3,8 @@
 //!
 //! A session with a TTL lives until its lease has run out on the leader's clock, and then until an entry of the log
 //! ends it. The leader extends a lease with each renewal that it answers. A new leader does not know the old renewals,
-//! so it gives every session its whole TTL again.
+//! so it gives every session its whole TTL again. It loads the sessions in steps, and each TTL begins with its step.
+//! That is safe: a session that is not loaded yet cannot expire, and its renewal loads it.
 //!
 //! This file implements points 1 to 4 and 7 of G1. For point 1, the caller must first let a majority confirm the
 //! leader, in a round that begins after the request has arrived. The state implements points 5, 6 and 8.
@@ -25,6 +26,14 @@ pub struct Leases {
     leases: BTreeMap<Uuid, Lease>,
     /// The leases whose end has not been proposed yet, by the time when they run out.
     queue: BTreeSet<(Instant, Uuid)>,
+    /// `None` if every session of the state has been loaded.
+    loading: Option<Loading>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Loading {
+    /// The last loaded session, in the order of the state.
+    last: Option<Uuid>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -69,6 +78,28 @@ impl Leases {
         for (session, ttl) in sessions {
             self.begin(session, ttl, now);
         }
+    }
+
+    /// A leader in `term` that must still [load](Leases::load) its sessions.
+    pub(super) fn unloaded(term: u64) -> Leases {
+        Leases { term: Some(term), loading: Some(Loading { last: None }), ..Leases::default() }
+    }
+
+    /// Loads up to `most` further sessions. `after` lists those behind one, in the newest state. A session that is
+    /// created meanwhile may lie before that one, and must be [learned](Leases::learn).
+    pub(super) fn load<I>(&mut self, most: usize, now: Instant, after: impl FnOnce(Option<Uuid>) -> I)
+    where
+        I: Iterator<Item = (Uuid, Standing)>,
+    {
+        let Some(Loading { last }) = self.loading.take() else { return };
+        for (count, (session, standing)) in (1..=most).zip(after(last)) {
+            self.learn(session, standing, now);
+            self.loading = (count == most).then_some(Loading { last: Some(session) });
+        }
+    }
+
+    pub(super) fn is_loading(&self) -> bool {
+        self.loading.is_some()
     }
 
     /// Stops leading. Entries that were already proposed still count.
@@ -245,6 +276,28 @@ mod tests {
         assert_eq!(leases.expire(at(19_000), 9), [expiry(1), expiry(2)]);
         leases.lead(9, at(20_000), [(session(2), TTL)]);
         assert_eq!(leases.count(), 1, "what ended under another leader is not remembered");
+    }
+
+    #[test]
+    fn changes_and_renewals_between_the_steps_of_loading_are_not_lost() {
+        let mut state = BTreeMap::from_iter((1..=6).map(|number| (session(number), ALIVE)));
+        state.insert(session(2), Standing::Endless);
+        let mut leases = Leases::unloaded(5);
+        let load = |leases: &mut Leases, state: &BTreeMap<Uuid, Standing>, millis| {
+            let after = |last| state.clone().into_iter().filter(move |(id, _)| Some(*id) > last);
+            leases.load(2, at(millis), after);
+            (leases.count(), leases.is_loading())
+        };
+        assert_eq!(load(&mut leases, &state, 0), (1, true), "a session without a TTL counts for the step");
+        assert_eq!(leases.renew(session(6), ALIVE, at(1)), Renewal::Granted(TTL));
+        state.retain(|id, _| ![session(2), session(3)].contains(id));
+        state.insert(session(0), ALIVE);
+        for (number, standing) in [(2, Standing::Gone), (3, Standing::Gone), (0, ALIVE)] {
+            leases.learn(session(number), standing, at(2));
+        }
+        assert_eq!([3, 4].map(|millis| load(&mut leases, &state, millis)), [(5, true), (5, false)]);
+        let left = [0, 1, 3, 4, 5, 6].map(|number| leases.left(session(number), at(10_000)).map(|it| it.as_millis()));
+        assert_eq!(left, [Some(2), Some(0), None, Some(3), Some(3), Some(1)]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! sessions. [`leases`](super::leases) has the decisions and their reasons.
 //!
 //! One task and one timer serve all sessions. A renewal costs a shared read-index round and two lookups in ordered
-//! maps.
+//! maps. The task runs on Raft's thread, so nothing holds the lock of the leases for more than one bounded step.
 //!
 //! Consul's sessions, etcd's leases and ZooKeeper's sessions have a [`Lessor`] each, and one policy (G1):
 //!
@@ -19,10 +19,12 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use quorate_state::internal::{etcd_timers_after, session_ids_after, zookeeper_timers_after};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use uuid::Uuid;
 
+use super::free;
 use super::leases::{Expiry, Leases, Renewal};
 use crate::api::NO_LEADER;
 use crate::codec::{Grown, Stored, stored};
@@ -40,8 +42,8 @@ pub(super) trait Leased: Sized + Send + Sync + 'static {
 
     fn find(state: &State, id: Uuid) -> Option<Self>;
     fn standing(state: &State, id: Uuid) -> Standing;
-    /// Those that need renewals, with the time that they live without one.
-    fn renewable(state: &State) -> impl Iterator<Item = (Uuid, Duration)>;
+    /// The ids behind one, which need not exist any more.
+    fn ids_after(state: &State, last: Option<Uuid>) -> impl Iterator<Item = Uuid>;
     fn expire(id: Uuid, term: u64) -> Command;
 }
 
@@ -56,9 +58,8 @@ impl Leased for SessionRow {
         state.standing(id)
     }
 
-    fn renewable(state: &State) -> impl Iterator<Item = (Uuid, Duration)> {
-        let sessions = state.sessions().iter().map(|(id, row)| (id, row.session.life()));
-        sessions.filter(|(_, life)| !life.is_zero())
+    fn ids_after(state: &State, last: Option<Uuid>) -> impl Iterator<Item = Uuid> {
+        session_ids_after(state, last)
     }
 
     fn expire(id: Uuid, term: u64) -> Command {
@@ -77,9 +78,8 @@ impl Leased for etcd::Lease {
         state.etcd_standing(timer)
     }
 
-    fn renewable(state: &State) -> impl Iterator<Item = (Uuid, Duration)> {
-        let leases = state.etcd().leases().map(|lease| (lease.timer(), lease.life()));
-        leases.filter(|(timer, _)| state.etcd_standing(*timer) != Standing::Endless)
+    fn ids_after(state: &State, last: Option<Uuid>) -> impl Iterator<Item = Uuid> {
+        etcd_timers_after(state, last)
     }
 
     fn expire(timer: Uuid, term: u64) -> Command {
@@ -98,8 +98,8 @@ impl Leased for zookeeper::Session {
         state.zookeeper().session(timer).map_or(Standing::Gone, |session| Standing::Renewable(session.life()))
     }
 
-    fn renewable(state: &State) -> impl Iterator<Item = (Uuid, Duration)> {
-        state.zookeeper().sessions().map(|session| (session.timer(), session.life()))
+    fn ids_after(state: &State, last: Option<Uuid>) -> impl Iterator<Item = Uuid> {
+        zookeeper_timers_after(state, last)
     }
 
     fn expire(timer: Uuid, term: u64) -> Command {
@@ -116,6 +116,8 @@ pub(super) struct Lessor<R = SessionRow> {
     sooner: Notify,
     /// Notified when the log has decided about sessions, for the renewals that wait.
     decided: Notify,
+    /// Notified when a restore has replaced the sessions, which must be loaded again.
+    replaced: Notify,
 }
 
 /// The leader's answer to a renewal.
@@ -139,8 +141,8 @@ stored!(Renewed<etcd::Lease>, "answer to the renewal of a lease", version 1);
 
 impl<R: Leased> Lessor<R> {
     pub(super) fn new(world: &World) -> Self {
-        let (rows, leases, sooner, decided) = Default::default();
-        Lessor { rows, world: world.clone(), leases, sooner, decided }
+        let (rows, leases, sooner, decided, replaced) = Default::default();
+        Lessor { rows, world: world.clone(), leases, sooner, decided, replaced }
     }
 
     fn hold(&self) -> MutexGuard<'_, Leases> {
@@ -156,10 +158,14 @@ impl<R: Leased> Lessor<R> {
     ///
     /// # Errors
     /// [`Error::Retry`] if this server does not lead.
-    pub(super) fn left(&self, sessions: &[Uuid]) -> Result<Vec<Option<Duration>>> {
+    pub(super) fn left(&self, state: &State, sessions: &[Uuid]) -> Result<Vec<Option<Duration>>> {
         let (leases, now) = (self.hold(), self.world.clock.now());
         leases.term().ok_or_else(|| Error::Retry(NO_LEADER.into()))?;
-        Ok(sessions.iter().map(|session| leases.left(*session, now)).collect())
+        let unloaded = |session| match leases.is_loading().then(|| R::standing(state, session))? {
+            Standing::Renewable(ttl) | Standing::Condemned(ttl) => Some(ttl),
+            Standing::Gone | Standing::Endless => None,
+        };
+        Ok(sessions.iter().map(|session| leases.left(*session, now).or_else(|| unloaded(*session))).collect())
     }
 
     /// Renews a session. Only the leader can do this.
@@ -207,7 +213,12 @@ impl<R: Leased> Lessor<R> {
         if state.is_sealed() {
             return (Renewal::Undecided, None);
         }
+        let loaded = leases.count();
         let renewal = leases.renew(session, R::standing(state, session), self.world.clock.now());
+        if leases.count() > loaded {
+            // The renewal has loaded this lease, which may run out before all others.
+            self.sooner.notify_one();
+        }
         (renewal, R::find(state, session))
     }
 
@@ -215,24 +226,58 @@ impl<R: Leased> Lessor<R> {
     pub(super) async fn run(self: Arc<Self>, raft: Raft) {
         loop {
             let term = raft.leads_in();
-            self.turn(&raft, term);
+            self.turn(|_| term);
             tokio::select! {
                 () = raft.leads_no_more_in(term) => {}
+                () = self.load(&raft) => {}
                 () = self.expire(&raft) => {}
             }
         }
     }
 
-    /// Begins or stops leading.
-    fn turn(&self, raft: &Raft, term: Option<u64>) {
+    /// Forgets all leases, and begins or stops leading. `next` gets the term so far.
+    fn turn(&self, next: impl FnOnce(Option<u64>) -> Option<u64>) {
         let mut leases = self.hold();
-        match term {
-            // The lock is held while the state is read, so later states are learned after this.
-            Some(term) => leases.lead(term, self.world.clock.now(), R::renewable(&raft.view().state)),
-            None => leases.follow(),
-        }
+        let new = next(leases.term()).map_or_else(Leases::default, Leases::unloaded);
+        let old = std::mem::replace(&mut *leases, new);
         drop(leases);
+        free(&self.world, old.count(), old);
         self.decided.notify_waiters();
+    }
+
+    /// Loads the sessions after an election, and again after each restore. Never returns.
+    async fn load(&self, raft: &Raft) {
+        loop {
+            while self.load_step(|| raft.view()) {
+                tokio::task::yield_now().await;
+            }
+            self.replaced.notified().await;
+        }
+    }
+
+    /// Returns whether another step must follow.
+    fn load_step(&self, newest: impl FnOnce() -> Arc<View>) -> bool {
+        self.update(|leases| {
+            // The state is read under the lock, so later states are learned after this. The clock is read after the
+            // state, so no lease begins before its session was created.
+            let (view, now) = (newest(), self.world.clock.now());
+            let after = |last| R::ids_after(&view.state, last).map(|id| (id, R::standing(&view.state, id)));
+            leases.load(self.world.entropy.portion(limits::LEASES_AT_ONCE), now, after);
+            leases.is_loading()
+        })
+    }
+
+    /// Changes the leases, and sets the timer anew if one of them now runs out first.
+    fn update<T>(&self, change: impl FnOnce(&mut Leases) -> T) -> T {
+        let mut leases = self.hold();
+        let before = leases.next();
+        let result = change(&mut leases);
+        let sooner = leases.next() < before || before.is_none();
+        drop(leases);
+        if sooner {
+            self.sooner.notify_one();
+        }
+        result
     }
 
     /// Proposes the end of every session whose lease runs out. Never returns.
@@ -288,23 +333,61 @@ impl<R: Leased> Lessor<R> {
 
 impl<R: Leased> Observer for Lessor<R> {
     fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>) {
-        let mut leases = self.hold();
-        let Some(term) = leases.term() else { return };
-        let (now, before) = (self.world.clock.now(), leases.next());
-        match touched {
-            Some(touched) => {
-                let own = touched.iter().filter(|change| change.subject == R::SUBJECT);
-                for session in own.filter_map(|change| Uuid::from_slice(change.key.as_bytes()).ok()) {
-                    leases.learn(session, R::standing(&view.state, session), now);
-                }
-            }
-            None => leases.lead(term, now, R::renewable(&view.state)),
+        // A later term loads this state, or a newer one.
+        if self.hold().term().is_none() {
+            return;
         }
-        let sooner = leases.next() < before || before.is_none();
-        drop(leases);
-        if sooner {
-            self.sooner.notify_one();
+        let Some(touched) = touched else {
+            self.turn(|term| term);
+            return self.replaced.notify_one();
+        };
+        let own = touched.iter().filter(|change| change.subject == R::SUBJECT);
+        let mut ids = own.filter_map(|change| Uuid::from_slice(change.key.as_bytes()).ok()).peekable();
+        // A heavy entry is published on another thread. Raft's thread gets the lock while that one looks up a step.
+        while ids.peek().is_some() {
+            let step =
+                Vec::from_iter(ids.by_ref().take(limits::LEASES_AT_ONCE).map(|id| (id, R::standing(&view.state, id))));
+            let now = self.world.clock.now();
+            self.update(|leases| step.into_iter().for_each(|(id, standing)| leases.learn(id, standing, now)));
         }
         self.decided.notify_waiters();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_base::visits;
+
+    use super::*;
+    use crate::state::Entry;
+    use crate::world::real::block_on;
+
+    #[test]
+    fn no_step_of_a_new_leader_or_of_a_restore_grows_with_the_leases() {
+        let (mut view, count) = (View::default(), 4 * limits::LEASES_AT_ONCE + 1);
+        for lease in 1..=count as i64 {
+            let command = Command::Etcd(etcd::Change::Grant { lease, ttl: 60 }.into());
+            let entry = Entry { time: view.state.log_time(), request: None, command, rights: None };
+            view.state.apply(1, &entry, &mut Vec::new());
+        }
+        let view = Arc::new(view);
+        let last = view.state.etcd().lease(count as i64).unwrap();
+        let run = block_on(async |world| {
+            let lessor = Lessor::<etcd::Lease>::new(&world);
+            let (election, restore) = (|| lessor.turn(|_| Some(1)), || lessor.published(&view, None));
+            for begin in [&election as &dyn Fn(), &restore] {
+                let mut before = visits::total();
+                begin();
+                assert_eq!(lessor.left(&view.state, &[last.timer()]).unwrap(), [Some(last.life())]);
+                let mut steps = 1;
+                while lessor.load_step(|| view.clone()) {
+                    let visited = visits::total() - std::mem::replace(&mut before, visits::total());
+                    assert!(visited <= 2 * limits::LEASES_AT_ONCE as u64, "{visited}");
+                    steps += 1;
+                }
+                assert_eq!((steps, lessor.count()), (5, count));
+            }
+        });
+        run.unwrap();
     }
 }

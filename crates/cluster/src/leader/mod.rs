@@ -219,6 +219,13 @@ async fn upkeep(inner: Arc<Inner>) {
     }
 }
 
+/// Drops what a duty has kept about so many rows. Freeing a million of them would hold up Raft's thread.
+fn free(world: &World, rows: usize, value: impl Send + 'static) {
+    if rows > limits::APPLY_ROWS {
+        world.spawn.blocking(Box::new(move || drop(value)));
+    }
+}
+
 /// The same for one term.
 async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
     let Inner { world, identity, raft, .. } = inner;
@@ -243,6 +250,7 @@ async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
             () = raft.leads_no_more_in(Some(term)) => {}
         }
     }
+    free(world, registrar.hosts_count(), registrar);
 }
 
 /// Waits until a member has joined, failed or left, because the catalog should show this soon.

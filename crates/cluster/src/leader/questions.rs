@@ -80,13 +80,15 @@ impl Inner {
             Question::Renew(session) => {
                 respond::<requests::RenewSession>(&self.lessors.sessions.renew(&self.raft, session).await?)
             }
-            Question::Leases(sessions) => {
-                respond::<requests::SessionLeases>(&Left(self.lessors.sessions.left(&sessions)?))
-            }
+            Question::Leases(sessions) => respond::<requests::SessionLeases>(&Left(
+                self.lessors.sessions.left(&self.raft.view().state, &sessions)?,
+            )),
             Question::RenewEtcd(timer) => {
                 respond::<requests::RenewEtcd>(&self.lessors.etcd.renew(&self.raft, timer).await?)
             }
-            Question::EtcdLease(timer) => respond::<requests::EtcdLease>(&Left(self.lessors.etcd.left(&[timer])?)),
+            Question::EtcdLease(timer) => {
+                respond::<requests::EtcdLease>(&Left(self.lessors.etcd.left(&self.raft.view().state, &[timer])?))
+            }
             Question::RenewZooKeeper(timers) => respond::<requests::RenewZooKeeper>(&Granted(
                 self.lessors.zookeeper.renew_all(&self.raft, &timers).await?,
             )),

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use futures_util::future::join_all;
+use quorate_state::internal::instances_after;
 use uuid::Uuid;
 
 use super::changed_nodes::ChangedNodes;
@@ -21,7 +22,7 @@ use crate::limits;
 use crate::raft::{Raft, Server};
 use crate::state::catalog::{Check, Node, Service, Status};
 use crate::state::session::SERF_HEALTH;
-use crate::state::{Catalog, Command, Registration, Reply, State, Subject};
+use crate::state::{Catalog, Command, Key, Registration, Reply, State, Subject};
 use crate::world::{Instant, World};
 
 /// The service of the servers.
@@ -37,6 +38,8 @@ pub(super) struct Registrar {
     /// The refused registrations, with the catalog's index at that time. Before the index changes, the answer would be
     /// the same.
     refused: BTreeMap<Uuid, (Registration, u64)>,
+    /// The last instance of [`SERVICE`] that was compared with the servers. Programs can register any number of them.
+    last_instance: Key,
     versions: Versions,
     hosts: Hosts,
     gossip: Option<Dismissals>,
@@ -80,7 +83,11 @@ impl Registrar {
             let refused = self.refused.get(&server.id).map(|(refused, _)| refused);
             commands.extend(registration.filter(|it| refused != Some(it)).map(|it| Command::Register(it.into())));
         }
-        let gone = catalog.instances(SERVICE).filter(|row| {
+        let instances = instances_after(catalog, SERVICE, std::mem::take(&mut self.last_instance));
+        let instances = Vec::from_iter(instances.take(limits::HOSTS_AT_ONCE));
+        self.last_instance =
+            instances.get(limits::HOSTS_AT_ONCE - 1).map(|(key, _)| (*key).clone()).unwrap_or_default();
+        let gone = instances.into_iter().map(|(_, row)| row).filter(|row| {
             let id = catalog.node(&row.node_name).and_then(|row| row.node.id);
             row.service.id == SERVICE
                 && is_server(catalog, &row.node_name)
@@ -243,6 +250,10 @@ impl Registrar {
         self.hosts.has_more()
     }
 
+    pub(super) fn hosts_count(&self) -> usize {
+        self.hosts.count()
+    }
+
     /// Compares the servers and a batch of the other hosts with the catalog, and proposes what is missing.
     pub(super) async fn look(
         &mut self,
@@ -361,6 +372,20 @@ mod tests {
             "5 s of silence"
         );
         assert_eq!([rounds(&[1, 2], 9), rounds(&[1, 2], 10)], [1, 0]);
+    }
+
+    #[test]
+    fn a_former_server_is_found_in_steps_among_the_instances_of_programs() {
+        let (mut registrar, mut state) = (Registrar::default(), State::default());
+        let servers = [server(1, "one"), server(2, "two")];
+        round(&mut registrar, &mut state, &servers, &[1, 2], 0);
+        for number in 0..2 * limits::HOSTS_AT_ONCE {
+            let node = Node { name: format!("n{number}"), address: "10.0.0.9".into(), ..Node::default() };
+            let service = Some(Service { id: SERVICE.into(), name: SERVICE.into(), ..Service::default() });
+            let command = Command::Register(Registration { node, service, ..Registration::default() }.into());
+            state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+        }
+        assert_eq!([1, 2, 3, 4].map(|now| round(&mut registrar, &mut state, &servers[..1], &[1], now)), [0, 0, 1, 0]);
     }
 
     /// Found by the simulator: two servers with one name filled the log forever.
