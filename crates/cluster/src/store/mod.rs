@@ -11,6 +11,7 @@ mod await_restore;
 mod cluster;
 pub mod etcd;
 pub(crate) mod ext;
+mod intervals;
 mod lock;
 mod members;
 mod query;

@@ -1,7 +1,8 @@
 //! The watch index: which reads wait for which rows, and what changed recently.
 //!
-//! A read waits for one key of a [`Subject`], or for a prefix. When the server publishes a new state, it wakes only the
-//! reads that wait for a changed row. A read registers its wait before it looks at the state, so it misses no change.
+//! A read waits for one key of a [`Subject`], for a prefix, or for a range of etcd's keys. When the server publishes a new
+//! state, it wakes only the reads that wait for a changed row. A read registers its wait before it looks at the state, so
+//! it misses no change.
 //!
 //! The index also remembers recent changes. So a read that asks again "did anything change after index N?" often gets
 //! its answer without a look at the rows.
@@ -11,9 +12,11 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
+use super::intervals::{Interval, Intervals};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::{Observer, View};
+use crate::state::etcd::{End, KeyRange};
 use crate::state::{Key, Subject, Touched};
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 
@@ -34,6 +37,8 @@ pub struct WatchIndex {
 #[derive(Default)]
 struct Inner {
     subjects: BTreeMap<Subject, Waiting>,
+    /// The waits for ranges of etcd's keys.
+    ranges: Intervals<Waits>,
     waiting: usize,
     next_id: u64,
     recent: Recent,
@@ -149,6 +154,18 @@ impl WatchIndex {
     /// # Errors
     /// [`Error::Busy`] if [`limits::MAX_STORE_WAITS`] reads are waiting.
     pub(super) fn wait(self: &Arc<Self>, scope: Scope) -> Result<Wait> {
+        self.register(scope, None)
+    }
+
+    /// The same for a range of etcd's keys.
+    pub(super) fn wait_for_range(self: &Arc<Self>, range: &KeyRange) -> Result<Wait> {
+        match range.end {
+            End::Single => self.wait(Scope::Key(Subject::Etcd, range.from.clone())),
+            _ => self.register(Scope::Prefix(Subject::Etcd, Key::default()), Some(Box::new(range.into()))),
+        }
+    }
+
+    fn register(self: &Arc<Self>, scope: Scope, range: Option<Box<Interval>>) -> Result<Wait> {
         let mut inner = self.lock();
         if inner.waiting >= limits::MAX_STORE_WAITS {
             return Err(Error::Busy(format!(
@@ -163,15 +180,18 @@ impl WatchIndex {
         let woken_at_etcd = inner.told_etcd.into();
         let waiter =
             Arc::new(Waiter { changed: Notify::new(), since, first: 0.into(), round: 0.into(), woken_at_etcd });
-        let waiting = inner.subjects.entry(scope.subject()).or_default();
-        match &scope {
-            Scope::Key(_, key) => waiting.keys.entry(key.clone()).or_default().insert(id, waiter.clone()),
-            Scope::Prefix(_, prefix) => {
+        let join = |waits: &mut Waits| waits.insert(id, waiter.clone()).is_none();
+        let Inner { subjects, ranges, .. } = &mut *inner;
+        let waiting = subjects.entry(scope.subject()).or_default();
+        match (&scope, &range) {
+            (_, Some(range)) => ranges.update(range, join),
+            (Scope::Key(_, key), None) => _ = join(waiting.keys.entry(key.clone()).or_default()),
+            (Scope::Prefix(_, prefix), None) => {
                 *waiting.lengths.entry(prefix.as_bytes().len()).or_default() += 1;
-                waiting.prefixes.entry(prefix.clone()).or_default().insert(id, waiter.clone())
+                join(waiting.prefixes.entry(prefix.clone()).or_default());
             }
-        };
-        Ok(Wait { index: self.clone(), scope, id, waiter })
+        }
+        Ok(Wait { index: self.clone(), scope, range, id, waiter })
     }
 
     /// Whether anything in `scope` changed after `revision`. `None` if the index does not remember that far.
@@ -223,9 +243,15 @@ impl WatchIndex {
         self.lock().waiting
     }
 
-    fn leave(&self, scope: &Scope, id: u64) {
+    fn leave(&self, scope: &Scope, range: Option<&Interval>, id: u64) {
         let mut inner = self.lock();
         inner.waiting -= 1;
+        if let Some(range) = range {
+            return inner.ranges.update(range, |waits| {
+                waits.remove(&id);
+                !waits.is_empty()
+            });
+        }
         let Some(waiting) = inner.subjects.get_mut(&scope.subject()) else { return };
         match scope {
             Scope::Key(_, key) => remove(&mut waiting.keys, key, id),
@@ -320,6 +346,20 @@ impl Inner {
         }
     }
 
+    fn wake_ranges(&self, touched: &[Touched]) {
+        if self.ranges.is_empty() {
+            return;
+        }
+        let changes = touched.iter().filter(|change| change.subject == Subject::Etcd);
+        let mut keys = Vec::from_iter(changes.map(|change| &change.key));
+        keys.sort_unstable();
+        self.ranges.containing(&keys, &mut |waits| self.wake_range(waits));
+    }
+
+    fn wake_range(&self, waits: &Waits) {
+        waits.values().for_each(|waiter| waiter.hear(self.told_etcd + 1, self.newest_etcd));
+    }
+
     /// Checks by brute force that every wait for one of these rows was woken.
     fn assert_woken(&self, touched: &[Touched]) {
         for change in touched {
@@ -333,6 +373,7 @@ impl Inner {
 
     /// Anything can have changed.
     fn wake_all(&self) {
+        self.ranges.for_each(&mut |waits| self.wake_range(waits));
         for (subject, waiting) in &self.subjects {
             let waiters = waiting.keys.values().chain(waiting.prefixes.values()).flat_map(BTreeMap::values);
             waiters.for_each(|waiter| waiter.hear(self.told_of(*subject) + 1, self.newest_etcd));
@@ -364,6 +405,7 @@ impl Observer for WatchIndex {
                 inner.round += 1;
                 inner.remember(touched);
                 touched.iter().for_each(|change| inner.wake(change));
+                inner.wake_ranges(touched);
             }
             None => {
                 inner.recent = Recent::after(view.state.revision(), inner.recent.most);
@@ -390,6 +432,8 @@ impl WatchIndex {
 pub(super) struct Wait {
     index: Arc<WatchIndex>,
     scope: Scope,
+    /// The part of the scope that wakes it, if that is not all.
+    range: Option<Box<Interval>>,
     id: u64,
     waiter: Arc<Waiter>,
 }
@@ -441,7 +485,7 @@ impl Wait {
 
 impl Drop for Wait {
     fn drop(&mut self) {
-        self.index.leave(&self.scope, self.id);
+        self.index.leave(&self.scope, self.range.as_deref(), self.id);
     }
 }
 
@@ -490,6 +534,32 @@ mod tests {
         assert!(woken(&own) && prefixes.iter().all(woken));
         assert!(!woken(&longer) && !beside.iter().any(woken));
         assert!(!woken(&own), "a change wakes once");
+    }
+
+    #[test]
+    fn a_put_costs_the_same_beside_many_overlapping_ranges_and_a_deletion_visits_each_once() {
+        for count in [500, 5_000] {
+            let index = Arc::new(WatchIndex::default());
+            let range =
+                |from: String, end: String| index.wait_for_range(&KeyRange::new(from.as_bytes(), end.as_bytes()));
+            let around = (0..count).map(|n| if n % 2 == 0 { ('a', 'l', n) } else { ('n', 'z', n) });
+            let others = Vec::from_iter(around.map(|(a, z, n)| range(format!("{a}{n}"), format!("{z}{n}")).unwrap()));
+            let own = range("l9999".into(), "n".into()).unwrap();
+            let visits = |keys: &[String]| {
+                let change = |key: &String| Touched { revision: 1, subject: Subject::Etcd, key: key.as_str().into() };
+                let before = quorate_base::visits::total();
+                index.published(&Arc::default(), Some(&Vec::from_iter(keys.iter().map(change))));
+                quorate_base::visits::total() - before
+            };
+            assert!(visits(&["m".into()]) <= 30);
+            assert!(woken(&own) && !others.iter().any(woken));
+            assert!(visits(&Vec::from_iter((0..1_000).map(|n| format!("{}{n}", ["b", "y"][n % 2])))) <= count + 1);
+            assert!(!woken(&own) && others.iter().all(woken));
+            index.published(&Arc::default(), None);
+            assert!(woken(&own));
+            drop((own, others));
+            assert!(index.lock().ranges.is_empty());
+        }
     }
 
     #[test]

@@ -59,13 +59,41 @@ struct Inner {
     /// All events up to this zxid are with their connections.
     position: u64,
     last_id: u64,
-    /// The kinds of watches of each connection, by path.
-    paths: BTreeMap<Key, BTreeMap<u64, u8>>,
+    paths: BTreeMap<Key, Watchers>,
     /// Those that have set a watch. One that is missing later has lost events.
     connections: BTreeMap<u64, Connection>,
-    /// The number of entries in `paths`, and of the recursive ones among them.
+    /// The number of pairs of a path and a connection that watches it, and of the recursive watches.
     len: usize,
     recursive: usize,
+}
+
+/// The watches of one path, ordered by their kind, so that an event visits only those that it fires. The highest byte of
+/// an entry is one kind, and the rest the id of a connection.
+#[derive(Default)]
+struct Watchers(BTreeSet<u64>);
+
+impl Watchers {
+    const LAST_ID: u64 = u64::MAX >> 8;
+
+    fn entries(kinds: u8, id: u64) -> impl Iterator<Item = u64> {
+        (0..4).map(|bit| 1_u8 << bit).filter(move |kind| kinds & kind != 0).map(move |kind| u64::from(kind) << 56 | id)
+    }
+
+    /// A connection comes once for each of these kinds that it has.
+    fn with(&self, kinds: u8) -> impl Iterator<Item = u64> {
+        let entries = Self::entries(kinds, 0).flat_map(|first| self.0.range(first..=first | Self::LAST_ID));
+        entries.map(|entry| entry & Self::LAST_ID).inspect(|_| quorate_base::visits::record())
+    }
+
+    fn kinds(&self, id: u64) -> u8 {
+        let own = Self::entries(Watches::ANY.0, id).filter(|entry| self.0.contains(entry));
+        own.fold(0, |kinds, entry| kinds | (entry >> 56) as u8)
+    }
+
+    fn oldest(&self) -> Option<u64> {
+        let firsts = Self::entries(Watches::ANY.0, 0).filter_map(|first| self.0.range(first..).next());
+        firsts.map(|entry| entry & Self::LAST_ID).min()
+    }
 }
 
 struct Connection {
@@ -182,22 +210,15 @@ impl WatchTable {
 impl Inner {
     fn fire(&mut self, event: &Event) {
         let (path, fired) = (event.path.as_bytes(), Watches::fired_by(event.kind));
-        let watching = |path: &[u8], wanted: u8| {
-            self.paths
-                .get(path)
-                .into_iter()
-                .flatten()
-                .filter(move |(_, kinds)| **kinds & wanted != 0)
-                .map(|(id, _)| *id)
-        };
+        let watching = |path: &[u8], wanted: u8| self.paths.get(path).into_iter().flat_map(move |own| own.with(wanted));
         let mut ids = Vec::from_iter(watching(path, fired));
         if self.recursive > 0 && event.kind != EventKind::Children {
             let ancestors = (0..path.len()).filter(|end| path[*end] == b'/').map(|end| &path[..end.max(1)]);
             ids.extend(ancestors.flat_map(|ancestor| watching(ancestor, Watches::RECURSIVE.0)));
-            // One event serves all watches of a connection.
-            ids.sort_unstable();
-            ids.dedup();
         }
+        // One event serves all watches of a connection.
+        ids.sort_unstable();
+        ids.dedup();
         for id in ids {
             self.remove(id, &event.path, fired & Watches::ONCE);
             if self.push(id, event.clone()).is_err() {
@@ -215,7 +236,7 @@ impl Inner {
     }
 
     fn kinds(&self, id: u64, path: &Key) -> u8 {
-        self.paths.get(path).and_then(|watchers| watchers.get(&id)).copied().unwrap_or(0)
+        self.paths.get(path).map_or(0, |watchers| watchers.kinds(id))
     }
 
     fn add(&mut self, id: u64, path: Key, added: u8) -> Result<(), Code> {
@@ -223,7 +244,7 @@ impl Inner {
         if old == 0 {
             let connection = self.connections.get_mut(&id).ok_or(Code::QuotaExceeded)?;
             let known = self.paths.get_key_value(&path);
-            let payer = known.and_then(|(_, watchers)| watchers.keys().next().copied());
+            let payer = known.and_then(|(_, watchers)| watchers.oldest());
             let taken_over = if payer.is_none_or(|payer| id < payer) { path_bytes(&path) } else { 0 };
             connection.memory.take(limits::ZOOKEEPER_SHARED_WATCH + taken_over)?;
             connection.paths.insert(known.map_or(&path, |(shared, _)| shared).clone());
@@ -233,7 +254,7 @@ impl Inner {
             self.len += 1;
         }
         self.recursive += usize::from(added & !old & Watches::RECURSIVE.0 != 0);
-        self.paths.entry(path).or_default().insert(id, old | added);
+        self.paths.entry(path).or_default().0.extend(Watchers::entries(added, id));
         Ok(())
     }
 
@@ -241,12 +262,11 @@ impl Inner {
         let old = self.kinds(id, path);
         let Some(watchers) = self.paths.get_mut(path).filter(|_| old & removed != 0) else { return };
         self.recursive -= usize::from(removed & old & Watches::RECURSIVE.0 != 0);
+        Watchers::entries(old & removed, id).for_each(|entry| _ = watchers.0.remove(&entry));
         if old & !removed != 0 {
-            watchers.insert(id, old & !removed);
             return;
         }
-        watchers.remove(&id);
-        let payer = watchers.keys().next().copied();
+        let payer = watchers.oldest();
         let handed_over = if payer.is_none_or(|payer| id < payer) { path_bytes(path) } else { 0 };
         if payer.is_none() {
             self.paths.remove(path);
@@ -363,6 +383,33 @@ mod tests {
     use crate::budget::{Budgets, Client, Host};
     use crate::world::real::block_on;
 
+    fn connect(table: &mut Inner, budgets: &Arc<Budgets>, id: u64) {
+        let account = budgets.connection().account(Client::Host(Host::new(None, "")));
+        let memory = Memory { account, used: 0, permits: Vec::new() };
+        let connection = Connection { paths: BTreeSet::new(), events: VecDeque::new(), memory, ready: Arc::default() };
+        table.connections.insert(id, connection);
+    }
+
+    #[test]
+    fn an_event_visits_only_the_watches_that_it_fires() {
+        let run = block_on(async |world| {
+            let (budgets, mut table) = (Budgets::new(&world), Inner::default());
+            for id in 1..=500 {
+                connect(&mut table, &budgets, id);
+                let others = [("/", Watches::PERSISTENT), ("/a/b", Watches::CHILDREN), ("/a/c", Watches::RECURSIVE)];
+                others.into_iter().for_each(|(path, kind)| table.add(id, path.into(), kind.0).unwrap());
+            }
+            table.add(7, "/".into(), Watches::RECURSIVE.0).unwrap();
+            table.add(7, "/a/b".into(), Watches::DATA.0).unwrap();
+            let before = quorate_base::visits::total();
+            table.fire(&Event { zxid: 1, kind: EventKind::Changed, path: "/a/b".into(), acl: Default::default() });
+            assert!(quorate_base::visits::total() - before <= 2);
+            assert!(table.connections.iter().all(|(id, own)| own.events.len() == usize::from(*id == 7)));
+            assert_eq!(table.kinds(7, &"/a/b".into()), Watches::CHILDREN.0);
+        });
+        run.unwrap();
+    }
+
     #[test]
     fn a_path_is_stored_and_charged_once_whoever_comes_or_leaves() {
         let run = block_on(async |world| {
@@ -370,11 +417,7 @@ mod tests {
             let path = || Key::from(&[b'/'; 100][..]);
             let mut table = Inner::default();
             for id in [2, 3, 1] {
-                let account = budgets.connection().account(Client::Host(Host::new(None, "")));
-                let memory = Memory { account, used: 0, permits: Vec::new() };
-                let connection =
-                    Connection { paths: BTreeSet::new(), events: VecDeque::new(), memory, ready: Arc::default() };
-                table.connections.insert(id, connection);
+                connect(&mut table, &budgets, id);
                 table.add(id, path(), Watches::DATA.0).unwrap();
             }
             let stored = table.connections.values().flat_map(|it| &it.paths).chain(table.paths.keys());
