@@ -175,6 +175,41 @@ fn a_streamed_list_of_children_is_one_exact_frame() {
 }
 
 #[test]
+fn a_streamed_multi_read_and_a_list_of_ephemerals_are_exact_frames() {
+    let server = Server::start(&[]);
+    let mut session = server.open();
+    let acl = Acl::from(vec![Grant::everybody(31)]);
+    let paths = Vec::from_iter((100..170).map(|number| format!("/{number}")));
+    paths.iter().for_each(|path| session.create(path, &acl, 1).unwrap());
+    for (prefix, expected) in [("/", &paths[..]), ("/16", &paths[60..]), ("/2", &[])] {
+        assert_eq!(
+            session.call(opcode::GET_EPHEMERALS, |out| out.bytes(prefix)).unwrap(),
+            Writer::default().texts(expected).0
+        );
+    }
+    session.call(opcode::SET_DATA, |out| out.bytes("/100").bytes(vec![7; 600_000]).int(-1)).unwrap();
+    session.call(opcode::SET_DATA, |out| out.bytes("/101").data(None).int(-1)).unwrap();
+    let mut multi_read = |times: usize| {
+        let reads = [
+            (opcode::GET_DATA, "/100"),
+            (opcode::GET_DATA, "/101"),
+            (opcode::GET_DATA, "/none"),
+            (opcode::GET_CHILDREN, "/"),
+        ];
+        session.call(opcode::MULTI_READ, |out| {
+            for (opcode, path) in reads.repeat(times) {
+                out.int(opcode).flag(false).int(-1).bytes(path).flag(false);
+            }
+            out.int(-1).flag(true).int(-1)
+        })
+    };
+    let whole = multi_read(1).unwrap();
+    let (parts, end) = whole.split_at(whole.len() - 9);
+    assert!(multi_read(5).unwrap() == [&parts.repeat(5), end].concat());
+    assert_eq!(multi_read(300).map(drop), refused(Code::Marshalling));
+}
+
+#[test]
 fn pipelined_creates_succeed_however_much_their_access_lists_grow() {
     const CREATES: usize = 100;
     let server = Server::start(&[]);

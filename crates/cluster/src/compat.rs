@@ -10,13 +10,15 @@ use uuid::Uuid;
 use crate::api::session::NewSession;
 use crate::budget::{Account, Memory, Permit, Resource};
 use crate::error::{Error, Result};
-use crate::internal::{AuthorizedStoreExt, EtcdStoreExt, StoreExt};
+use crate::internal::{AuthorizedStoreExt, Changes, EtcdStoreExt, LeaseLeft, StoreExt};
 use crate::raft::Raft;
 use crate::state::etcd::{Change, Executed, OpResult, Txn};
 use crate::state::folder::{Commit, FolderChange};
 use crate::state::refusal::{Refusal, TypedResponse};
-use crate::state::{Command, GuardedOrigin, IdempotencyKey, Key, Origin, Quota, Reply, RequestId, Response, users};
-use crate::store::etcd::{Candidate, EtcdError, EtcdStore, Transacted, Turn};
+use crate::state::{
+    Command, GuardedOrigin, IdempotencyKey, Key, Origin, Quota, Reply, RequestId, Response, State, users,
+};
+use crate::store::etcd::{Batch, Candidate, EtcdError, EtcdStore, LeaseStatus, Transacted, Turn, Watch};
 use crate::store::{AccessError, Alive, AuthorizedStore, Caller, Consistency, Store, WriteError, WriteOptions};
 
 impl Resource {
@@ -161,6 +163,28 @@ impl AuthorizedStore {
 }
 
 impl EtcdStore {
+    /// The next changes of a watch in a state of this server. No state may be older than the one before.
+    pub fn advance(&self, caller: &Caller, watch: &mut Watch, state: &State) -> Result<Batch, AccessError> {
+        Ok(match self.changes(caller, watch, state)? {
+            Changes::Batch(batch) => batch,
+            Changes::Long(long) => {
+                let is_complete = long.revision == state.etcd().revision();
+                Batch::Events { events: long.events().flatten().collect(), is_complete }
+            }
+        })
+    }
+
+    /// `None` if the lease does not exist.
+    pub async fn lease(&self, caller: &Caller, id: i64, with_keys: bool) -> Result<Option<LeaseStatus>, EtcdError> {
+        let Some((LeaseLeft { lease, left }, keys)) = self.lease_with_keys(caller, id).await? else { return Ok(None) };
+        Ok(Some(LeaseStatus { lease, left, keys: keys.take_while(|_| with_keys).collect() }))
+    }
+
+    /// The ids of the leases whose keys the caller may read.
+    pub async fn leases(&self, caller: &Caller) -> Result<Vec<i64>, EtcdError> {
+        Ok(self.lease_ids(caller).await?.flatten().collect())
+    }
+
     /// Executes a transaction. One that only reads needs no entry in the log, and has this consistency.
     pub async fn transact(&self, caller: &Caller, txn: Txn, consistency: Consistency) -> Result<Transacted, EtcdError> {
         self.writer(caller).transact(txn, consistency).await.map_err(as_error)

@@ -371,8 +371,11 @@ pub(crate) const ETCD_WHOLE_LIST: usize = 256 * KIB;
 /// Most memory charged for the values of one result, because only a few chunks exist at a time. Two of the largest
 /// values fit.
 pub(crate) const ETCD_CHUNKED_VALUES: usize = 4 * MIB;
-/// While a server computes the size of a range response, it yields to other tasks after this many rows.
-pub(crate) const ETCD_MEASURED_ROWS: usize = 2_048;
+/// Chunks of a revision that is too long for one batch of a watch. They are larger than those of lists, because some
+/// clients of the JSON gateway take each chunk of HTTP for a whole message.
+pub(crate) const ETCD_WATCH_CHUNK: usize = 512 * KIB;
+/// While a server computes the size of a list, or skips its rows, it yields to other tasks after this many rows.
+pub(crate) const ETCD_MEASURED_ROWS: usize = 1_024;
 /// Lease renewals in flight on one keep-alive stream.
 pub(crate) const ETCD_RENEWALS: usize = 64;
 /// Lease renewals in flight on all streams together. Beyond that, each stream renews one lease at a time, because reads
@@ -472,7 +475,8 @@ pub(crate) const ZOOKEEPER_HANDSHAKE: usize = KIB;
 /// Read buffer and write buffer of a connection.
 pub(crate) const ZOOKEEPER_READ: usize = 8 * KIB;
 pub(crate) const ZOOKEEPER_WRITE: usize = 32 * KIB;
-/// The output of a four-letter command is truncated at this size, which is enough for 50,000 sessions.
+/// The output of a four-letter command is truncated at this size, which is enough for 50,000 sessions. It is truncated
+/// earlier if the client's share of the memory for responses is used up.
 pub(crate) const ZOOKEEPER_LISTING: usize = 8 * MIB;
 /// Memory charged for a write request, as a multiple of its size on the wire.
 pub(crate) const ZOOKEEPER_REQUEST_COPIES: usize = 12;
@@ -480,9 +484,10 @@ pub(crate) const ZOOKEEPER_REQUEST_COPIES: usize = 12;
 /// entry.
 pub(crate) const ZOOKEEPER_BATCH: usize = 1_000;
 pub(crate) const ZOOKEEPER_BATCH_BYTES: usize = MIB;
-/// Largest response that is built in memory: a `multiRead` of 128 full znodes.
+/// Largest response to a `multiRead`: 128 full znodes. It bounds the work of a request that repeats its reads.
 pub(crate) const ZOOKEEPER_REPLY: usize = 128 * MIB;
-/// A response with more children is sized on a background thread, and is streamed unless it belongs to a `multiRead`.
+/// A larger response, or one with more znodes, is sent in chunks. Other tasks run after this many of its znodes.
+pub(crate) const ZOOKEEPER_WHOLE_REPLY: usize = MIB;
 pub(crate) const ZOOKEEPER_LONG_LIST: usize = 2_000;
 /// Authenticated identities of one connection, and the longest `user:password`. Each log entry carries the identities.
 pub(crate) const ZOOKEEPER_IDENTITIES: usize = 16;

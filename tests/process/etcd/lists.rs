@@ -1,11 +1,17 @@
 //! Lists that are sent in chunks.
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
+
 use prost::Message;
-use quorate_node::etcd::messages::{RangeRequest, RangeResponse};
-use serde_json::json;
+use quorate_node::etcd::messages::{
+    DeleteRangeRequest, DeleteRangeResponse, RangeRequest, RangeResponse, WatchCreateRequest, WatchResponse,
+};
+use serde_json::{Value, json};
 
 use super::Etcd;
 use crate::support::grpc::{Grpc, field, framed};
+use crate::support::{HANG, wait_until};
 
 #[test]
 fn slow_readers_keep_their_revision_and_fail_no_other_list() {
@@ -40,4 +46,64 @@ fn slow_readers_keep_their_revision_and_fail_no_other_list() {
     let (reader, stream) = &mut slow[0];
     reader.allow(*stream);
     assert_eq!(keys(reader.message(*stream)), Vec::from_iter(1..=16));
+}
+
+/// The bytes of responses that are charged to clients.
+fn charged(etcd: &Etcd) -> f64 {
+    let metrics = etcd.agent.get("/v1/agent/metrics?format=prometheus").text();
+    let used = metrics.lines().find_map(|line| line.strip_prefix("quorate_budget_used{resource=\"answer_bytes\"} "));
+    used.unwrap().parse().unwrap()
+}
+
+#[test]
+fn the_watchers_of_a_large_deletion_get_one_revision_and_hold_only_chunks() {
+    let etcd = Etcd::start(&[]);
+    let mut writer = Grpc::open(etcd.port, "");
+    for key in 1..=18 {
+        writer.call("KV/Put", &[field(1, &[key]), field(2, &vec![key; 700_000])].concat()).unwrap();
+    }
+    let all = WatchCreateRequest { key: "\x02".into(), range_end: "\x12".into(), prev_kv: true, ..Default::default() };
+    let requests = [
+        all.clone(),
+        WatchCreateRequest { fragment: true, ..all.clone() },
+        WatchCreateRequest { filters: vec![1], ..all },
+    ];
+    let mut watchers = requests.map(|create| {
+        let mut watcher = Grpc::open(etcd.port, "");
+        let stream = watcher.begin("Watch/Watch");
+        watcher.send(stream, &framed(&field(1, &create.encode_to_vec())));
+        watcher.message(stream).unwrap();
+        (watcher, stream)
+    });
+    let deletion = DeleteRangeRequest { key: "\0".into(), range_end: "\0".into(), prev_kv: true };
+    let deleted = writer.call("KV/DeleteRange", &deletion.encode_to_vec()).unwrap();
+    assert_eq!(DeleteRangeResponse::decode(&deleted[..]).unwrap().prev_kvs.len(), 18);
+    writer.call("KV/Put", &field(1, &[2])).unwrap();
+    wait_until("a chunk for each of two watchers, and not their messages", || (1e6..8e6).contains(&charged(&etcd)));
+
+    let fragments = (2..18).step_by(2).map(|key| (if key < 16 { 19 } else { 20 }, key < 16, vec![key, key + 1]));
+    let expected = [vec![(20, false, Vec::from_iter(2..18))], Vec::from_iter(fragments), Vec::new()];
+    for ((watcher, stream), mut expected) in watchers.iter_mut().zip(expected) {
+        expected.push((21, false, vec![2]));
+        watcher.allow(*stream);
+        for message in expected {
+            let WatchResponse { header, fragment, events, .. } =
+                WatchResponse::decode(&watcher.message(*stream).unwrap()[..]).unwrap();
+            let mut old = events.iter().filter(|event| event.kind == 1).map(|event| event.prev_kv.as_ref().unwrap());
+            assert!(old.all(|row| row.value == vec![row.key[0]; 700_000]));
+            let keys = Vec::from_iter(events.iter().map(|event| event.kv.as_ref().unwrap().key[0]));
+            assert_eq!((header.unwrap().revision, fragment, keys), message);
+        }
+    }
+
+    // HTTP/1.0 has no chunks, so each line is a message.
+    let create = json!({"create_request": {"key": "AA==", "range_end": "AA==", "start_revision": 20, "prev_kv": true}});
+    let (mut socket, body) = (TcpStream::connect(etcd.port).unwrap(), create.to_string());
+    socket.set_read_timeout(Some(HANG)).unwrap();
+    write!(socket, "POST /v3/watch HTTP/1.0\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{body}", body.len())
+        .unwrap();
+    let lines = BufReader::new(socket).lines().map(Result::unwrap).filter(|line| line.starts_with('{'));
+    let events =
+        |line: String| serde_json::from_str::<Value>(&line).unwrap()["result"]["events"].as_array().map(Vec::len);
+    assert_eq!(Vec::from_iter(lines.take(3).map(events)), [None, Some(18), Some(1)]);
 }

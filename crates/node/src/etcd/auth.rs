@@ -1,16 +1,18 @@
 //! The service Auth: logging in, users and roles. Start with [`authenticate`].
 
-mod messages;
+pub(super) mod messages;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use quorate_state::internal::{Cursor, role_names, user_names};
 
 use self::messages::{
     ChangePasswordRequest, GrantPermissionRequest, GrantRoleRequest, NameRequest, Permission, PermissionsResponse,
     RevokePermissionRequest, RevokeRoleRequest, RoleRequest, RolesResponse, UserAddRequest, UsersResponse,
 };
 use super::Call;
+use super::chunked::{Element, List, Listed};
 use super::messages::{AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty, HeaderOnly};
 use super::status::{self, Code, Status};
 use crate::limits;
@@ -19,7 +21,7 @@ use crate::serve::Passwords;
 use crate::state::etcd::{End, KeyRange};
 use crate::state::refusal::Refusal;
 use crate::state::users::{self, Change, Invalid, Password, ROOT, User, Users};
-use crate::state::{AclMode, State, Subject};
+use crate::state::{AclMode, Key, State, Subject};
 use crate::store::etcd::EtcdError;
 use crate::store::{ReadOptions, WriteError};
 
@@ -165,14 +167,18 @@ pub(super) async fn revoke_permission(call: &Call, request: RevokePermissionRequ
     write(call, Change::RevokePermission { role: request.role, range }).await
 }
 
-pub(super) async fn list_users(call: &Call, _: Empty) -> Result<UsersResponse, Status> {
-    let users = read(call).await?.user_names().map(String::from).collect();
-    Ok(UsersResponse { header: call.service.current_header(), users })
+pub(super) async fn list_users(call: &Call, _: Empty) -> Result<Listed<UsersResponse>, Status> {
+    let users = names(user_names(&read(call).await?));
+    Ok(Listed::new(UsersResponse { header: call.service.current_header(), users: Vec::new() }, Some(users)))
 }
 
-pub(super) async fn list_roles(call: &Call, _: Empty) -> Result<RolesResponse, Status> {
-    let roles = read(call).await?.role_names().map(String::from).collect();
-    Ok(RolesResponse { header: call.service.current_header(), roles })
+pub(super) async fn list_roles(call: &Call, _: Empty) -> Result<Listed<RolesResponse>, Status> {
+    let roles = names(role_names(&read(call).await?));
+    Ok(Listed::new(RolesResponse { header: call.service.current_header(), roles: Vec::new() }, Some(roles)))
+}
+
+fn names(keys: impl Cursor<Key>) -> List {
+    List::new(keys.map(|key| Some(Element::Name(String::from_utf8_lossy(key.as_bytes()).into()))))
 }
 
 pub(super) async fn get_user(call: &Call, NameRequest { name }: NameRequest) -> Result<RolesResponse, Status> {

@@ -1,81 +1,188 @@
-//! Sends a response with many keys in chunks, so that a slow reader holds a few chunks and not a copy of its list.
+//! Sends a message with long lists in chunks, so that a slow reader holds a few chunks and not a copy of its lists.
 //!
 //! Neither protobuf nor JSON orders its fields. So a message is encoded without its list, and the list follows as its last
-//! field. Start with [`Encoder::with_field`].
+//! field. A [`List`] makes each element when its chunk is due. gRPC sends the length of a message first, so there it makes
+//! them twice. Start with [`respond`].
 
 use std::collections::VecDeque;
+use std::future::ready;
 use std::mem::take;
-use std::vec;
 
 use axum::body::Body;
-use futures_util::{StreamExt, stream};
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{Stream, StreamExt};
 use http::Response;
-use hyper::body::Frame;
+use prost::Message as _;
 use prost::encoding::{self, WireType};
+use quorate_state::internal::Cursor;
 
 use super::Call;
-use super::kv::{key_size, listed, value_size};
-use super::messages::{DeleteRangeResponse, KeyValue, RangeResponse, ResponseOp, TxnResponse};
+use super::auth::messages::{RolesResponse, UsersResponse};
+use super::json::Json;
+use super::messages::{
+    DeleteRangeResponse, Event, KeyValue, LeaseId, LeaseLeasesResponse, LeaseTimeToLiveResponse, RangeResponse,
+    ResponseOp, TxnResponse, WatchResponse,
+};
 use super::status::Status;
-use super::transport::{Answer, Format, Message, TOO_LONG};
-use crate::budget::{Permit, Resource};
+use super::transport::{Answer, BARE, Format, LINE, Message, TOO_LONG};
+use crate::budget::{Account, Permit, Resource};
 use crate::limits;
 use crate::serve::body::with_permit;
 use crate::serve::yield_now;
-use crate::state::etcd::Scan;
+
+/// A response without the elements of its long lists.
+pub(super) struct Listed<M> {
+    pub head: M,
+    /// In the order of the message. Empty if `head` has all elements.
+    pub lists: Vec<List>,
+    /// It covers what the lists own, and their chunks. Without it, each chunk waits until the client's share has space.
+    pub permit: Option<Permit>,
+}
+
+impl<M> Listed<M> {
+    pub fn new(head: M, list: Option<List>) -> Listed<M> {
+        Listed { head, lists: Vec::from_iter(list), permit: None }
+    }
+}
+
+/// An element of a list. It has at most two values, which it shares with the state.
+#[derive(Clone)]
+pub(super) enum Element {
+    Row(KeyValue),
+    Event(Event),
+    Lease(LeaseId),
+    Key(Bytes),
+    Name(String),
+    Operation(Box<ResponseOp>),
+}
+
+impl Element {
+    /// Its bytes in protobuf, without the number of its field and its length.
+    pub fn length(&self) -> usize {
+        match self {
+            Element::Row(row) => row.encoded_len(),
+            Element::Event(event) => event.encoded_len(),
+            Element::Lease(lease) => lease.encoded_len(),
+            Element::Key(key) => key.len(),
+            Element::Name(name) => name.len(),
+            Element::Operation(operation) => operation.encoded_len(),
+        }
+    }
+
+    fn write(&self, format: Format, out: &mut Vec<u8>) {
+        match (self, format) {
+            (Element::Row(row), _) => write(format, row, out),
+            (Element::Event(event), _) => write(format, event, out),
+            (Element::Lease(lease), _) => write(format, lease, out),
+            (Element::Operation(operation), _) => write(format, &**operation, out),
+            (Element::Key(key), Format::Grpc) => out.extend_from_slice(key),
+            (Element::Key(key), Format::Json) => key.write_json(out, &[]),
+            (Element::Name(name), Format::Grpc) => out.extend_from_slice(name.as_bytes()),
+            (Element::Name(name), Format::Json) => name.write_json(out, &[]),
+        }
+    }
+}
+
+/// The most bytes of an element of this length, and of what precedes the next one.
+fn most_bytes(format: Format, length: usize) -> usize {
+    2 * limits::ETCD_ROW_BYTES + if format == Format::Json { length / 3 * 4 } else { length }
+}
+
+/// `None` stands for a row that is left out, so that a task can pause between any two rows.
+type Elements = Box<dyn Iterator<Item = Option<Element>> + Send>;
+
+/// The elements of a field.
+pub(super) struct List {
+    elements: Elements,
+    /// A copy of them, until it has been measured.
+    unmeasured: Elements,
+    /// Its bytes in protobuf.
+    length: usize,
+}
+
+impl List {
+    pub fn new(elements: impl Cursor<Option<Element>>) -> List {
+        List { unmeasured: Box::new(elements.clone()), elements: Box::new(elements), length: 0 }
+    }
+
+    /// Finds the length if the format needs it, up to that of the largest message.
+    async fn measure(&mut self, format: Format) {
+        let elements = std::mem::replace(&mut self.unmeasured, Box::new(std::iter::empty()));
+        if format == Format::Json {
+            return;
+        }
+        for (seen, element) in (1_usize..).zip(elements) {
+            // The number of every list's field takes one byte.
+            let length = element.map(|element| element.length());
+            self.length += length.map_or(0, |length| 1 + encoding::encoded_len_varint(length as u64) + length);
+            if self.length > limits::ETCD_ANSWER {
+                return;
+            }
+            if seen.is_multiple_of(limits::ETCD_MEASURED_ROWS) {
+                yield_now().await;
+            }
+        }
+    }
+}
 
 /// The number and the name of a field, as in `messages.rs`.
 #[derive(Clone, Copy)]
 struct Field(u32, &'static str);
 
-const KVS: Field = Field(2, "kvs");
-
-/// A message that can have a long list.
+/// A message that can have long lists.
 pub(super) trait Listing: Message {
-    fn into_encoder(self, format: Format) -> Encoder;
+    /// Takes as many of the measured lists as it has fields for.
+    fn into_encoder(self, format: Format, lists: &mut dyn Iterator<Item = List>) -> Encoder;
 }
 
-impl Listing for RangeResponse {
-    fn into_encoder(mut self, format: Format) -> Encoder {
-        let rows = take(&mut self.kvs);
-        Encoder::with_rows(format, &self, KVS, rows)
-    }
+macro_rules! listings {
+    ($($message:ident: $number:literal $name:literal,)*) => {$(
+        impl Listing for $message {
+            fn into_encoder(self, format: Format, lists: &mut dyn Iterator<Item = List>) -> Encoder {
+                Encoder::with_list(format, encoded(format, &self), Field($number, $name), lists.next())
+            }
+        }
+    )*};
 }
 
-impl Listing for DeleteRangeResponse {
-    fn into_encoder(mut self, format: Format) -> Encoder {
-        let rows = take(&mut self.prev_kvs);
-        Encoder::with_rows(format, &self, Field(3, "prev_kvs"), rows)
-    }
+listings! {
+    RangeResponse: 2 "kvs",
+    DeleteRangeResponse: 3 "prev_kvs",
+    WatchResponse: 11 "events",
+    LeaseTimeToLiveResponse: 5 "keys",
+    LeaseLeasesResponse: 2 "leases",
+    UsersResponse: 2 "users",
+    RolesResponse: 2 "roles",
 }
 
 impl Listing for TxnResponse {
-    fn into_encoder(mut self, format: Format) -> Encoder {
+    fn into_encoder(mut self, format: Format, lists: &mut dyn Iterator<Item = List>) -> Encoder {
         const RESPONSES: Field = Field(3, "responses");
         let mut list = Encoder::new(format);
         for response in take(&mut self.responses) {
-            list.nest(RESPONSES, response.into_encoder(format));
+            list.nest(RESPONSES, response.into_encoder(format, lists));
         }
-        Encoder::with_field(&self, RESPONSES, ["[", "]"], list)
+        Encoder::with_field(encoded(format, &self), RESPONSES, ["[", "]"], list)
     }
 }
 
 impl Listing for ResponseOp {
-    fn into_encoder(self, format: Format) -> Encoder {
+    fn into_encoder(self, format: Format, lists: &mut dyn Iterator<Item = List>) -> Encoder {
         let (field, inner) = match self {
-            ResponseOp { response_range: Some(it), .. } => (Field(1, "response_range"), it.into_encoder(format)),
+            ResponseOp { response_range: Some(it), .. } => (Field(1, "response_range"), it.into_encoder(format, lists)),
             ResponseOp { response_delete_range: Some(it), .. } => {
-                (Field(3, "response_delete_range"), it.into_encoder(format))
+                (Field(3, "response_delete_range"), it.into_encoder(format, lists))
             }
-            ResponseOp { response_txn: Some(it), .. } => (Field(4, "response_txn"), it.into_encoder(format)),
+            ResponseOp { response_txn: Some(it), .. } => (Field(4, "response_txn"), it.into_encoder(format, lists)),
             put => {
-                let length = prost::Message::encoded_len(&put);
-                return Encoder { format, parts: [Part::Operation(put.into())].into(), length };
+                let put = Box::new(Element::Operation(put.into()));
+                return Encoder { format, length: put.length(), parts: [Part::Element(put)].into() };
             }
         };
         let mut value = Encoder::new(format);
         value.nest(field, inner);
-        Encoder::with_field(&ResponseOp::default(), field, ["", ""], value)
+        Encoder::with_field(encoded(format, &ResponseOp::default()), field, ["", ""], value)
     }
 }
 
@@ -83,45 +190,33 @@ impl Listing for ResponseOp {
 pub(super) async fn respond<M: Listing>(
     format: Format,
     call: &Call,
-    answer: Answer<M>,
+    Listed { head, mut lists, permit }: Listed<M>,
 ) -> Result<Response<Body>, Status> {
-    if answer.0.encoded_len() <= limits::ETCD_WHOLE_LIST {
-        return format.answer(call, answer).await;
+    if lists.is_empty() && head.encoded_len() <= limits::ETCD_WHOLE_LIST {
+        return format.answer(call, Answer(head, permit)).await;
     }
-    answer.0.into_encoder(format).send(call, answer.1)
+    for list in &mut lists {
+        Box::pin(list.measure(format)).await;
+    }
+    let encoder = head.into_encoder(format, &mut lists.into_iter()).framed(BARE).ok_or(TOO_LONG)?;
+    let size = call.service.world.entropy.portion(limits::LIST_CHUNK);
+    Ok(format.respond_in_chunks(call, encoder.into_chunks(call.account.clone(), size, permit).boxed()))
 }
 
-/// Sends `head` with the rows of a scan, which are read from its view as the client takes them.
-pub(super) async fn respond_with_scan(
-    call: &Call,
+/// The chunks of one message of a watch. `None` if no client would accept its length.
+pub(super) async fn watch_message(
     format: Format,
-    head: RangeResponse,
-    scan: Scan,
-    keys_only: bool,
-) -> Result<Response<Body>, Status> {
-    let length = if format == Format::Grpc { measure(scan.clone(), keys_only).await } else { 0 };
-    let rows = Part::Rows { field: KVS, rows: Rows::Scanned { scan, keys_only }, has_begun: false };
-    Encoder::with_field(&head, KVS, ["[", "]"], Encoder { format, parts: [rows].into(), length }).send(call, None)
+    call: &Call,
+    head: WatchResponse,
+    mut events: List,
+) -> Option<BoxStream<'static, Bytes>> {
+    events.measure(format).await;
+    let encoder = head.into_encoder(format, &mut std::iter::once(events)).framed(LINE)?;
+    let size = call.service.world.entropy.portion(limits::ETCD_WATCH_CHUNK);
+    Some(encoder.into_chunks(call.account.clone(), size, None).boxed())
 }
 
-/// gRPC sends the length of a message first.
-async fn measure(mut scan: Scan, keys_only: bool) -> usize {
-    let mut length = 0;
-    loop {
-        let mut rows = 0;
-        scan.advance(&mut |key, row| {
-            length += encoding::message::encoded_len(KVS.0, &listed(key, row, keys_only));
-            rows += 1;
-            rows < limits::ETCD_MEASURED_ROWS
-        });
-        if scan.is_finished() || length > limits::ETCD_ANSWER {
-            return length;
-        }
-        yield_now().await;
-    }
-}
-
-/// The parts of a message that are not sent yet. They share their values with the state.
+/// The parts of a message that are not sent yet.
 pub(super) struct Encoder {
     format: Format,
     parts: VecDeque<Part>,
@@ -131,31 +226,13 @@ pub(super) struct Encoder {
 
 enum Part {
     Encoded(Vec<u8>),
-    /// It has at most one value.
-    Operation(Box<ResponseOp>),
-    Rows {
+    Element(Box<Element>),
+    List {
         field: Field,
-        rows: Rows,
-        has_begun: bool,
+        elements: Elements,
+        /// What precedes the first element in JSON, where an empty list is left out. `None` once that has come.
+        opening: Option<String>,
     },
-}
-
-enum Rows {
-    Collected(vec::IntoIter<KeyValue>),
-    Scanned { scan: Scan, keys_only: bool },
-}
-
-impl Rows {
-    /// As [`Scan::advance`]. Returns whether rows are left.
-    fn advance(&mut self, mut wants_more: impl FnMut(KeyValue) -> bool) -> bool {
-        match self {
-            Rows::Collected(rows) => !rows.all(wants_more) && !rows.as_slice().is_empty(),
-            Rows::Scanned { scan, keys_only } => {
-                scan.advance(&mut |key, row| wants_more(listed(key, row, *keys_only)));
-                !scan.is_finished()
-            }
-        }
-    }
 }
 
 impl Encoder {
@@ -164,32 +241,32 @@ impl Encoder {
     }
 
     /// A message with one more field. In JSON, its value stands between `brackets`, and an empty one is left out.
-    fn with_field(head: &impl Message, field: Field, brackets: [&str; 2], mut value: Encoder) -> Encoder {
-        let mut bytes = Vec::new();
-        write(value.format, head, &mut bytes);
+    fn with_field(mut head: Vec<u8>, field: Field, brackets: [&str; 2], mut value: Encoder) -> Encoder {
         if value.format == Format::Json && !value.parts.is_empty() {
-            let separator = if bytes == b"{}" { "" } else { "," };
-            bytes.pop();
-            bytes.extend(format!("{separator}\"{}\":{}", field.1, brackets[0]).bytes());
+            let opening = reopen(&mut head, field) + brackets[0];
+            head.extend(opening.bytes());
             value.parts.push_back(Part::Encoded(format!("{}}}", brackets[1]).into()));
         }
-        value.prepend(bytes);
+        value.prepend(head);
         value
     }
 
-    fn with_rows(format: Format, head: &impl Message, field: Field, rows: Vec<KeyValue>) -> Encoder {
-        let mut list = Encoder::new(format);
-        if !rows.is_empty() {
-            list.length = encoding::message::encoded_len_repeated(field.0, &rows);
-            list.parts.push_back(Part::Rows { field, rows: Rows::Collected(rows.into_iter()), has_begun: false });
+    fn with_list(format: Format, mut head: Vec<u8>, field: Field, list: Option<List>) -> Encoder {
+        let mut message = Encoder::new(format);
+        if let Some(List { elements, length, .. }) = list {
+            let opening = (format == Format::Json).then(|| reopen(&mut head, field) + "[");
+            message.length = length;
+            message.parts.push_back(Part::List { field, elements, opening });
+            message.parts.extend((format == Format::Json).then(|| Part::Encoded("}".into())));
         }
-        Encoder::with_field(head, field, ["[", "]"], list)
+        message.prepend(head);
+        message
     }
 
     /// Adds a message to the value of a field.
     fn nest(&mut self, field: Field, mut inner: Encoder) {
         let mut bytes = Vec::new();
-        begin_element(self.format, field, inner.length, !self.parts.is_empty(), &mut bytes);
+        begin_element(self.format, field, inner.length, if self.parts.is_empty() { "" } else { "," }, &mut bytes);
         inner.prepend(bytes);
         self.length += inner.length;
         self.parts.append(&mut inner.parts);
@@ -200,148 +277,195 @@ impl Encoder {
         self.parts.push_front(Part::Encoded(bytes));
     }
 
-    /// The most bytes of the next chunk of a scan.
-    fn scanned_chunk_bytes(&self, size: usize) -> usize {
-        let mut largest = 0_usize;
-        for part in &self.parts {
-            let Part::Rows { rows: Rows::Scanned { scan, keys_only }, .. } = part else { continue };
-            let mut filled = 0;
-            for (key, row) in scan.rows() {
-                largest = largest.max(key_size(key) + if *keys_only { 0 } else { value_size(row) });
-                filled += key.as_bytes().len() + if *keys_only { 0 } else { row.value.len() };
-                if filled >= size {
-                    break;
-                }
+    /// Adds the prefix of gRPC, or what stands around a message of the gateway. `None` if the message is too long.
+    fn framed(mut self, [before, after]: [&str; 2]) -> Option<Encoder> {
+        match self.format {
+            Format::Grpc if self.length > limits::ETCD_ANSWER => return None,
+            Format::Grpc => self.prepend([&[0][..], &(self.length as u32).to_be_bytes()].concat()),
+            Format::Json => {
+                self.prepend(before.into());
+                self.parts.push_back(Part::Encoded(after.into()));
             }
         }
-        size + largest
+        Some(self)
     }
 
-    /// A chunk ends with the row that fills it.
-    fn next_chunk(&mut self, size: usize) -> Option<Vec<u8>> {
-        self.parts.front()?;
-        let format = self.format;
-        let mut chunk = Vec::with_capacity(size + size / 4);
-        while let Some(part) = self.parts.front_mut().filter(|_| chunk.len() < size) {
+    /// The memory of the next chunk. `None` at the end.
+    fn next_capacity(&self, size: usize) -> Option<usize> {
+        let first = if let Part::Element(element) = self.parts.front()? { element.length() } else { 0 };
+        Some(size + size / 4 + most_bytes(self.format, first))
+    }
+
+    /// A chunk ends with the element that fills `size`, or before one that would exceed its capacity.
+    fn next_chunk(&mut self, size: usize, capacity: usize) -> Vec<u8> {
+        let (format, mut chunk, mut skipped) = (self.format, Vec::with_capacity(capacity), 0);
+        let fits = |chunk: &[u8], length| chunk.len() + most_bytes(format, length) <= capacity;
+        while let Some(part) =
+            self.parts.front_mut().filter(|_| chunk.len() < size && skipped < limits::ETCD_MEASURED_ROWS)
+        {
             match part {
                 Part::Encoded(bytes) => chunk.append(bytes),
-                Part::Operation(operation) => write(format, &**operation, &mut chunk),
-                Part::Rows { field, rows, has_begun } => {
-                    let has_more = rows.advance(|row| {
-                        let length = prost::Message::encoded_len(&row);
-                        // A large row must not double the capacity for its last bytes.
-                        chunk.reserve(length + length / 3 + limits::ETCD_ROW_BYTES);
-                        begin_element(format, *field, length, std::mem::replace(has_begun, true), &mut chunk);
-                        write(format, &row, &mut chunk);
-                        chunk.len() < size
-                    });
-                    if has_more {
-                        break;
+                Part::Element(element) if fits(&chunk, element.length()) => element.write(format, &mut chunk),
+                Part::Element(_) => break,
+                Part::List { field, elements, opening } => match elements.next() {
+                    Some(Some(element)) => {
+                        let length = element.length();
+                        begin_element(format, *field, length, opening.take().as_deref().unwrap_or(","), &mut chunk);
+                        match fits(&chunk, length) {
+                            true => element.write(format, &mut chunk),
+                            false => self.parts.push_front(Part::Element(element.into())),
+                        }
+                        continue;
                     }
-                }
+                    Some(None) => {
+                        skipped += 1;
+                        continue;
+                    }
+                    None => chunk.extend((format == Format::Json && opening.is_none()).then_some(b']')),
+                },
             }
             self.parts.pop_front();
         }
-        Some(chunk)
+        chunk
     }
 
-    /// `reserved` covers collected rows and their chunks. Without it, each chunk waits until the client's share has space.
-    fn send(mut self, call: &Call, reserved: Option<Permit>) -> Result<Response<Body>, Status> {
-        let format = self.format;
-        if format == Format::Grpc {
-            if self.length > limits::ETCD_ANSWER {
-                return Err(TOO_LONG);
+    /// Each chunk is charged before it is made. `reserved` is [`Listed::permit`].
+    fn into_chunks(self, account: Account, size: usize, reserved: Option<Permit>) -> impl Stream<Item = Bytes> + Send {
+        let chunks = stream::unfold((self, account, reserved), move |(mut encoder, account, reserved)| async move {
+            let capacity = encoder.next_capacity(size)?;
+            yield_now().await;
+            let permit = match reserved {
+                // A holder that waited for more could wait for itself.
+                Some(_) => account.charge(Resource::Answers, capacity),
+                None => account.acquire_eventually(Resource::Answers, capacity).await,
+            };
+            let mut chunk = encoder.next_chunk(size, capacity);
+            if chunk.len() < capacity / 2 {
+                chunk.shrink_to_fit();
             }
-            self.prepend([&[0][..], &(self.length as u32).to_be_bytes()].concat());
-        }
-        let size = call.service.world.entropy.portion(limits::LIST_CHUNK);
-        let chunks = stream::unfold(
-            (self, call.account.clone(), reserved),
-            move |(mut encoder, account, reserved)| async move {
-                encoder.parts.front()?;
-                yield_now().await;
-                let acquired = match reserved {
-                    // A holder that waited for more could wait for itself.
-                    Some(_) => None,
-                    None => {
-                        Some(account.acquire_eventually(Resource::Answers, encoder.scanned_chunk_bytes(size)).await)
-                    }
-                };
-                let chunk = encoder.next_chunk(size)?;
-                let permit = acquired.unwrap_or_else(|| account.charge(Resource::Answers, chunk.len()));
-                Some((Frame::data(with_permit(chunk.into(), permit)), (encoder, account, reserved)))
-            },
-        );
-        Ok(format.respond_in_chunks(call, chunks.boxed()))
+            let permit = permit.shrink(chunk.capacity());
+            Some((with_permit(chunk.into(), permit), (encoder, account, reserved)))
+        });
+        chunks.filter(|chunk| ready(!chunk.is_empty()))
     }
 }
 
-/// Writes what precedes a message in a field.
-fn begin_element(format: Format, field: Field, length: usize, follows_another: bool, out: &mut Vec<u8>) {
+/// Removes the end of an object of JSON, and returns what begins one more field.
+fn reopen(object: &mut Vec<u8>, field: Field) -> String {
+    object.pop();
+    format!("{}\"{}\":", if object == b"{" { "" } else { "," }, field.1)
+}
+
+/// Writes what precedes an element. In JSON, that is the separator.
+fn begin_element(format: Format, field: Field, length: usize, separator: &str, out: &mut Vec<u8>) {
     match format {
         Format::Grpc => {
             encoding::encode_key(field.0, WireType::LengthDelimited, out);
             encoding::encode_varint(length as u64, out);
         }
-        Format::Json => out.extend(follows_another.then_some(b',')),
+        Format::Json => out.extend_from_slice(separator.as_bytes()),
     }
+}
+
+fn encoded(format: Format, message: &impl Message) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    write(format, message, &mut bytes);
+    bytes
 }
 
 fn write(format: Format, message: &impl Message, out: &mut Vec<u8>) {
     match format {
         Format::Grpc => message.encode_raw(out),
-        Format::Json => {
-            let mut text = String::new();
-            message.write_json(&mut text, &[]);
-            out.extend_from_slice(text.as_bytes());
-        }
+        Format::Json => message.write_json(out, &[]),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use prost::Message as _;
     use serde_json::Value;
 
     use super::*;
-    use crate::etcd::messages::PutResponse;
+    use crate::etcd::messages::{PutResponse, ResponseHeader};
+    use crate::etcd::transport::frame;
 
-    #[test]
-    fn chunks_of_any_size_decode_to_the_same_message() {
-        let row = |version| KeyValue { key: "k".into(), value: vec![7; 200].into(), version, ..KeyValue::default() };
-        let none = ResponseOp::default;
-        let mut responses = Vec::new();
-        for count in [0, 1, 3] {
-            let kvs = Vec::from_iter((0..count).map(row));
-            let deleted = DeleteRangeResponse { header: None, deleted: count, prev_kvs: kvs.clone() };
-            let nested = TxnResponse { responses: responses.clone(), ..TxnResponse::default() };
-            responses.extend([
-                ResponseOp {
-                    response_put: Some(PutResponse { header: None, prev_kv: kvs.first().cloned() }),
-                    ..none()
-                },
-                ResponseOp {
-                    response_range: Some(RangeResponse { header: None, kvs, more: count > 1, count }),
-                    ..none()
-                },
-                ResponseOp { response_delete_range: Some(deleted), ..none() },
-                ResponseOp { response_txn: Some(nested), ..none() },
-            ]);
-        }
-        let message = TxnResponse { header: Some(Default::default()), succeeded: true, responses };
-        let mut whole = Vec::new();
-        write(Format::Json, &message, &mut whole);
-        assert_eq!(message.clone().into_encoder(Format::Grpc).length, message.encoded_len());
-        for size in [1, 300, 100_000] {
-            let encoded = |format| {
-                let mut encoder = message.clone().into_encoder(format);
-                let chunks = Vec::from_iter(std::iter::from_fn(|| encoder.next_chunk(size)));
-                assert!(chunks.iter().all(|chunk| chunk.len() < size + 400));
-                chunks.concat()
-            };
-            assert_eq!(TxnResponse::decode(&encoded(Format::Grpc)[..]).unwrap(), message);
+    /// Compares the chunks of a head and its lists with the whole message.
+    async fn assert_same<M: Listing + Clone + Default>(whole: &M, head: &M, lists: &[Vec<Element>]) {
+        for (format, size) in
+            [Format::Grpc, Format::Json].into_iter().flat_map(|it| [1, 3_000, 100_000].map(|size| (it, size)))
+        {
+            let mut measured = Vec::new();
+            for elements in lists {
+                let mut list = List::new(elements.clone().into_iter().flat_map(|element| [None, Some(element), None]));
+                list.measure(format).await;
+                measured.push(list);
+            }
+            let mut encoder = head.clone().into_encoder(format, &mut measured.into_iter()).framed(BARE).unwrap();
+            let mut bytes = Vec::new();
+            while let Some(capacity) = encoder.next_capacity(size) {
+                let chunk = encoder.next_chunk(size, capacity);
+                assert!(chunk.capacity() == capacity && capacity < size + size / 4 + 7_000, "it is charged in advance");
+                bytes.extend(chunk);
+            }
             let parse = |text: &[u8]| serde_json::from_slice::<Value>(text).unwrap();
-            assert_eq!(parse(&encoded(Format::Json)), parse(&whole));
+            match format {
+                Format::Json => assert_eq!(parse(&bytes), parse(&encoded(format, whole))),
+                Format::Grpc => {
+                    assert_eq!(bytes[..5], frame(whole, whole.encoded_len())[..5]);
+                    assert!(M::decode(&bytes[5..]).unwrap() == *whole);
+                }
+            }
+        }
+    }
+
+    fn row(version: i64) -> KeyValue {
+        KeyValue { key: "k".into(), value: vec![7; 2_000].into(), version, ..KeyValue::default() }
+    }
+
+    #[tokio::test]
+    async fn the_chunks_of_a_transaction_decode_to_the_same_message() {
+        let txn = |is_whole: bool| {
+            let (none, mut responses, mut lists) = (ResponseOp::default, Vec::new(), Vec::new());
+            for count in [0, 1, 3] {
+                let rows = Vec::from_iter((0..count).map(row));
+                let kvs = if is_whole { rows.clone() } else { Vec::new() };
+                let deleted = DeleteRangeResponse { header: None, deleted: count, prev_kvs: kvs.clone() };
+                let nested = TxnResponse { responses: responses.clone(), ..TxnResponse::default() };
+                responses.extend([
+                    ResponseOp {
+                        response_put: Some(PutResponse { header: None, prev_kv: rows.first().cloned() }),
+                        ..none()
+                    },
+                    ResponseOp {
+                        response_range: Some(RangeResponse { header: None, kvs, more: count > 1, count }),
+                        ..none()
+                    },
+                    ResponseOp { response_delete_range: Some(deleted), ..none() },
+                    ResponseOp { response_txn: Some(nested), ..none() },
+                ]);
+                let elements = Vec::from_iter(rows.into_iter().map(Element::Row));
+                lists = [lists.clone(), vec![elements; 2], lists].concat();
+            }
+            (TxnResponse { header: Some(Default::default()), succeeded: true, responses }, lists)
+        };
+        let ((whole, _), (head, lists)) = (txn(true), txn(false));
+        assert_same(&whole, &head, &lists).await;
+    }
+
+    #[tokio::test]
+    async fn the_chunks_of_every_list_decode_to_the_same_message() {
+        macro_rules! check {
+            ($($message:ident . $field:ident: $kind:ident = $element:expr;)*) => {$(for count in [0, 1, 9] {
+                let head = $message { header: (count > 1).then(ResponseHeader::default), ..Default::default() };
+                let whole = $message { $field: vec![$element; count], ..head.clone() };
+                assert_same(&whole, &head, &[vec![Element::$kind($element); count]]).await;
+            })*};
+        }
+        check! {
+            WatchResponse.events: Event = Event { kind: 1, kv: Some(row(1)), prev_kv: Some(row(2)) };
+            LeaseTimeToLiveResponse.keys: Key = Bytes::from("key");
+            LeaseLeasesResponse.leases: Lease = LeaseId { id: -7 };
+            UsersResponse.users: Name = String::from("a \"user\"");
+            RolesResponse.roles: Name = String::from("role");
         }
     }
 }

@@ -33,13 +33,16 @@ pub(crate) trait Sink {
     }
 }
 
-impl Sink for String {
+impl Sink for Vec<u8> {
     fn text(&mut self, text: &str) {
-        self.push_str(text);
+        self.extend_from_slice(text.as_bytes());
     }
 
     fn base64(&mut self, bytes: &[u8]) {
-        BASE64.encode_string(bytes, self);
+        let start = self.len();
+        self.resize(start + bytes.len().div_ceil(3) * 4, 0);
+        let written = BASE64.encode_slice(bytes, &mut self[start..]);
+        debug_assert_eq!(written, Ok(self.len() - start));
     }
 }
 

@@ -1,11 +1,14 @@
 //! The service KV. Every call but a compaction and a plain range becomes a transaction of the state.
 
+use std::sync::Arc;
 use std::vec;
 
 use axum::body::Body;
 use bytes::Bytes;
 use http::Response;
+use quorate_state::internal::scanned;
 
+use super::chunked::{Element, List, Listed};
 use super::messages::{
     self, CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderOnly, KeyValue, PutRequest, PutResponse,
     RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
@@ -13,7 +16,7 @@ use super::messages::{
 use super::status::{self, Code, Status};
 use super::transport::{Answer, Format};
 use super::{Call, chunked, delay};
-use crate::budget::{Permit, Resource};
+use crate::budget::Resource;
 use crate::limits;
 use crate::state::Key;
 use crate::state::etcd::{
@@ -41,7 +44,8 @@ pub(super) async fn range(call: &Call, format: Format, request: RangeRequest) ->
         Some(size + key_size(key) + if keys_only { 0 } else { value_size(row) }).filter(|size| *size <= most)
     });
     let Some(permit) = size.and_then(|size| call.account.try_acquire(Resource::Answers, size)) else {
-        return Box::pin(chunked::respond_with_scan(call, format, head, scan, keys_only)).await;
+        let rows = scanned(scan).map(move |(key, row)| Some(Element::Row(listed(&key, &row, keys_only))));
+        return Box::pin(chunked::respond(format, call, Listed::new(head, Some(List::new(rows))))).await;
     };
     let kvs = scan.rows().map(|(key, row)| listed(key, row, keys_only)).collect();
     format.answer(call, Answer(RangeResponse { kvs, ..head }, Some(permit))).await
@@ -49,40 +53,42 @@ pub(super) async fn range(call: &Call, format: Format, request: RangeRequest) ->
 
 /// A range that is sorted or filtered needs all its rows first.
 async fn sorted_range(call: &Call, format: Format, request: RangeRequest) -> Result<Response<Body>, Status> {
-    let (header, done, permit) =
-        one(call, RequestOp { request_range: Some(request.into()), ..RequestOp::default() }).await?;
-    chunked::respond(format, call, Answer(RangeResponse { header, ..done.response_range.unwrap_or_default() }, permit))
-        .await
+    let range = RequestOp { request_range: Some(request.into()), ..RequestOp::default() };
+    let response = one(call, range, |header, done| RangeResponse { header, ..done.response_range.unwrap_or_default() });
+    chunked::respond(format, call, response.await?).await
 }
 
 pub(super) async fn put(call: &Call, request: PutRequest) -> Result<Answer<PutResponse>, Status> {
-    let (header, done, permit) =
-        one(call, RequestOp { request_put: Some(request.into()), ..RequestOp::default() }).await?;
-    Ok(Answer(PutResponse { header, ..done.response_put.unwrap_or_default() }, permit))
+    let put = RequestOp { request_put: Some(request.into()), ..RequestOp::default() };
+    let Listed { head, permit, .. } =
+        one(call, put, |header, done| PutResponse { header, ..done.response_put.unwrap_or_default() }).await?;
+    Ok(Answer(head, permit))
 }
 
 pub(super) async fn delete_range(
     call: &Call,
     request: DeleteRangeRequest,
-) -> Result<Answer<DeleteRangeResponse>, Status> {
-    let (header, done, permit) =
-        one(call, RequestOp { request_delete_range: Some(request.into()), ..RequestOp::default() }).await?;
-    Ok(Answer(DeleteRangeResponse { header, ..done.response_delete_range.unwrap_or_default() }, permit))
+) -> Result<Listed<DeleteRangeResponse>, Status> {
+    let delete = RequestOp { request_delete_range: Some(request.into()), ..RequestOp::default() };
+    one(call, delete, |header, done| DeleteRangeResponse { header, ..done.response_delete_range.unwrap_or_default() })
+        .await
 }
 
-async fn one(
+async fn one<M>(
     call: &Call,
     operation: RequestOp,
-) -> Result<(Option<ResponseHeader>, ResponseOp, Option<Permit>), Status> {
-    let Answer(mut done, permit) = txn(call, TxnRequest { success: vec![operation], ..TxnRequest::default() }).await?;
-    Ok((done.header, done.responses.pop().unwrap_or_default(), permit))
+    unwrap: fn(Option<ResponseHeader>, ResponseOp) -> M,
+) -> Result<Listed<M>, Status> {
+    let Listed { mut head, lists, permit } =
+        txn(call, TxnRequest { success: vec![operation], ..TxnRequest::default() }).await?;
+    Ok(Listed { head: unwrap(head.header, head.responses.pop().unwrap_or_default()), lists, permit })
 }
 
-pub(super) async fn txn(call: &Call, request: TxnRequest) -> Result<Answer<TxnResponse>, Status> {
+pub(super) async fn txn(call: &Call, request: TxnRequest) -> Result<Listed<TxnResponse>, Status> {
     delay::retry(call, || transact(call, &request)).await
 }
 
-async fn transact(call: &Call, request: &TxnRequest) -> Result<Answer<TxnResponse>, Status> {
+async fn transact(call: &Call, request: &TxnRequest) -> Result<Listed<TxnResponse>, Status> {
     let mut txn = Txn::default();
     add_block(&mut txn, request, call.service.keys.max_operations())?;
     let consistency = consistency(request);
@@ -91,35 +97,67 @@ async fn transact(call: &Call, request: &TxnRequest) -> Result<Answer<TxnRespons
     let size = |results: &[OpResult]| answer_size(results, has_values);
     let (Transacted { revision, results }, permit) =
         call.writer().transact_charged(&call.account, txn, consistency, &size).await?;
-    let mut results = results.into_iter();
-    let done =
-        results.next().and_then(|own| response(&RequestOp::default(), Some(request), own, &mut results).response_txn);
-    Ok(Answer(TxnResponse { header: call.service.header(revision), ..done.unwrap_or_default() }, Some(permit)))
+    let lists = (encoded_size(&results, has_values) > limits::ETCD_WHOLE_LIST).then(Vec::new);
+    let mut results = Results { rest: results.into_iter(), lists };
+    let done = results
+        .rest
+        .next()
+        .and_then(|own| response(&RequestOp::default(), Some(request), own, &mut results).response_txn);
+    let head = TxnResponse { header: call.service.header(revision), ..done.unwrap_or_default() };
+    Ok(Listed { head, lists: results.lists.unwrap_or_default(), permit: Some(permit) })
 }
 
-/// The memory of results until they are sent. They share their values with the state until a chunk copies them.
-fn answer_size(results: &[OpResult], has_values: bool) -> usize {
-    let mut keys = results.len() * limits::ETCD_ROW_BYTES;
-    let mut values = 0;
-    for result in results {
-        match result {
-            OpResult::Range { page: Page { rows, .. }, .. } | OpResult::Delete { old: rows, .. } => {
-                keys += rows.iter().map(|(key, _)| key_size(key)).sum::<usize>();
-                values += rows.iter().map(|(_, row)| value_size(row)).sum::<usize>();
-            }
-            OpResult::Put { old, .. } => values += old.as_deref().map_or(0, value_size),
-            OpResult::Txn { .. } => {}
-        }
+type Rows = Vec<(Key, Arc<KeyRow>)>;
+
+/// The results of a transaction that have no response yet.
+struct Results {
+    rest: vec::IntoIter<OpResult>,
+    /// The rows of those that have one, if they are sent in chunks.
+    lists: Option<Vec<List>>,
+}
+
+impl Results {
+    /// The rows for a response, unless they become a list.
+    fn rows(&mut self, rows: Rows, keys_only: bool) -> Vec<KeyValue> {
+        let message = move |(key, row): &(Key, Arc<KeyRow>)| listed(key, row, keys_only);
+        let Some(lists) = &mut self.lists else { return rows.iter().map(message).collect() };
+        let rows = Arc::new(rows);
+        lists.push(List::new((0..rows.len()).map(move |position| Some(Element::Row(message(&rows[position]))))));
+        Vec::new()
     }
-    keys + if has_values { values.min(limits::ETCD_CHUNKED_VALUES) } else { 0 }
 }
 
-pub(super) fn key_size(key: &Key) -> usize {
+fn rows_of(result: &OpResult) -> Option<&Rows> {
+    match result {
+        OpResult::Range { page: Page { rows, .. }, .. } | OpResult::Delete { old: rows, .. } => Some(rows),
+        OpResult::Put { .. } | OpResult::Txn { .. } => None,
+    }
+}
+
+/// The memory of results until they are sent. They point to rows of the state, and only their chunks copy those.
+fn answer_size(results: &[OpResult], has_values: bool) -> usize {
+    let pointers: usize = results.iter().filter_map(rows_of).map(Vec::capacity).sum();
+    results.len() * limits::ETCD_ROW_BYTES
+        + pointers * size_of::<(Key, Arc<KeyRow>)>()
+        + encoded_size(results, has_values)
+}
+
+/// The memory of the messages for their rows, up to that of the chunks which exist at a time.
+fn encoded_size(results: &[OpResult], has_values: bool) -> usize {
+    let value = |row: &KeyRow| if has_values { value_size(row) } else { 0 };
+    let rows = results.iter().filter_map(rows_of).flatten().map(|(key, row)| key_size(key) + value(row));
+    let replaced =
+        results.iter().filter_map(|own| if let OpResult::Put { old, .. } = own { old.as_deref() } else { None });
+    let add = |sum: usize, size: usize| Some(sum + size).filter(|sum| *sum < limits::ETCD_CHUNKED_VALUES);
+    rows.chain(replaced.map(value)).try_fold(0, add).unwrap_or(limits::ETCD_CHUNKED_VALUES)
+}
+
+fn key_size(key: &Key) -> usize {
     limits::ETCD_ROW_BYTES + 3 * key.as_bytes().len()
 }
 
 /// Base64 makes bytes larger by a third.
-pub(super) fn value_size(row: &KeyRow) -> usize {
+fn value_size(row: &KeyRow) -> usize {
     row.value.len() / 3 * 4
 }
 
@@ -217,19 +255,14 @@ fn named<T, const N: usize>(number: i32, variants: [T; N]) -> Option<T> {
     variants.into_iter().nth(usize::try_from(number).ok()?)
 }
 
-/// The answer to an operation. If it is a transaction, `rest` begins with the results of its branch.
-fn response(
-    request: &RequestOp,
-    txn: Option<&TxnRequest>,
-    result: OpResult,
-    rest: &mut vec::IntoIter<OpResult>,
-) -> ResponseOp {
+/// The answer to an operation. If it is a transaction, the results of its branch come next.
+fn response(request: &RequestOp, txn: Option<&TxnRequest>, result: OpResult, results: &mut Results) -> ResponseOp {
     let header = |revision: u64| Some(ResponseHeader { revision: revision.cast_signed(), ..ResponseHeader::default() });
     let mut done = ResponseOp::default();
     match result {
         OpResult::Range { revision, page } => {
             let keys_only = request.request_range.as_ref().is_some_and(|range| range.keys_only);
-            let kvs = page.rows.iter().map(|(key, row)| listed(key, row, keys_only)).collect();
+            let kvs = results.rows(page.rows, keys_only);
             let (more, count) = (page.more, page.count.cast_signed());
             done.response_range = Some(RangeResponse { header: header(revision), kvs, more, count });
         }
@@ -238,21 +271,22 @@ fn response(
             done.response_put = Some(PutResponse { header: header(revision), prev_kv });
         }
         OpResult::Delete { revision, count, old } => {
-            let prev_kvs = old.iter().map(|(key, row)| key_value(key.as_bytes(), row)).collect();
+            let prev_kvs = results.rows(old, false);
             let (header, deleted) = (header(revision), count.cast_signed());
             done.response_delete_range = Some(DeleteRangeResponse { header, deleted, prev_kvs });
         }
         OpResult::Txn { succeeded } => {
             let branch = txn.into_iter().flat_map(|txn| if succeeded { &txn.success } else { &txn.failure });
-            let responses =
-                branch.map_while(|own| Some(response(own, own.request_txn.as_deref(), rest.next()?, rest))).collect();
+            let responses = branch
+                .map_while(|own| Some(response(own, own.request_txn.as_deref(), results.rest.next()?, results)))
+                .collect();
             done.response_txn = Some(TxnResponse { header: header(0), succeeded, responses });
         }
     }
     done
 }
 
-pub(super) fn listed(key: &Key, row: &KeyRow, keys_only: bool) -> KeyValue {
+fn listed(key: &Key, row: &KeyRow, keys_only: bool) -> KeyValue {
     match keys_only {
         true => key_value(key.as_bytes(), &KeyRow { value: Bytes::new(), ..*row }),
         false => key_value(key.as_bytes(), row),

@@ -6,9 +6,11 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http::Response;
+use quorate_cluster::internal::{EtcdStoreExt, LeaseLeft};
 use tokio::sync::Semaphore;
 
 use super::Call;
+use super::chunked::{Element, List, Listed};
 use super::messages::{
     Empty, HeaderOnly, LeaseGrantRequest, LeaseId, LeaseLeasesResponse, LeaseResponse, LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
@@ -18,7 +20,6 @@ use super::status::{self, Status};
 use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::Change;
-use crate::store::etcd::LeaseStatus;
 
 pub(super) async fn grant(
     call: &Call,
@@ -69,25 +70,23 @@ async fn renew(mut call: Call, id: i64, turn: Arc<Semaphore>) -> Result<LeaseRes
 pub(super) async fn time_to_live(
     call: &Call,
     request: LeaseTimeToLiveRequest,
-) -> Result<LeaseTimeToLiveResponse, Status> {
-    let found = call.service.keys.lease(&call.caller, request.id, request.keys).await?;
+) -> Result<Listed<LeaseTimeToLiveResponse>, Status> {
+    let found = call.service.keys.lease_with_keys(&call.caller, request.id).await?;
     let gone = LeaseTimeToLiveResponse {
         header: call.service.current_header(),
         id: request.id,
         ttl: -1,
         ..Default::default()
     };
-    let Some(LeaseStatus { lease, left, keys }) = found else { return Ok(gone) };
-    let keys = keys.iter().map(|key| Bytes::copy_from_slice(key.as_bytes())).collect();
-    Ok(LeaseTimeToLiveResponse {
-        ttl: left.as_secs().cast_signed(),
-        granted_ttl: lease.ttl.cast_signed(),
-        keys,
-        ..gone
-    })
+    let Some((LeaseLeft { lease, left }, keys)) = found else { return Ok(Listed::new(gone, None)) };
+    let keys = keys.map(|key| Some(Element::Key(Bytes::copy_from_slice(key.as_bytes()))));
+    let head =
+        LeaseTimeToLiveResponse { ttl: left.as_secs().cast_signed(), granted_ttl: lease.ttl.cast_signed(), ..gone };
+    Ok(Listed::new(head, request.keys.then(|| List::new(keys))))
 }
 
-pub(super) async fn leases(call: &Call, _: Empty) -> Result<LeaseLeasesResponse, Status> {
-    let leases = call.service.keys.leases(&call.caller).await?.into_iter().map(|id| LeaseId { id }).collect();
-    Ok(LeaseLeasesResponse { header: call.service.current_header(), leases })
+pub(super) async fn leases(call: &Call, _: Empty) -> Result<Listed<LeaseLeasesResponse>, Status> {
+    let leases = call.service.keys.lease_ids(&call.caller).await?.map(|id| id.map(|id| Element::Lease(LeaseId { id })));
+    let head = LeaseLeasesResponse { header: call.service.current_header(), leases: Vec::new() };
+    Ok(Listed::new(head, Some(List::new(leases))))
 }

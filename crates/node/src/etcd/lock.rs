@@ -29,7 +29,7 @@ pub(super) async fn lock(call: &Call, LockRequest { name, lease }: LockRequest) 
 
 pub(super) async fn unlock(call: &Call, UnlockRequest { key }: UnlockRequest) -> Result<HeaderOnly, Status> {
     let deleted = kv::delete_range(call, DeleteRangeRequest { key, ..DeleteRangeRequest::default() }).await?;
-    Ok(HeaderOnly { header: deleted.0.header })
+    Ok(HeaderOnly { header: deleted.head.header })
 }
 
 /// Waits until the key of a lease is the first below a name. `None` if the lease ends before, or a restore takes

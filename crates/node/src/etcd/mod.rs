@@ -32,7 +32,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
-use quorate_cluster::internal::{EtcdStoreExt, EtcdWriter};
+use quorate_cluster::internal::{EtcdStoreExt, EtcdWriter, on_pressure};
 use tokio::sync::Semaphore;
 use tokio::sync::watch as channel;
 use uuid::Uuid;
@@ -160,6 +160,8 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
         let service = Opaque::downgrade(&service);
         context.metrics.register(move || service.upgrade().map(|it| metrics::collect(&it)).unwrap_or_default());
     }
+    let weak = Opaque::downgrade(&service);
+    on_pressure(&context.budgets, move || weak.upgrade().into_iter().for_each(|service| service.keys.shed_caches()));
     let router = Arc::new(Router::new(service.clone()));
     for (addr, listener) in listeners {
         let is_loopback = addr.ip().to_canonical().is_loopback();

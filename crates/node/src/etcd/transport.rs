@@ -7,8 +7,9 @@ use std::convert::Infallible;
 
 use axum::body::Body;
 use bytes::{BufMut, Bytes};
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
-use futures_util::{Stream, StreamExt};
+use futures_util::{Stream, StreamExt, TryStreamExt};
 use http::header::{CONNECTION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Response};
 use http_body_util::StreamBody;
@@ -23,7 +24,7 @@ use crate::budget::{Permit, Resource};
 use crate::error::Error;
 use crate::limits;
 use crate::serve::body::with_permit;
-use crate::serve::list_timeout;
+use crate::serve::view;
 
 pub(super) const GRPC: &str = "application/grpc";
 pub(super) const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -60,9 +61,24 @@ impl<M: Message> From<M> for Answer<M> {
     }
 }
 
+/// What a stream sends next.
+pub(super) enum Outgoing<M> {
+    /// Its size is bounded.
+    Whole(M),
+    /// Any number of messages, from [`in_chunks`].
+    Chunks(Chunks),
+}
+
+pub(super) type Chunks = BoxStream<'static, Result<Bytes, Error>>;
+
+/// Every sequence of chunks passes through here, because it keeps old rows in memory until it ends.
+pub(super) fn in_chunks(call: &Call, chunks: Chunks) -> Chunks {
+    view::evictable(&call.account, chunks).boxed()
+}
+
 /// What a message of the gateway stands between, in a call with one and in a stream.
-const BARE: [&str; 2] = ["", ""];
-const LINE: [&str; 2] = ["{\"result\":", "}\n"];
+pub(super) const BARE: [&str; 2] = ["", ""];
+pub(super) const LINE: [&str; 2] = ["{\"result\":", "}\n"];
 
 impl Format {
     /// The answer of a call with one message.
@@ -88,24 +104,36 @@ impl Format {
     }
 
     /// The same for one message in several frames. No status can follow a part of a message, so a timeout resets the stream.
-    pub fn respond_in_chunks(self, call: &Call, chunks: BoxStream<'static, Frame<Bytes>>) -> Response<Body> {
-        let last = (self == Format::Grpc).then(|| Frame::trailers(trailers(None)));
-        let frames = chunks.chain(stream::iter(last)).map(Ok).boxed();
-        self.respond(Body::new(StreamBody::new(list_timeout::bounded(&call.service.world, frames))))
+    pub fn respond_in_chunks(self, call: &Call, chunks: BoxStream<'static, Bytes>) -> Response<Body> {
+        let last = (self == Format::Grpc).then(|| Ok(Frame::trailers(trailers(None))));
+        let frames = in_chunks(call, chunks.map(Ok).boxed()).map_ok(Frame::data).chain(stream::iter(last));
+        self.respond(Body::new(StreamBody::new(frames)))
     }
 
     /// The answer of a call with many messages. It ends with the first error, at the deadline, or if it is
     /// [interrupted](Call::interrupted). A message is made only when the client has room for it, however long that takes.
     pub fn stream<M: Message>(self, call: &Call, messages: BoxStream<'static, Result<M, Status>>) -> Response<Body> {
+        self.stream_with_chunks(call, messages.map_ok(Outgoing::Whole))
+    }
+
+    /// The same if some messages can be long.
+    pub fn stream_with_chunks<M: Message>(
+        self,
+        call: &Call,
+        messages: impl Stream<Item = Result<Outgoing<M>, Status>> + Send + Unpin + 'static,
+    ) -> Response<Body> {
         let encoded = stream::unfold(
             (call.service.clone(), call.account.clone(), messages),
             move |(service, account, mut messages)| async move {
                 let message = messages.next().await?;
                 let bytes = async {
-                    let message = message?;
+                    let message = match message? {
+                        Outgoing::Whole(message) => message,
+                        Outgoing::Chunks(chunks) => return Ok(Outgoing::Chunks(chunks)),
+                    };
                     let length = self.length(&message, LINE)?;
                     let permit = account.acquire_eventually(Resource::Answers, length).await;
-                    self.encode(&service, (message, length), LINE, permit).await
+                    self.encode(&service, (message, length), LINE, permit).await.map(Outgoing::Whole)
                 };
                 Some((bytes.await, (service, account, messages)))
             },
@@ -113,7 +141,11 @@ impl Format {
         self.stream_encoded(call, encoded.boxed())
     }
 
-    fn stream_encoded(self, call: &Call, encoded: BoxStream<'static, Result<Bytes, Status>>) -> Response<Body> {
+    fn stream_encoded(
+        self,
+        call: &Call,
+        encoded: BoxStream<'static, Result<Outgoing<Bytes>, Status>>,
+    ) -> Response<Body> {
         let (interrupted, expired) = (call.interrupted(), call.expired());
         let end = async move {
             tokio::select! {
@@ -122,17 +154,17 @@ impl Format {
                 status = expired => status,
             }
         };
-        let open = Some(encoded.take_until(Box::pin(end)));
+        let open = Some(OpenStream { encoded, end: Box::pin(end), chunks: None, is_within_message: false });
         let frames = stream::unfold(open, move |open| async move {
-            let mut encoded = open?;
-            let end = match encoded.next().await {
-                Some(Ok(bytes)) => return Some((Frame::data(bytes), Some(encoded))),
-                Some(Err(status)) => Some(status),
-                None => encoded.take_result(),
-            };
-            Some((self.last_frame(end)?, None))
+            let mut open = open?;
+            match open.next().await {
+                Ok(bytes) => Some((Ok(Frame::data(bytes)), Some(open))),
+                // No status can follow a part of a message. Clients resume their watches after a reset, too.
+                Err(Some(status)) if open.is_within_message => Some((Err(Error::Retry(status.message.into())), None)),
+                Err(end) => Some((Ok(self.last_frame(end)?), None)),
+            }
         });
-        let mut response = self.respond(body(frames));
+        let mut response = self.respond(Body::new(StreamBody::new(frames)));
         if self == Format::Json {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
@@ -200,9 +232,11 @@ impl Format {
             let bytes = match self {
                 Format::Grpc => frame(&message, length),
                 Format::Json => {
-                    let mut text = String::with_capacity(length) + before;
+                    let mut text = Vec::with_capacity(length);
+                    text.extend_from_slice(before.as_bytes());
                     message.write_json(&mut text, &[]);
-                    (text + after).into_bytes()
+                    text.extend_from_slice(after.as_bytes());
+                    text
                 }
             };
             with_permit(bytes.into(), permit)
@@ -210,6 +244,43 @@ impl Format {
         match length > limits::ETCD_LONG_ANSWER {
             true => Ok(service.world.blocking(encode).await.map_err(|lost| Error::Retry(lost.to_string()))?),
             false => Ok(encode()),
+        }
+    }
+}
+
+struct OpenStream {
+    encoded: BoxStream<'static, Result<Outgoing<Bytes>, Status>>,
+    /// Ends the stream early.
+    end: BoxFuture<'static, Status>,
+    /// Those that are being sent.
+    chunks: Option<Chunks>,
+    /// Whether some of them have been sent.
+    is_within_message: bool,
+}
+
+impl OpenStream {
+    /// The error is the end of the stream, and `None` if that is a success.
+    async fn next(&mut self) -> Result<Bytes, Option<Status>> {
+        let OpenStream { encoded, end, chunks, is_within_message } = self;
+        let next = async {
+            loop {
+                if let Some(sending) = chunks {
+                    if let Some(chunk) = sending.next().await {
+                        *is_within_message |= chunk.is_ok();
+                        return chunk.map_err(|error| Some(error.into()));
+                    }
+                    (*chunks, *is_within_message) = (None, false);
+                }
+                match encoded.next().await.ok_or(None)?.map_err(Some)? {
+                    Outgoing::Whole(bytes) => return Ok(bytes),
+                    Outgoing::Chunks(next) => *chunks = Some(next),
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            status = end => Err(Some(status)),
+            next = next => next,
         }
     }
 }

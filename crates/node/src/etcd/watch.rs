@@ -6,6 +6,8 @@
 //!
 //! Start with [`Watches::next`].
 
+mod long;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -15,13 +17,15 @@ use futures_util::StreamExt;
 use futures_util::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use http::Response;
 use prost::Message;
+use quorate_cluster::internal::{Changes, EtcdStoreExt};
 
+use self::long::Long;
 use super::kv::key_value;
 use super::messages::{self, KeyValue, WatchCreateRequest, WatchRequest, WatchResponse};
 use super::metrics::OpenWatch;
 use super::requests::Requests;
 use super::status::{self, Code, Status};
-use super::transport::Format;
+use super::transport::{Format, Outgoing};
 use super::{Call, Service};
 use crate::budget::{Permit, Resource};
 use crate::limits;
@@ -44,6 +48,7 @@ pub(super) fn serve(call: &Call, requests: Requests) -> Response<Body> {
     let tick = call.service.world.sleep(limits::ETCD_PROGRESS);
     let watches = Watches {
         call: call.clone(),
+        format,
         requests: Some(requests),
         open,
         wakes,
@@ -56,19 +61,20 @@ pub(super) fn serve(call: &Call, requests: Requests) -> Response<Body> {
         end: None,
     };
     let responses = stream::unfold(Box::new(watches), |mut watches| async { Some((watches.next().await, watches)) });
-    format.stream(call, responses.boxed())
+    format.stream_with_chunks(call, responses.boxed())
 }
 
 /// The watches of one stream.
 struct Watches {
     call: Call,
+    format: Format,
     /// `None` when the client has closed its side. The watches go on.
     requests: Option<Requests>,
     open: BTreeMap<i64, Open>,
     /// The ids of watches that may have news.
     wakes: SelectAll<Abortable<BoxStream<'static, i64>>>,
     /// It is filled only when it is empty.
-    queue: VecDeque<WatchResponse>,
+    queue: VecDeque<Outgoing<WatchResponse>>,
     next_id: i64,
     tick: Sleep,
     /// Whether a request for progress is not answered yet.
@@ -91,6 +97,7 @@ struct Open {
     _permit: Permit,
 }
 
+#[derive(Clone, Copy)]
 struct Options {
     progress_notify: bool,
     prev_kv: bool,
@@ -106,7 +113,7 @@ impl Drop for Open {
 }
 
 impl Watches {
-    async fn next(&mut self) -> Result<WatchResponse, Status> {
+    async fn next(&mut self) -> Result<Outgoing<WatchResponse>, Status> {
         loop {
             self.drop_ended();
             if self.queue.is_empty() {
@@ -164,7 +171,9 @@ impl Watches {
 
     /// The memory of the queue from a position on. Events share their values with the history.
     fn queued_bytes(&self, from: usize) -> usize {
-        let rows = self.queue.range(from..).flat_map(|response| &response.events).flat_map(|event| &event.kv);
+        let whole =
+            self.queue.range(from..).filter_map(|own| if let Outgoing::Whole(it) = own { Some(it) } else { None });
+        let rows = whole.flat_map(|response| &response.events).flat_map(|event| &event.kv);
         rows.map(|row| limits::ETCD_ROW_BYTES + 2 * row.key.len()).sum()
     }
 
@@ -178,7 +187,12 @@ impl Watches {
         self.owes_progress |= progress_request.is_some();
         if let Some(id) = cancel_request.map(|cancel| cancel.watch_id).filter(|id| self.open.remove(id).is_some()) {
             let header = self.call.service.current_header();
-            self.queue.push_back(WatchResponse { header, watch_id: id, canceled: true, ..WatchResponse::default() });
+            self.queue.push_back(Outgoing::Whole(WatchResponse {
+                header,
+                watch_id: id,
+                canceled: true,
+                ..WatchResponse::default()
+            }));
         }
         let Some(request) = create_request else { return Ok(()) };
         self.call.refresh_token().await?;
@@ -188,7 +202,7 @@ impl Watches {
             Err(status) if status.code == Code::Unavailable => return Err(status),
             Err(status) => canceled(&self.call.service, NO_WATCH, &status),
         };
-        self.queue.push_back(WatchResponse { created: true, ..created });
+        self.queue.push_back(Outgoing::Whole(WatchResponse { created: true, ..created }));
         Ok(())
     }
 
@@ -233,8 +247,13 @@ impl Watches {
     fn advance(&mut self, id: i64, state: &State) -> bool {
         let (Call { service, caller, .. }, revision) = (&self.call, state.etcd().revision());
         let Some(open) = self.open.get_mut(&id) else { return true };
-        let end = match service.keys.advance(caller, &mut open.watch, state) {
-            Ok(Batch::Events { events, is_complete }) => {
+        let end = match service.keys.changes(caller, &mut open.watch, state) {
+            Ok(Changes::Long(changes)) => {
+                let long = Long { call: self.call.clone(), format: self.format, id, options: open.options };
+                self.queue.push_back(Outgoing::Chunks(long.chunks(*changes)));
+                return false;
+            }
+            Ok(Changes::Batch(Batch::Events { events, is_complete })) => {
                 for (events, fragment) in open.shown(&events) {
                     open.is_quiet = false;
                     service.counters.sent(events.len());
@@ -246,17 +265,12 @@ impl Watches {
                         (false, false) => last,
                         (false, true) => revision,
                     });
-                    self.queue.push_back(WatchResponse {
-                        header,
-                        watch_id: id,
-                        events,
-                        fragment,
-                        ..WatchResponse::default()
-                    });
+                    let response = WatchResponse { header, watch_id: id, events, fragment, ..WatchResponse::default() };
+                    self.queue.push_back(Outgoing::Whole(response));
                 }
                 return is_complete;
             }
-            Ok(Batch::Compacted(oldest)) => {
+            Ok(Changes::Batch(Batch::Compacted(oldest))) => {
                 let (header, compact_revision) = (service.header(revision), oldest.cast_signed());
                 WatchResponse { header, watch_id: id, canceled: true, compact_revision, ..WatchResponse::default() }
             }
@@ -268,7 +282,7 @@ impl Watches {
             Err(error) => canceled(service, id, &error.into()),
         };
         self.open.remove(&id);
-        self.queue.push_back(end);
+        self.queue.push_back(Outgoing::Whole(end));
         true
     }
 
@@ -285,7 +299,7 @@ impl Watches {
         self.owes_progress = false;
         // The client would resume such a watch too early.
         if !self.open.values().any(|open| open.watch.is_ahead_of(revision)) {
-            self.queue.push_back(self.progress(NO_WATCH, revision));
+            self.queue.push_back(Outgoing::Whole(self.progress(NO_WATCH, revision)));
         }
     }
 
@@ -305,7 +319,7 @@ impl Watches {
             let is_due =
                 |open: &Open| open.is_quiet && open.options.progress_notify && !open.watch.is_ahead_of(revision);
             if self.advance(id, state) && self.open.get(&id).is_some_and(is_due) {
-                self.queue.push_back(self.progress(id, revision));
+                self.queue.push_back(Outgoing::Whole(self.progress(id, revision)));
             }
             prepared += self.queued_bytes(before);
         }
@@ -316,12 +330,18 @@ impl Watches {
     }
 }
 
+impl Options {
+    /// `None` if the event is filtered out.
+    fn message(&self, event: &Event) -> Option<messages::Event> {
+        (!self.is_filtered[usize::from(event.after.is_none())]).then(|| message(event, self.prev_kv))
+    }
+}
+
 impl Open {
     /// The events of each message, and whether another fragment follows it.
     fn shown(&self, events: &[Arc<Event>]) -> Vec<(Vec<messages::Event>, bool)> {
         let (mut fragments, mut size) = (Vec::<(Vec<_>, bool)>::new(), 0);
-        let all = events.iter().map(|event| message(event, self.options.prev_kv));
-        for event in all.filter(|event| !self.options.is_filtered[usize::from(event.kind == DELETE)]) {
+        for event in events.iter().filter_map(|event| self.options.message(event)) {
             let own = if self.options.fragment { event.encoded_len() } else { 0 };
             size += own;
             match fragments.last_mut() {

@@ -67,8 +67,8 @@ async fn run(
     let (client, implicit_token) = identify(service, address, names, &budget);
     let (zxid, hello) = match first.ok_or(Closed::Silent)?? {
         Opening::Word(word) => {
-            let (response, _permit) = Box::pin(words::respond(service, word, client)).await?;
-            return say(service, &mut stream, response.as_bytes()).await;
+            let text = Box::pin(words::respond(service, word, client)).await?;
+            return say(service, &mut stream, &Vec::from_iter(text.chunks.iter().map(|(chunk, _)| &chunk[..]))).await;
         }
         // The port has counted and logged it.
         Opening::Handshake(..) if probes_only => return Ok(()),
@@ -92,7 +92,7 @@ async fn run(
         answer = Hello { timeout: 0, session: 0, password: vec![0; PASSWORD], ..answer };
         let mut out = Writer::default();
         out.frame(|out| answer.write(out.int(0)));
-        return say(service, &mut stream, &out.0).await;
+        return say(service, &mut stream, &[&out.0]).await;
     };
     // The client is silent until it has the answer.
     lease.hear(world.clock.now());
@@ -140,9 +140,11 @@ async fn first_frame(stream: &mut BoxStream, frames: &mut Frames) -> Result<Open
 }
 
 /// Sends the last bytes of a connection that has no session.
-async fn say(service: &Service, stream: &mut BoxStream, bytes: &[u8]) -> Result<(), Closed> {
+async fn say(service: &Service, stream: &mut BoxStream, chunks: &[&[u8]]) -> Result<(), Closed> {
     let saying = async {
-        stream.write_all(bytes).await?;
+        for chunk in chunks {
+            stream.write_all(chunk).await?;
+        }
         stream.shutdown().await
     };
     Ok(service.world.timeout(limits::REFUSAL_TIME, saying).await.ok_or(Closed::Silent)??)

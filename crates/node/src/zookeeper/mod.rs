@@ -4,6 +4,7 @@
 //!
 //! Start with `connection.rs`, and then read `pipeline.rs`. `requests.rs` and `replies.rs` have the frames.
 
+mod chunked;
 pub mod client;
 mod connection;
 mod metrics;

@@ -10,10 +10,13 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
 
+use futures_util::StreamExt;
+use quorate_cluster::internal::ZooKeeperSessionExt;
 use tokio::io::{AsyncWrite, AsyncWriteExt, WriteHalf};
 use tokio::sync::{mpsc, watch};
 
 use super::Service;
+use super::chunked::LongReply;
 use super::metrics::{Closed, Outstanding};
 use super::registry::ConnectionStats;
 use super::replies::{self, ReplyTo};
@@ -25,10 +28,10 @@ use crate::config::ZooKeeperUser;
 use crate::context::Audited;
 use crate::error::Error;
 use crate::limits;
-use crate::serve::{ImplicitToken, list_timeout, yield_now};
-use crate::state::zookeeper::{self, Children, Code, Identity, Op, Stat};
+use crate::serve::{ImplicitToken, view};
+use crate::state::zookeeper::{self, Code, Identity, Op};
 use crate::store::Caller;
-use crate::store::zookeeper::{Found, Lease, Read, Session};
+use crate::store::zookeeper::{Lease, Query, Read, Session};
 use crate::world::{BoxStream, Instant, World};
 
 /// A request that waits for its turn.
@@ -384,51 +387,41 @@ impl<'a> Pipeline<'a> {
     }
 
     async fn read(&mut self, to: ReplyTo, reads: &[Read]) -> Result<Result<(), Code>, Closed> {
-        let (zxid, mut results) = self.session.read(reads)?;
-        self.promise(zxid).await?;
-        let status = results.iter().try_for_each(|result| result.as_ref().map(drop).map_err(|code| *code));
-        let (service, is_long) = (self.service, replies::rows(&results) > limits::ZOOKEEPER_LONG_LIST);
-        if let [Ok(Found::Children(children, stat))] = &results[..]
-            && is_long
-            && to.opcode != opcode::MULTI_READ
-        {
-            let sending = service.world.timeout(limits::LIST_TIMEOUT, self.send_children(&to, zxid, children, stat));
-            return Box::pin(sending).await.ok_or_else(list_timeout::too_slow)?;
+        if let [Read { query: Query::Ephemerals, path, .. }] = reads {
+            let (zxid, paths) = self.session.ephemerals()?;
+            let reply = Box::pin(LongReply::to_paths(&to, zxid, paths, path.trim())).await;
+            return Box::pin(self.send_long(&to, zxid, reply)).await;
         }
-        let size;
-        (size, results) = service.compute(is_long, move || (replies::size(&results), results)).await?;
-        let Some(size) = size else { return Ok(self.reply(&to, Err(Code::Marshalling))) };
-        self.output.reserve(&self.session.client.account, size).await?;
-        let mut frames = std::mem::take(&mut self.output.frames);
-        let encode = move || {
-            to.read(&mut frames, zxid, &results);
-            frames
+        let (zxid, results) = self.session.read(reads)?;
+        let status = results.iter().try_for_each(|result| result.as_ref().map(drop).map_err(|code| *code));
+        let Some(size) = replies::size(&results) else {
+            let reply = Box::pin(LongReply::to_reads(&to, zxid, results)).await;
+            return Ok(Box::pin(self.send_long(&to, zxid, reply)).await?.and(status));
         };
-        self.output.frames = service.compute(is_long, encode).await?;
+        self.promise(zxid).await?;
+        self.output.reserve(&self.session.client.account, size).await?;
+        to.read(&mut self.output.frames, zxid, &results);
         Ok(status)
     }
 
-    /// Sends a long list from its view as the client reads it, so it needs no more than the buffer of the connection.
-    async fn send_children(
+    /// Sends a reply as the client reads it, so it needs no more than a chunk and the buffer of the connection.
+    async fn send_long(
         &mut self,
         to: &ReplyTo,
         zxid: u64,
-        children: &Children,
-        stat: &Stat,
+        reply: Option<LongReply>,
     ) -> Result<Result<(), Code>, Closed> {
-        let measured = children.clone();
-        let size = self.service.compute(true, move || replies::names_size(&measured)).await?;
-        let Some([head, tail]) = to.around_names(zxid, stat, size) else {
-            return Ok(self.reply(to, Err(Code::Marshalling)));
-        };
-        self.output.frames.0.extend(head.0);
-        for (name, _) in children.after("") {
-            if self.output.frames.bytes(name).0.len() >= limits::ZOOKEEPER_WRITE {
-                self.output.flush().await?;
-                yield_now().await;
-            }
+        let account = self.session.client.account.clone();
+        let size = self.service.world.entropy.portion(limits::ZOOKEEPER_WRITE);
+        let chunks = reply.map(|reply| view::evictable(&account, reply.into_chunks(size).map(Ok).boxed()).boxed());
+        self.promise(zxid).await?;
+        let Some(mut chunks) = chunks else { return Ok(self.reply(to, Err(Code::Marshalling))) };
+        while let Some(chunk) = chunks.next().await {
+            let chunk = chunk?;
+            self.output.reserve(&account, chunk.0.len()).await?;
+            self.output.frames.0.extend(chunk.0);
+            self.output.flush_if_full().await?;
         }
-        self.output.frames.0.extend(tail.0);
         Ok(Ok(()))
     }
 }

@@ -3,9 +3,7 @@
 use super::wire::opcode::*;
 use super::wire::{EVENT, Writer};
 use crate::limits;
-use crate::state::zookeeper::{
-    Applied, Children, Code, Credentials, Event, Failure, Identity, Op, Request, Stat, Written,
-};
+use crate::state::zookeeper::{Applied, Code, Credentials, Event, Failure, Identity, Op, Request, Written};
 use crate::store::zookeeper::Found;
 
 /// The state of a client that gets an event.
@@ -79,18 +77,6 @@ impl ReplyTo {
         }
     }
 
-    /// What precedes and what follows the names in a list of children. `None` if no frame is long enough.
-    pub fn around_names(&self, zxid: u64, stat: &Stat, names_size: usize) -> Option<[Writer; 2]> {
-        let [mut head, mut tail] = [Writer::default(), Writer::default()];
-        self.with(&mut head, zxid, |out| out.count(stat.children as usize));
-        if self.opcode != GET_CHILDREN {
-            tail.stat(stat);
-        }
-        let length = i32::try_from(head.0.len() - 4 + names_size + tail.0.len()).ok()?;
-        head.0[..4].copy_from_slice(&length.to_be_bytes());
-        Some([head, tail])
-    }
-
     pub fn identities(&self, out: &mut Writer, zxid: u64, Credentials { address, identities, .. }: &Credentials) {
         self.with(out, zxid, |out| {
             out.count(address.iter().count() + identities.len());
@@ -110,28 +96,22 @@ pub(super) fn event(out: &mut Writer, event: &Event) {
     });
 }
 
-/// The number of nodes that encoding these results visits.
-pub(super) fn rows(results: &[Result<Found, Code>]) -> usize {
-    let children = |found: &Found| if let Found::Children(_, stat) = found { stat.children as usize } else { 0 };
-    results.len() + results.iter().flatten().map(children).sum::<usize>()
-}
-
-/// At least the size of their reply. `None` if that is too large.
+/// At least the size of their reply. `None` if it is long, and must be sent in chunks.
 pub(super) fn size(results: &[Result<Found, Code>]) -> Option<usize> {
+    let children = |found: &Found| if let Found::Children(_, stat) = found { stat.children as usize } else { 0 };
+    if results.len() + results.iter().flatten().map(children).sum::<usize>() > limits::ZOOKEEPER_LONG_LIST {
+        return None;
+    }
     let size = |result: &Result<Found, Code>| match result {
         Ok(Found::Data(node)) => node.data_length(),
-        Ok(Found::Children(children, _)) => names_size(children),
+        Ok(Found::Children(children, _)) => children.after("").map(|(name, _)| 4 + name.len()).sum(),
         Ok(Found::Acl(acl, _)) => acl.bytes(),
         Ok(Found::Paths(paths)) => paths.iter().map(|path| 4 + path.len()).sum(),
         Ok(Found::Stat(_) | Found::Count(_)) | Err(_) => 0,
     };
-    let add =
-        |sum: usize, result| Some(sum + RESULT_BYTES + size(result)).filter(|sum| *sum <= limits::ZOOKEEPER_REPLY);
-    results.iter().try_fold(RESULT_BYTES, add)
-}
-
-pub(super) fn names_size(children: &Children) -> usize {
-    children.after("").map(|(name, _)| 4 + name.len()).sum()
+    let size = RESULT_BYTES + results.iter().map(|result| RESULT_BYTES + size(result)).sum::<usize>();
+    // An access list is bounded by the request that has set it.
+    (size <= limits::ZOOKEEPER_WHOLE_REPLY || matches!(results, [Ok(Found::Acl(..))])).then_some(size)
 }
 
 /// At least the size of the reply to a write.
@@ -140,15 +120,15 @@ pub(super) fn written_size(request: &Request) -> usize {
     RESULT_BYTES + if let Request::Ops(ops) = request { ops.iter().map(size).sum() } else { 0 }
 }
 
-fn part(out: &mut Writer, opcode: i32, error: i32) -> &mut Writer {
+pub(super) fn part(out: &mut Writer, opcode: i32, error: i32) -> &mut Writer {
     out.int(opcode).flag(false).int(error)
 }
 
-fn failed(out: &mut Writer, error: i32) -> &mut Writer {
+pub(super) fn failed(out: &mut Writer, error: i32) -> &mut Writer {
     part(out, ERROR, error).int(error)
 }
 
-fn end(out: &mut Writer) -> &mut Writer {
+pub(super) fn end(out: &mut Writer) -> &mut Writer {
     out.int(ERROR).flag(true).int(-1)
 }
 
@@ -161,7 +141,7 @@ fn applied<'a>(out: &'a mut Writer, opcode: i32, result: &Applied) -> &'a mut Wr
     }
 }
 
-fn found<'a>(out: &'a mut Writer, opcode: i32, result: &Found) -> &'a mut Writer {
+pub(super) fn found<'a>(out: &'a mut Writer, opcode: i32, result: &Found) -> &'a mut Writer {
     match result {
         Found::Stat(stat) => out.stat(stat),
         Found::Data(node) => out.data(node.data.as_deref()).stat(&node.stat()),

@@ -3,7 +3,7 @@
 
 use super::Service;
 use super::metrics::Traffic;
-use crate::budget::{Permit, Resource};
+use crate::budget::{Account, Permit, Resource};
 use crate::error::Result;
 use crate::limits;
 use crate::opaque::Opaque;
@@ -14,20 +14,63 @@ use crate::store::zookeeper::Client;
 const VERSION: &str = "3.9.0-quorate, built on 01/01/1970 00:00 UTC";
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
 
-/// The response, with the permit for its memory.
-pub(super) async fn respond(service: &Opaque<Service>, word: String, client: Client) -> Result<(String, Permit)> {
+/// A response in chunks. The first is no larger than a connection's buffer, and those of lists are charged before they
+/// are made.
+pub(super) struct Text {
+    account: Account,
+    pub chunks: Vec<(Vec<u8>, Permit)>,
+}
+
+impl Text {
+    /// Adds a few lines, whatever the client's share is.
+    fn push(&mut self, text: &str) {
+        match self.chunks.last_mut() {
+            // Some clients read only once, so a short response is one write.
+            Some((chunk, _)) if chunk.len() + text.len() <= limits::ZOOKEEPER_WRITE => chunk.extend(text.bytes()),
+            _ => self.chunks.push((text.into(), Permit::default())),
+        }
+    }
+
+    /// Adds as many lines as [`limits::ZOOKEEPER_LISTING`] and the client's share allow.
+    fn list(&mut self, lines: impl Iterator<Item = String>) {
+        let mut listed = 0;
+        for line in lines {
+            listed += line.len();
+            if listed > limits::ZOOKEEPER_LISTING || self.add_line(line.as_bytes()).is_err() {
+                return self.push("(truncated)\n");
+            }
+        }
+    }
+
+    fn add_line(&mut self, line: &[u8]) -> Result<()> {
+        match self.chunks.last_mut() {
+            Some((chunk, _)) if chunk.len() + line.len() <= limits::ZOOKEEPER_WRITE => chunk.extend_from_slice(line),
+            _ => {
+                let capacity = line.len().max(limits::ZOOKEEPER_WRITE);
+                let permit = self.account.acquire_now(Resource::Answers, capacity)?;
+                let mut chunk = Vec::with_capacity(capacity);
+                chunk.extend_from_slice(line);
+                self.chunks.push((chunk, permit));
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) async fn respond(service: &Opaque<Service>, word: String, client: Client) -> Result<Text> {
     let is_long = matches!(word.as_str(), "cons" | "dump" | "stat" | "wchs");
     let shared = service.clone();
     let work = move || {
-        let response = render(&shared, &word, &client);
-        let permit =
-            if is_long { client.account.acquire_now(Resource::Answers, response.len())? } else { Permit::default() };
-        Ok((response, permit))
+        let mut text = Text { account: client.account.clone(), chunks: Vec::new() };
+        let end = render(&shared, &word, &client, &mut text);
+        text.push(&end);
+        text
     };
-    service.compute(is_long, work).await?
+    service.compute(is_long, work).await
 }
 
-fn render(service: &Service, word: &str, client: &Client) -> String {
+/// Adds the lists of a response to `text`, and returns what follows them.
+fn render(service: &Service, word: &str, client: &Client, text: &mut Text) -> String {
     let store = service.store();
     let may_inspect = service.nodes.may_inspect(client);
     let (zxid, counts) = store.here(|state| (state.zookeeper().zxid(), state.zookeeper().counts()));
@@ -48,24 +91,35 @@ fn render(service: &Service, word: &str, client: &Client) -> String {
         ),
         "srvr" | "stat" | "mntr" | "cons" | "dump" | "wchs" if !is_serving => NOT_SERVING.into(),
         "cons" | "dump" if !may_inspect => format!("{word} is not executed because it needs operator = \"read\".\n"),
-        "cons" => list_connections(service, true) + "\n",
-        "dump" => store.here(|state| dump(service, client, state)),
+        "cons" => {
+            list_connections(service, true, text);
+            "\n".into()
+        }
+        "dump" => {
+            store.here(|state| dump(service, client, state, text));
+            String::new()
+        }
         "wchs" => format!(
             "{} connections watching {} paths\nTotal watches:{}\n",
             service.nodes.watching_connections(),
             service.nodes.watched_paths(),
             service.nodes.watches(),
         ),
-        "srvr" | "stat" => format!(
-            "Zookeeper version: {VERSION}\n{}Latency min/avg/max: {shortest}/{mean:.4}/{longest}\nReceived: {received}\n\
-             Sent: {sent}\nConnections: {connections}\nOutstanding: {outstanding}\nZxid: {zxid:#x}\nMode: {mode}\n\
-             Node count: {nodes}\n",
-            match word {
-                "stat" if may_inspect => format!("Clients:\n{}\n", list_connections(service, false)),
-                "stat" => "Clients:\n\n".into(),
-                _ => String::new(),
-            },
-        ),
+        "srvr" | "stat" => {
+            text.push(&format!("Zookeeper version: {VERSION}\n"));
+            if word == "stat" {
+                text.push("Clients:\n");
+                if may_inspect {
+                    list_connections(service, false, text);
+                }
+                text.push("\n");
+            }
+            format!(
+                "Latency min/avg/max: {shortest}/{mean:.4}/{longest}\nReceived: {received}\nSent: {sent}\n\
+                 Connections: {connections}\nOutstanding: {outstanding}\nZxid: {zxid:#x}\nMode: {mode}\n\
+                 Node count: {nodes}\n"
+            )
+        }
         "mntr" => {
             let own = [
                 ("version", VERSION.to_owned()),
@@ -130,33 +184,18 @@ fn ensemble(service: &Service, mode: &str) -> Vec<(&'static str, usize)> {
     fields
 }
 
-fn list_connections(service: &Service, with_sessions: bool) -> String {
-    bounded(service.connections.list().iter().map(|connection| connection.line(with_sessions)))
+fn list_connections(service: &Service, with_sessions: bool, text: &mut Text) {
+    text.list(service.connections.list().iter().map(|connection| connection.line(with_sessions)));
 }
 
 /// The sessions of the whole cluster, and their ephemeral nodes.
-fn dump(service: &Service, client: &Client, state: &State) -> String {
+fn dump(service: &Service, client: &Client, state: &State, text: &mut Text) {
     let namespace = state.zookeeper();
-    let sessions = namespace.sessions().map(|it| format!("{:#x}\t{}ms\n", it.id, it.timeout.as_millis()));
+    text.push(&format!("SessionTracker dump:\nGlobal Sessions({}):\n", namespace.counts().sessions));
+    text.list(namespace.sessions().map(|it| format!("{:#x}\t{}ms\n", it.id, it.timeout.as_millis())));
     let paths = |session| service.nodes.visible_ephemerals(client, state, session).into_iter().flatten();
-    let owners = Vec::from_iter(namespace.sessions().map(|it| it.id).filter(|id| paths(*id).next().is_some()));
+    let owners = || namespace.sessions().map(|it| it.id).filter(|id| paths(*id).next().is_some());
     let lines = |id: i64| std::iter::once(format!("{id:#x}:\n")).chain(paths(id).map(|path| format!("\t{path}\n")));
-    format!(
-        "SessionTracker dump:\nGlobal Sessions({}):\n{}ephemeral nodes dump:\nSessions with Ephemerals ({}):\n{}",
-        namespace.counts().sessions,
-        bounded(sessions),
-        owners.len(),
-        bounded(owners.iter().copied().flat_map(lines)),
-    )
-}
-
-fn bounded(lines: impl Iterator<Item = String>) -> String {
-    let mut text = String::new();
-    for line in lines {
-        if text.len() + line.len() > limits::ZOOKEEPER_LISTING {
-            return text + "(truncated)\n";
-        }
-        text += &line;
-    }
-    text
+    text.push(&format!("ephemeral nodes dump:\nSessions with Ephemerals ({}):\n", owners().count()));
+    text.list(owners().flat_map(lines));
 }

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 
+use super::ext::EtcdStoreExt;
 use super::lock::{deletion, first_of, first_rows, queue_of, single};
-use super::writer::{EtcdStoreExt, EtcdWriter};
+use super::watch::Changes;
+use super::writer::EtcdWriter;
 use super::{Batch, EtcdError, EtcdStore, Transacted};
 use crate::limits;
 use crate::state::Key;
@@ -109,12 +111,25 @@ impl EtcdStore {
         let (store, mut wakes) = (self.store(), pin!(watch.wakes()));
         loop {
             store.world().timeout(limits::ETCD_RIGHTS_CHECK, wakes.next()).await;
-            match store.here(|state| self.advance(caller, &mut watch, state))? {
-                Batch::Compacted(_) => return Ok(None),
-                Batch::Events { events, .. } if !events.is_empty() => return Ok(events.into_iter().next()),
-                // Other tasks run while it goes through a long history.
-                Batch::Events { is_complete: false, .. } => store.world().sleep(Duration::from_millis(1)).await,
-                Batch::Events { .. } => {}
+            // Other tasks run while it goes through a long history.
+            let pause = || store.world().sleep(Duration::from_millis(1));
+            match store.here(|state| self.next_changes(caller, &mut watch, state))? {
+                Changes::Batch(Batch::Compacted(_)) => return Ok(None),
+                Changes::Batch(Batch::Events { events, .. }) if !events.is_empty() => {
+                    return Ok(events.into_iter().next());
+                }
+                Changes::Batch(Batch::Events { is_complete: false, .. }) => pause().await,
+                Changes::Batch(Batch::Events { .. }) => {}
+                Changes::Long(long) => {
+                    for (seen, event) in (1_usize..).zip(long.events()) {
+                        if event.is_some() {
+                            return Ok(event);
+                        }
+                        if seen.is_multiple_of(limits::ETCD_WATCH_SCAN) {
+                            pause().await;
+                        }
+                    }
+                }
             }
         }
     }

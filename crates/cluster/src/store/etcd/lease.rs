@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use quorate_state::internal::{Cursor, etcd_leases, keys_of_lease};
+
 use super::writer::EtcdWriter;
 use super::{EtcdError, EtcdStore};
 use crate::acl::{self, Access, Resource};
@@ -20,6 +22,12 @@ pub struct LeaseStatus {
     pub left: Duration,
     /// Empty unless they were asked for.
     pub keys: Vec<Key>,
+}
+
+/// A lease, and how long it lives without another renewal.
+pub struct LeaseLeft {
+    pub lease: Lease,
+    pub left: Duration,
 }
 
 impl EtcdWriter<'_> {
@@ -65,29 +73,28 @@ impl EtcdStore {
         Err(attempts_exhausted().into())
     }
 
-    /// `None` if the lease does not exist.
-    ///
-    /// # Errors
-    /// The caller may not read its keys, or there is no leader.
-    pub async fn lease(&self, caller: &Caller, id: i64, with_keys: bool) -> Result<Option<LeaseStatus>, EtcdError> {
+    /// See [`EtcdStoreExt::lease_with_keys`](super::ext::EtcdStoreExt::lease_with_keys).
+    pub(super) async fn find_lease(
+        &self,
+        caller: &Caller,
+        id: i64,
+    ) -> Result<Option<(LeaseLeft, impl Cursor<Key> + use<>)>, EtcdError> {
         let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
         let space = view.state.etcd();
         self.permit(caller, &view.state, |rights| acl::etcd::permit_lease(space, rights, id, Access::Read))?;
         let Some(lease) = space.lease(id) else { return Ok(None) };
-        let keys = space.keys_of(id).take_while(|_| with_keys).cloned().collect();
         let Left(left) = requests::send(&self.store().inner.raft, requests::EtcdLease(lease.timer())).await?;
-        Ok(Some(LeaseStatus { lease, left: left.first().copied().flatten().unwrap_or(lease.life()), keys }))
+        let left = left.first().copied().flatten().unwrap_or(lease.life());
+        Ok(Some((LeaseLeft { lease, left }, keys_of_lease(space, id))))
     }
 
-    /// The ids of the leases whose keys the caller may read.
-    ///
-    /// # Errors
-    /// The caller may read no key, or there is no leader.
-    pub async fn leases(&self, caller: &Caller) -> Result<Vec<i64>, EtcdError> {
+    /// See [`EtcdStoreExt::lease_ids`](super::ext::EtcdStoreExt::lease_ids).
+    pub(super) async fn list_leases(&self, caller: &Caller) -> Result<impl Cursor<Option<i64>> + use<>, EtcdError> {
         let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
-        let (keys, authorizer) = (view.state.etcd(), self.authorized.authorizer(caller, &view.state)?);
+        let (keys, authorizer) = (view.state.etcd().clone(), self.authorized.authorizer(caller, &view.state)?);
         authorizer.rights().demand_any(Resource::EtcdKey, Access::Read)?;
-        let is_visible = |id: &i64| acl::etcd::permit_lease(keys, authorizer.rights(), *id, Access::Read).is_ok();
-        Ok(keys.leases().map(|lease| lease.id).filter(is_visible).collect())
+        let leases = etcd_leases(&keys);
+        let is_visible = move |id: &i64| acl::etcd::permit_lease(&keys, authorizer.rights(), *id, Access::Read).is_ok();
+        Ok(leases.map(move |lease| Some(lease.id).filter(&is_visible)))
     }
 }

@@ -3,10 +3,11 @@
 //! It knows neither gRPC nor JSON. Start with `EtcdWriter::transact` in `writer.rs`.
 
 mod election;
-mod lease;
+pub(crate) mod ext;
+pub(crate) mod lease;
 mod lock;
 mod snapshots;
-mod watch;
+pub(crate) mod watch;
 pub(crate) mod writer;
 
 use std::cell::Cell;
@@ -93,7 +94,7 @@ impl EtcdStore {
 
     /// Frees the earlier revisions that nobody has read lately. Call it now and then.
     pub fn evict(&self) {
-        self.snapshots.evict();
+        self.snapshots.evict(limits::ETCD_SNAPSHOT_IDLE);
     }
 
     /// Refuses a transaction that is invalid, or whose comparisons would delay every server.

@@ -3,6 +3,8 @@
 //! A revision never has two contents, also not after a restore. So an entry cannot become wrong. A missing
 //! revision is derived from the nearest known one, so its cost does not grow with its age.
 
+use std::time::Duration;
+
 use crate::limits;
 use crate::lru::Lru;
 use crate::state::etcd::{KeySpace, Snapshot};
@@ -49,10 +51,11 @@ impl Snapshots {
         is_near.then(|| keys.snapshot_from((base, snapshot), revision))?
     }
 
-    pub fn evict(&self) {
+    /// Frees those that nobody has read for this time.
+    pub fn evict(&self, unused: Duration) {
         let now = self.world.clock.now();
         let mut all = self.lock();
-        let is_idle = |cached: &Cached| now.since(cached.used) >= limits::ETCD_SNAPSHOT_IDLE;
+        let is_idle = |cached: &Cached| now.since(cached.used) >= unused;
         let idle: Vec<Cached> = std::iter::from_fn(|| all.evict_if(is_idle)).collect();
         drop((all, idle));
     }

@@ -1,17 +1,20 @@
 //! A watch: every change of a range, once and in order, from any revision that is not compacted (E2).
 //!
-//! Like a reader of the event stream, it is a position in a history and a wait. Nothing is queued for it.
+//! Like a reader of the event stream, it is a position in a history and a wait. Nothing is queued for it. A batch
+//! of events is bounded, and a revision that exceeds the bound is read from the history in steps ([`LongRevision`]).
 
 use std::sync::Arc;
 
 use futures_util::stream::{self, Stream};
+use quorate_state::internal::{Cursor, etcd_changes};
 
 use super::{EtcdError, EtcdStore};
 use crate::acl::{Access, Authorizer};
 use crate::limits;
-use crate::state::etcd::{End, Event, KeyRange, KeySpace};
-use crate::state::{State, Subject};
-use crate::store::watch::{Scope, Wait};
+use crate::state::State;
+use crate::state::etcd::{Event, KeyRange, KeyRow, KeySpace};
+use crate::state::history::History;
+use crate::store::watch::Wait;
 use crate::store::{AccessError, Caller, Confirm};
 
 pub struct Watch {
@@ -37,6 +40,36 @@ pub enum Batch {
     Compacted(u64),
 }
 
+/// The next changes of a watch.
+pub enum Changes {
+    Batch(Batch),
+    /// More may follow it in the same state.
+    Long(Box<LongRevision>),
+}
+
+/// A revision with too many changes for a [`Batch`]. It keeps its history in memory.
+pub struct LongRevision {
+    pub revision: u64,
+    history: History<KeyRow>,
+    range: KeyRange,
+    /// The revision whose old rows are gone.
+    compacted: u64,
+}
+
+impl LongRevision {
+    /// It has `None` for each change of another key, so that its reader can pause between any two changes.
+    pub fn events(self) -> impl Cursor<Option<Arc<Event>>> {
+        let LongRevision { revision, history, range, compacted } = self;
+        etcd_changes(&history, revision)
+            .map(move |event| range.contains(event.key.as_bytes()).then(|| visible(&event, compacted)))
+    }
+}
+
+/// As in etcd, the row before the compacted revision is gone. Kubernetes relies on that.
+fn visible(event: &Arc<Event>, compacted: u64) -> Arc<Event> {
+    if event.revision == compacted { Arc::new(Event::clone(event).without_before()) } else { event.clone() }
+}
+
 impl EtcdStore {
     /// Begins a watch at a revision, or after the newest one that this server has. Also returns that newest revision.
     ///
@@ -47,22 +80,20 @@ impl EtcdStore {
         if self.authorized.may_enforce(caller) {
             self.authorized.authorize(&caller.clone().confirming(Confirm::IfPossible), &may).await?;
         }
-        let scope = match range.end {
-            End::Single => Scope::Key(Subject::Etcd, range.from.clone()),
-            _ => Scope::Prefix(Subject::Etcd, range.common_prefix().into()),
-        };
-        let wait = Arc::new(self.store().inner.watch.wait(scope)?);
+        let wait = Arc::new(self.store().inner.watch.wait_for_range(&range)?);
         wait.wake();
         let revision = self.store().here(|state| state.etcd().revision());
         let (has_started, start) = (start.is_none(), start.unwrap_or(revision + 1));
         Ok((Watch { range, wait, position: start.saturating_sub(1), start, has_started }, revision))
     }
 
-    /// The next changes of a watch in a state of this server. No state may be older than the one before.
-    ///
-    /// # Errors
-    /// The caller has lost the right to the range.
-    pub fn advance(&self, caller: &Caller, watch: &mut Watch, state: &State) -> Result<Batch, AccessError> {
+    /// See [`EtcdStoreExt::changes`](super::ext::EtcdStoreExt::changes).
+    pub(super) fn next_changes(
+        &self,
+        caller: &Caller,
+        watch: &mut Watch,
+        state: &State,
+    ) -> Result<Changes, AccessError> {
         self.permit(caller, state, |rights| rights.demand_range(&watch.range, Access::Read))?;
         Ok(watch.advance(state.etcd(), self.store().world().entropy.portion(limits::ETCD_WATCH_SCAN)))
     }
@@ -82,17 +113,17 @@ impl Watch {
         self.start > revision + 1
     }
 
-    /// Stops at the end of the revision in which it has seen `scan` changes.
-    fn advance(&mut self, keys: &KeySpace, scan: usize) -> Batch {
+    /// Stops at the end of the revision in which it has seen `scan` changes, or before a revision that has more of them.
+    fn advance(&mut self, keys: &KeySpace, scan: usize) -> Changes {
         // Only a new watch notices a compaction of what the history still has.
         let compacted = if std::mem::replace(&mut self.has_started, true) { 0 } else { keys.compacted() };
         // So a compaction does not end a watch that has missed nothing.
         self.position = self.wait.quiet_after(self.position);
         if self.start < compacted || self.position < keys.history().floor() {
-            return Batch::Compacted(keys.compacted());
+            return Changes::Batch(Batch::Compacted(keys.compacted()));
         }
         if self.position >= keys.revision() {
-            return Batch::Events { events: Vec::new(), is_complete: true };
+            return Changes::Batch(Batch::Events { events: Vec::new(), is_complete: true });
         }
         // A watch that has waited for its turn must not pay for the changes of all others meanwhile.
         let (woken, published) = self.wait.quiet_etcd_span();
@@ -100,27 +131,44 @@ impl Watch {
         let unannounced = Some(published.max(self.position)).filter(|after| *after < keys.revision());
         let unannounced = unannounced.into_iter().flat_map(|after| keys.history().after(after));
         let (mut events, mut bytes) = (Vec::new(), 0);
+        let is_full = |seen, bytes| seen >= scan || bytes >= limits::ETCD_WATCH_BYTES;
+        // The numbers at the start of the current revision.
+        let (mut seen_before, mut bytes_before, mut events_before) = (0, 0, 0);
         for (seen, event) in announced.chain(unannounced).enumerate() {
-            let is_full = seen >= scan || bytes >= limits::ETCD_WATCH_BYTES;
-            if is_full && event.revision > self.position {
-                self.wait.wake();
-                return Batch::Events { events, is_complete: false };
-            }
-            if events.len() > limits::ETCD_WATCH_EVENTS
-                && keys.history().bounds().bytes == KeySpace::HISTORY_WITHIN_QUOTA
-            {
-                return Batch::Compacted(event.revision + 1);
+            if event.revision > self.position {
+                if is_full(seen, bytes) {
+                    return self.pause(events);
+                }
+                (seen_before, bytes_before, events_before) = (seen, bytes, events.len());
+            } else if is_full(seen - seen_before, bytes - bytes_before) {
+                events.truncate(events_before);
+                return self.leave_long_revision(events, keys, compacted);
             }
             self.position = event.revision;
             if self.range.contains(event.key.as_bytes()) {
-                bytes += [&event.before, &event.after].into_iter().flatten().map(|row| row.value.len()).sum::<usize>();
-                // As in etcd, the row before that revision is gone. Kubernetes relies on that.
-                let without_old = || Arc::new(Event::clone(event).without_before());
-                events.push(if event.revision == compacted { without_old() } else { event.clone() });
+                let rows = [&event.before, &event.after].into_iter().flatten();
+                bytes += rows.map(|row| event.key.as_bytes().len() + row.value.len()).sum::<usize>();
+                events.push(visible(event, compacted));
             }
         }
         self.position = self.position.max(keys.revision());
-        Batch::Events { events, is_complete: true }
+        Changes::Batch(Batch::Events { events, is_complete: true })
+    }
+
+    fn pause(&self, events: Vec<Arc<Event>>) -> Changes {
+        self.wait.wake();
+        Changes::Batch(Batch::Events { events, is_complete: false })
+    }
+
+    /// The revision at the position is too long for a batch. It comes alone, after the events before it.
+    fn leave_long_revision(&mut self, earlier: Vec<Arc<Event>>, keys: &KeySpace, compacted: u64) -> Changes {
+        if !earlier.is_empty() {
+            self.position -= 1;
+            return self.pause(earlier);
+        }
+        self.wait.wake();
+        let (history, range) = (keys.history().clone(), self.range.clone());
+        Changes::Long(Box::new(LongRevision { revision: self.position, history, range, compacted }))
     }
 }
 
@@ -136,7 +184,7 @@ mod tests {
     fn a_late_watch_skips_the_changes_of_other_keys_but_none_that_the_index_lacks() {
         let index = Arc::<WatchIndex>::default();
         index.starting_at(&View::default());
-        let wait = Arc::new(index.wait(Scope::Key(Subject::Etcd, "own".into())).unwrap());
+        let wait = Arc::new(index.wait_for_range(&KeyRange::new(b"own", b"")).unwrap());
         let mut watch = Watch { range: KeyRange::new(b"own", b""), wait, position: 1, start: 2, has_started: true };
         let mut state = State::default();
         let others = std::iter::repeat_n(("other", true), limits::ETCD_WATCH_SCAN);
@@ -151,9 +199,37 @@ mod tests {
                 index.published(&Arc::new(view), Some(&touched));
             }
         }
-        let Batch::Events { events, is_complete: true } = watch.advance(state.etcd(), limits::ETCD_WATCH_SCAN) else {
-            panic!("it needs two turns")
-        };
+        let changes = watch.advance(state.etcd(), limits::ETCD_WATCH_SCAN);
+        let Changes::Batch(Batch::Events { events, is_complete: true }) = changes else { panic!("it needs two turns") };
         assert_eq!(Vec::from_iter(events.iter().map(|event| event.revision)), [2, state.etcd().revision()]);
+    }
+
+    #[test]
+    fn a_long_revision_comes_alone_and_whole_after_a_bounded_step() {
+        let mut state = State::default();
+        let put = |key: String| {
+            Op::Put(Put { key: key.as_str().into(), value: Some("v".into()), lease: Some(0), returns_old: false })
+        };
+        let deletion = Op::Delete { range: KeyRange::prefix(b""), returns_old: false };
+        let puts = (0..200).map(|number| put(format!("{}{number}", ["a", "b"][number % 2])));
+        for operation in puts.chain([deletion, put("a".into())]) {
+            let command = Command::Etcd(Change::Txn(Txn::of(operation)).into());
+            state.apply(1, &Entry { time: state.log_time(), request: None, command, rights: None }, &mut Vec::new());
+        }
+        let range = KeyRange::prefix(b"a");
+        let wait = Arc::new(Arc::<WatchIndex>::default().wait_for_range(&range).unwrap());
+        let mut watch = Watch { range, wait, position: 199, start: 200, has_started: true };
+        let revisions = [(); 3].map(|()| {
+            let before = quorate_base::visits::total();
+            let changes = watch.advance(state.etcd(), 10);
+            assert!(quorate_base::visits::total() - before <= 2 * 10);
+            let events = match changes {
+                Changes::Batch(Batch::Events { events, .. }) => events,
+                Changes::Long(long) => long.events().flatten().collect(),
+                Changes::Batch(Batch::Compacted(_)) => panic!("the history has all changes"),
+            };
+            Vec::from_iter(events.iter().map(|event| event.revision))
+        });
+        assert_eq!(revisions, [vec![200], vec![202; 100], vec![203]]);
     }
 }

@@ -15,18 +15,6 @@ pub struct EtcdWriter<'a> {
     pub(super) caller: &'a Caller,
 }
 
-/// The methods of [`EtcdStore`] that only quorate's own crates call.
-pub trait EtcdStoreExt {
-    /// Writes with the rights of this caller.
-    fn writer<'a>(&'a self, caller: &'a Caller) -> EtcdWriter<'a>;
-}
-
-impl EtcdStoreExt for EtcdStore {
-    fn writer<'a>(&'a self, caller: &'a Caller) -> EtcdWriter<'a> {
-        EtcdWriter { keys: self, caller }
-    }
-}
-
 impl EtcdWriter<'_> {
     /// Executes a transaction. One that only reads needs no entry in the log, and has this consistency.
     ///

@@ -1,6 +1,6 @@
 //! What monitoring sees of sessions and watches, without a session of its own.
 
-use std::collections::BTreeSet;
+use std::iter::{Peekable, successors};
 
 use super::{Client, ZooKeeperStore};
 use crate::acl::{Access, Resource};
@@ -41,14 +41,17 @@ impl ZooKeeperStore {
 
     /// The number of different paths that they watch. It visits all of them.
     pub fn watched_paths(&self) -> usize {
-        let mut paths = BTreeSet::new();
-        for table in &self.tables {
-            let mut page = table.paths_after(None);
-            while let Some(last) = page.last().cloned() {
-                paths.extend(page);
-                page = table.paths_after(Some(last));
-            }
+        // Each table's paths are sorted, so merging them needs only a page of each.
+        let mut tables = Vec::from_iter(self.tables.iter().map(|table| {
+            let pages =
+                successors(Some(table.paths_after(None)), |page| Some(table.paths_after(Some(page.last()?.clone()))));
+            pages.flatten().peekable()
+        }));
+        let mut count = 0;
+        while let Some(least) = tables.iter_mut().filter_map(Peekable::peek).min().cloned() {
+            tables.iter_mut().for_each(|paths| drop(paths.next_if_eq(&least)));
+            count += 1;
         }
-        paths.len()
+        count
     }
 }

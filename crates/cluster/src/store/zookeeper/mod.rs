@@ -8,7 +8,7 @@ mod inspect;
 mod lease;
 mod read;
 mod rights;
-mod session;
+pub(crate) mod session;
 mod watches;
 
 use std::sync::Arc;

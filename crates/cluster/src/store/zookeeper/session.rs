@@ -7,6 +7,8 @@
 
 use std::sync::Arc;
 
+use quorate_state::internal::{Cursor, ephemerals};
+
 use super::read::Reader;
 use super::watches::{Locked, Watcher};
 use super::{Client, Found, Read, Resumed, Rights, Watches, ZooKeeperStore};
@@ -25,6 +27,20 @@ pub struct Session {
     watcher: Watcher,
     /// Watches of an earlier connection that wait for the client's credentials, with their memory.
     deferred: Vec<(Resumed, Permit)>,
+}
+
+/// The methods of [`Session`] that only quorate's own crates call.
+pub trait ZooKeeperSessionExt {
+    /// The paths of its ephemeral nodes in the newest state of this server, and the zxid of that state.
+    fn ephemerals(&self) -> Result<(u64, impl Cursor<String> + use<Self>)>;
+}
+
+impl ZooKeeperSessionExt for Session {
+    fn ephemerals(&self) -> Result<(u64, impl Cursor<String> + use<>)> {
+        let view = self.store.store().inner.raft.view();
+        let namespace = self.reader(&view.state)?.namespace;
+        Ok((namespace.zxid(), ephemerals(namespace, self.row.id)))
+    }
 }
 
 impl Session {

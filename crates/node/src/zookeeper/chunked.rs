@@ -1,0 +1,153 @@
+//! Encodes a long reply in chunks from its view, so that a slow reader holds one chunk and not a copy of its reply.
+//!
+//! A frame begins with its length. So a reply is a sequence of [`Piece`]s, which is read twice: to measure it, and as its
+//! client takes the chunks.
+
+use std::iter::once;
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes};
+use futures_util::StreamExt;
+use futures_util::stream::{self, BoxStream};
+use quorate_state::internal::{Cursor, child_names};
+
+use super::replies::{ReplyTo, end, failed, found, part};
+use super::wire::Writer;
+use super::wire::opcode::{GET_CHILDREN, MULTI_READ};
+use crate::limits;
+use crate::serve::yield_now;
+use crate::state::Key;
+use crate::state::zookeeper::Code;
+use crate::store::zookeeper::Found;
+
+#[derive(Clone)]
+enum Piece {
+    /// Encoded fields, or the data of a node, which it shares with the state.
+    Raw(Bytes),
+    /// An element of a list of texts.
+    Text(Key),
+    /// A row that is left out, so that a task can pause between any two rows.
+    Skipped,
+}
+
+impl Piece {
+    fn of(fields: impl FnOnce(&mut Writer) -> &mut Writer) -> Piece {
+        let mut out = Writer::default();
+        fields(&mut out);
+        Piece::Raw(out.0.into())
+    }
+}
+
+type Pieces = Box<dyn Iterator<Item = Piece> + Send>;
+
+/// The rest of a frame.
+pub(super) struct LongReply {
+    current: Bytes,
+    pieces: Pieces,
+}
+
+impl LongReply {
+    /// The reply to reads. `None` if it is too long.
+    pub async fn to_reads(to: &ReplyTo, zxid: u64, results: Vec<Result<Found, Code>>) -> Option<LongReply> {
+        let is_multi = to.opcode == MULTI_READ;
+        let opcodes = if is_multi { &to.parts[..] } else { std::slice::from_ref(&to.opcode) };
+        let results = Arc::new(Vec::from_iter(opcodes.iter().copied().zip(results)));
+        let body = || -> Pieces {
+            let results = results.clone();
+            let parts = (0..results.len()).flat_map(move |position| pieces(&results[position], is_multi));
+            Box::new(parts.chain(is_multi.then(|| Piece::of(end))))
+        };
+        let most = if is_multi { limits::ZOOKEEPER_REPLY } else { usize::MAX };
+        LongReply::new(to, zxid, measure(body(), most).await?.0, body())
+    }
+
+    /// The reply with those paths that begin with a text. `None` if it is too long.
+    pub async fn to_paths(to: &ReplyTo, zxid: u64, paths: impl Cursor<String>, prefix: &str) -> Option<LongReply> {
+        let prefix = Arc::<str>::from(prefix);
+        let paths =
+            paths.map(
+                move |path| if path.starts_with(&*prefix) { Piece::Text(path.as_str().into()) } else { Piece::Skipped },
+            );
+        let (length, count) = measure(Box::new(paths.clone()), usize::MAX).await?;
+        LongReply::new(to, zxid, 4 + length, Box::new(once(Piece::of(|out| out.count(count))).chain(paths)))
+    }
+
+    fn new(to: &ReplyTo, zxid: u64, body_length: usize, pieces: Pieces) -> Option<LongReply> {
+        let mut head = Writer::default();
+        to.status(&mut head, zxid, Ok(()));
+        let length = i32::try_from(head.0.len() - 4 + body_length).ok()?;
+        head.0[..4].copy_from_slice(&length.to_be_bytes());
+        Some(LongReply { current: head.0.into(), pieces })
+    }
+
+    /// A chunk has about `size` bytes, or fewer if rows are left out.
+    pub fn into_chunks(self, size: usize) -> BoxStream<'static, Writer> {
+        let chunks = stream::unfold(Some(self), move |reply| async move {
+            let (mut reply, mut chunk) = (reply?, Writer::default());
+            yield_now().await;
+            let has_more = reply.fill(&mut chunk, size);
+            Some((chunk, has_more.then_some(reply)))
+        });
+        chunks.boxed()
+    }
+
+    /// Returns whether more may follow.
+    fn fill(&mut self, chunk: &mut Writer, size: usize) -> bool {
+        for _ in 0..limits::ZOOKEEPER_LONG_LIST {
+            let taken = self.current.len().min(size.saturating_sub(chunk.0.len()));
+            chunk.0.extend_from_slice(&self.current[..taken]);
+            self.current.advance(taken);
+            if chunk.0.len() >= size {
+                break;
+            }
+            match self.pieces.next() {
+                Some(Piece::Raw(bytes)) => self.current = bytes,
+                Some(Piece::Text(text)) => _ = chunk.bytes(text.as_bytes()),
+                Some(Piece::Skipped) => {}
+                None => return false,
+            }
+        }
+        true
+    }
+}
+
+/// The bytes and the number of texts. `None` above `most` bytes.
+async fn measure(pieces: Pieces, most: usize) -> Option<(usize, usize)> {
+    let (mut length, mut texts) = (0, 0);
+    for (seen, piece) in (1_usize..).zip(pieces) {
+        match piece {
+            Piece::Raw(bytes) => length += bytes.len(),
+            Piece::Text(text) => (length, texts) = (length + 4 + text.as_bytes().len(), texts + 1),
+            Piece::Skipped => {}
+        }
+        if length > most {
+            return None;
+        }
+        if seen.is_multiple_of(limits::ZOOKEEPER_LONG_LIST) {
+            yield_now().await;
+        }
+    }
+    Some((length, texts))
+}
+
+/// The same bytes as in [`ReplyTo::read`].
+fn pieces((opcode, result): &(i32, Result<Found, Code>), is_multi: bool) -> Pieces {
+    let result = match result {
+        Ok(result) => result,
+        Err(code) => return Box::new(once(Piece::of(|out| failed(out, *code as i32)))),
+    };
+    let header = is_multi.then(|| Piece::of(|out| part(out, *opcode, 0))).into_iter();
+    match result {
+        Found::Data(node) if node.data.is_some() => {
+            let data = node.data.clone().map(Bytes::from).unwrap_or_default();
+            let length = Piece::of(|out| out.count(data.len()));
+            Box::new(header.chain([length, Piece::Raw(data), Piece::of(|out| out.stat(&node.stat()))]))
+        }
+        Found::Children(children, stat) => {
+            let count = Piece::of(|out| out.count(stat.children as usize));
+            let stat = (*opcode != GET_CHILDREN).then(|| Piece::of(|out| out.stat(stat)));
+            Box::new(header.chain([count]).chain(child_names(children).map(Piece::Text)).chain(stat))
+        }
+        short => Box::new(header.chain([Piece::of(|out| found(out, *opcode, short))])),
+    }
+}
