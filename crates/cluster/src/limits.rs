@@ -636,7 +636,8 @@ pub(crate) const ETCD_SNAPSHOTS: usize = 16;
 pub(crate) const ETCD_SNAPSHOT_IDLE: Duration = Duration::from_secs(30);
 /// A read at most this many revisions in the past is served directly on the request's thread.
 pub(crate) const ETCD_NEAR_PAST: usize = 256;
-/// Expensive reads that run at once. Further reads wait for at most [`LEADER_WAIT`].
+/// Expensive reads that run at once, one for each client. A read waits for at most [`LEADER_WAIT`] behind those of its own
+/// client.
 pub(crate) const ETCD_LONG_READS: usize = 2;
 /// Changes that a watch scans per batch, and the bytes that it collects. A batch never splits a revision. A revision
 /// that exceeds these bounds by itself is sent in chunks.

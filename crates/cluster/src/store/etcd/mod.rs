@@ -13,8 +13,6 @@ pub(crate) mod writer;
 use std::cell::Cell;
 use std::sync::Arc;
 
-use tokio::sync::Semaphore;
-
 use self::snapshots::Snapshots;
 use super::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
 use crate::acl::{self, Access, Denied};
@@ -23,6 +21,7 @@ use crate::limits;
 use crate::state::etcd::{
     End, Executed, Invalid, KeyRange, KeySpace, Op, OpResult, Query, Refusal, Scan, Snapshot, Txn,
 };
+use crate::turns::Turns;
 
 pub use election::{Leader, Observer};
 pub use lease::LeaseStatus;
@@ -64,14 +63,14 @@ pub struct Hashed {
 pub struct EtcdStore {
     authorized: AuthorizedStore,
     snapshots: Arc<Snapshots>,
-    long_reads: Arc<Semaphore>,
+    long_reads: Turns,
     max_operations: usize,
 }
 
 impl EtcdStore {
     pub fn new(authorized: AuthorizedStore) -> EtcdStore {
         let snapshots = Arc::new(Snapshots::new(authorized.unchecked().world()));
-        let long_reads = Arc::new(Semaphore::new(limits::ETCD_LONG_READS));
+        let long_reads = Turns::new(limits::ETCD_LONG_READS, 1);
         EtcdStore { authorized, snapshots, long_reads, max_operations: limits::MAX_ETCD_OPERATIONS }
     }
 
@@ -121,7 +120,7 @@ impl EtcdStore {
         let Some(executed) = executed else { return self.read(caller, txn, consistency).await };
         let results = match executed.results.take() {
             Some(results) => results,
-            None => Box::pin(self.evaluate(txn.clone(), executed.clone())).await.ok_or_else(answer_lost)?,
+            None => Box::pin(self.evaluate(caller, txn.clone(), executed.clone())).await.ok_or_else(answer_lost)?,
         };
         Ok(Transacted { revision: executed.revision, results })
     }
@@ -139,7 +138,10 @@ impl EtcdStore {
             _ if revision > keys.revision() => return Err(EtcdError::Refused(Refusal::FutureRevision)),
             _ if revision == keys.revision() => Some(keys.snapshot().digest()),
             _ if revision < compacted => None,
-            _ => self.in_background(keys.clone(), move |_, past| past(revision).map(|rows| rows.digest())).await?,
+            _ => {
+                self.in_background(caller, keys.clone(), move |_, past| past(revision).map(|rows| rows.digest()))
+                    .await?
+            }
         };
         Ok(Hashed { hash: digest.ok_or(EtcdError::Refused(Refusal::Compacted))?.0 as u32, revision, compacted })
     }
@@ -161,20 +163,26 @@ impl EtcdStore {
         self.permit(caller, &view.state, |rights| acl::etcd::permit_txn(keys, rights, &txn))?;
         let newest = keys.revision();
         let snapshot = match query.revision.filter(|revision| *revision != newest) {
-            Some(revision) => Box::pin(self.earlier(keys, &query.range, revision)).await?,
+            Some(revision) => Box::pin(self.earlier(caller, keys, &query.range, revision)).await?,
             None => keys.snapshot(),
         };
         Ok((Scan::new(snapshot, query), newest))
     }
 
     /// Keys in which a range is as it was at a revision.
-    async fn earlier(&self, keys: &KeySpace, range: &KeyRange, revision: u64) -> Result<Snapshot, EtcdError> {
+    async fn earlier(
+        &self,
+        caller: &Caller,
+        keys: &KeySpace,
+        range: &KeyRange,
+        revision: u64,
+    ) -> Result<Snapshot, EtcdError> {
         keys.check_readable(revision).map_err(EtcdError::Refused)?;
         if range.end == End::Single && keys.get(&range.from).is_some_and(|row| row.mod_revision <= revision) {
             return Ok(keys.snapshot());
         }
         let snapshot = match self.snapshots.get(keys, revision, limits::ETCD_NEAR_PAST) {
-            None => self.in_background(keys.clone(), move |_, past| past(revision)).await?,
+            None => self.in_background(caller, keys.clone(), move |_, past| past(revision)).await?,
             near => near,
         };
         snapshot.ok_or(EtcdError::Refused(Refusal::Compacted))
@@ -200,25 +208,26 @@ impl EtcdStore {
                 None => Err(Error::Request(READS_TOO_MUCH.into()).into()),
             }
         };
-        Box::pin(self.in_background(keys.clone(), read)).await?
+        Box::pin(self.in_background(caller, keys.clone(), read)).await?
     }
 
     /// The results of a transaction that the log has executed without them.
-    async fn evaluate(&self, txn: Txn, executed: Executed) -> Option<Vec<OpResult>> {
+    async fn evaluate(&self, caller: &Caller, txn: Txn, executed: Executed) -> Option<Vec<OpResult>> {
         let view = self.store().look(&ReadOptions::default()).await.ok()?.view;
         let evaluate = move |_: &KeySpace, past: &Past<'_>| KeySpace::evaluate(&txn, &executed, past);
-        self.in_background(view.state.etcd().clone(), evaluate).await.ok()?
+        self.in_background(caller, view.state.etcd().clone(), evaluate).await.ok()?
     }
 
-    /// Runs a long read on another thread, where it delays no other client.
+    /// Runs a long read on another thread, when its client has a turn.
     async fn in_background<T: Send + 'static>(
         &self,
+        caller: &Caller,
         keys: KeySpace,
         read: impl FnOnce(&KeySpace, &Past<'_>) -> T + Send + 'static,
     ) -> Result<T, Error> {
         let (world, snapshots) = (self.store().world(), self.snapshots.clone());
-        let turn = world.timeout(limits::LEADER_WAIT, self.long_reads.clone().acquire_owned()).await;
-        let turn = turn.ok_or_else(|| Error::Busy("too many long reads wait on this server".into()))?;
+        let turn = self.long_reads.take(self.authorized.client(caller), world.sleep(limits::LEADER_WAIT)).await;
+        let turn = turn.ok_or_else(|| Error::Busy(TOO_MANY_LONG_READS.into()))?;
         let work = move || (read(&keys, &|revision| snapshots.get(&keys, revision, usize::MAX)), turn).0;
         world.blocking(work).await.map_err(|lost| Error::Retry(lost.to_string()))
     }
@@ -237,6 +246,7 @@ impl EtcdStore {
     }
 }
 
+const TOO_MANY_LONG_READS: &str = "this client has too many long reads at this server: send fewer at once";
 const READS_TOO_MUCH: &str = "the transaction reads more than all keys together: split it, or read no key twice";
 const COMPARES_TOO_MUCH: &str = "the transaction compares the same keys too often: split it, or compare smaller ranges";
 
