@@ -18,9 +18,6 @@ pub const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// An HTTP connection is closed if it transfers nothing for this long, between two requests or while a response is
 /// sent. Far above the idle time of clients' connection pools (90 s in Go), so that the client closes first.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
-/// A client must read a streamed list within this time, because the list keeps replaced rows in memory. That is enough
-/// for 7 GB at 100 Mbit/s.
-pub(crate) const LIST_TIMEOUT: Duration = Duration::from_secs(600);
 /// Query parameters of one request. The API has about forty names, and some can repeat.
 pub const MAX_PARAMETERS: usize = 256;
 /// Bytes of a refused body that the server still reads. Closing the socket earlier would reset the connection, and the

@@ -13,7 +13,6 @@ mod cork;
 pub(crate) mod dial;
 mod http2;
 mod implicit_token;
-pub(crate) mod list_timeout;
 mod logins;
 mod passwords;
 mod patience;
