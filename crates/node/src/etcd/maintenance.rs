@@ -119,7 +119,7 @@ pub(super) async fn snapshot(
     let header = call.service.header(backup.state.etcd().revision());
     let encoder = Box::pin(Encoder::new(store.world(), backup, || {})).await?;
     let size = encoder.size;
-    let pieces = with_trailer(backups::send(store.world(), encoder, permits, permit), size);
+    let pieces = with_trailer(backups::send(store.world(), &call.account, encoder, permits, permit), size);
     let message = move |(blob, remaining_bytes)| SnapshotResponse { header: header.clone(), remaining_bytes, blob };
     Ok(pieces.map(move |piece| piece.map(&message)).boxed())
 }

@@ -9,7 +9,9 @@ use bytes::Bytes;
 use futures_util::stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
+use super::view;
 use crate::backup::Encoder;
+use crate::budget::Account;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::World;
@@ -62,7 +64,13 @@ impl Credit {
 
 /// The body of a download. A task makes it, because nobody polls the body of a client that has stopped reading, and its
 /// state and its permit must be freed all the same.
-pub fn send(world: &World, encoder: Encoder, permits: &Permits, permit: OwnedSemaphorePermit) -> Body {
+pub fn send(
+    world: &World,
+    account: &Account,
+    encoder: Encoder,
+    permits: &Permits,
+    permit: OwnedSemaphorePermit,
+) -> Body {
     let ((sender, pieces), size) = (mpsc::channel(1), encoder.size);
     let (own, permits) = (world.clone(), permits.clone());
     world.spawn(async move {
@@ -71,7 +79,7 @@ pub fn send(world: &World, encoder: Encoder, permits: &Permits, permit: OwnedSem
         }
         drop(permit);
     });
-    Body::from_stream(stream::try_unfold((pieces, size), |(mut pieces, left)| async move {
+    let pieces = stream::try_unfold((pieces, size), |(mut pieces, left)| async move {
         match pieces.recv().await {
             Some(piece) => {
                 let left = left.saturating_sub(Bytes::len(&piece) as u64);
@@ -80,7 +88,9 @@ pub fn send(world: &World, encoder: Encoder, permits: &Permits, permit: OwnedSem
             None if left == 0 => Ok(None),
             None => Err(Error::Retry("the backup is not complete".into())),
         }
-    }))
+    });
+    // The task ends with its receiver.
+    Body::from_stream(view::evictable(account, Box::pin(pieces)))
 }
 
 async fn produce(world: &World, mut encoder: Encoder, sender: &mpsc::Sender<Bytes>, permits: &Permits) -> Result<()> {

@@ -72,7 +72,7 @@ pub async fn save(call: ServerCall) -> Outcome {
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
     headers.insert(CONTENT_LENGTH, encoder.size.into());
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    Ok(reply::streamed(headers, backups::send(store.world(), encoder, permits, permit)))
+    Ok(reply::streamed(headers, backups::send(store.world(), &call.account, encoder, permits, permit)))
 }
 
 /// `PUT /v1/snapshot`. The gate has checked the token.
