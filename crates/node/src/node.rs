@@ -36,7 +36,7 @@ use crate::agent::exec::Exec;
 use crate::agent::watches::{self, Watches};
 use crate::agent::{Agent, Defined};
 use crate::config::Config;
-use crate::context::{Context, Stop};
+use crate::context::{Backend, Context, Stop};
 use crate::error::{Error, Result};
 use crate::forward::{Data, Forwarder};
 use crate::gossip::{self, Gossip, Keyring};
@@ -270,7 +270,11 @@ async fn serve_on(world: &World, workers: World, config: Config, joined: Joined)
     let started = workers.run(Box::pin(edges::start(workers.clone(), config, joined, opened))).await;
     world.spawn(async move { drop(open) });
     let mut node = started.map_err(|lost| Error::Bug(format!("starting: {lost}")))??;
-    let (budgets, store) = (node.context.budgets.clone(), node.context.backend.store().cloned());
+    let budgets = node.context.budgets.clone();
+    let store = match &node.context.backend {
+        Backend::Server(store) => Some(store.clone()),
+        Backend::Client(_) => None,
+    };
     node.backstop = Some(Stopping(world.spawn(run_backstop(world.clone(), budgets, store))));
     Ok(node)
 }

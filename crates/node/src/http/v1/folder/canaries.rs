@@ -67,7 +67,8 @@ mod tests {
 
     #[test]
     fn a_filter_whose_compiling_was_cut_off_is_not_remembered_as_invalid() {
-        let (canaries, host) = (Canaries::default(), Host { host: "web".into(), ..Host::default() });
+        let (canaries, host) =
+            (Canaries::new(limits::CANARY_CACHE_BYTES), Host { host: "web".into(), ..Host::default() });
         assert_eq!(steps::within(1, || canaries.selects("Host matches web", &host)), None);
         assert!(canaries.selects("Host matches web", &host));
     }
