@@ -639,6 +639,12 @@ pub(crate) const ETCD_NEAR_PAST: usize = 256;
 /// Expensive reads that run at once, one for each client. A read waits for at most [`LEADER_WAIT`] behind those of its own
 /// client.
 pub(crate) const ETCD_LONG_READS: usize = 2;
+/// A transaction that only reads is expensive if its comparisons cover more keys.
+pub(crate) const ETCD_INLINE_COMPARED: usize = 1_000;
+/// Memory charged while an expensive read collects and sorts a row, and while a transaction whose results were too large
+/// for the log repeats a change on a copy of the earlier keys.
+pub(crate) const ETCD_COLLECTED_ROW: usize = 80;
+pub(crate) const ETCD_REPEATED_CHANGE: usize = 384;
 /// Changes that a watch scans per batch, and the bytes that it collects. A batch never splits a revision. A revision
 /// that exceeds these bounds by itself is sent in chunks.
 pub(crate) const ETCD_WATCH_SCAN: usize = 1_000;

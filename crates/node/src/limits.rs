@@ -371,7 +371,7 @@ pub(crate) const ETCD_CHUNKED_VALUES: usize = 4 * MIB;
 /// Chunks of a revision that is too long for one batch of a watch. They are larger than those of lists, because some
 /// clients of the JSON gateway take each chunk of HTTP for a whole message.
 pub(crate) const ETCD_WATCH_CHUNK: usize = 512 * KIB;
-/// While a server computes the size of a list, or skips its rows, it yields to other tasks after this many rows.
+/// While a server computes the size of a list, or encodes it, it yields to other tasks after this many rows.
 pub(crate) const ETCD_MEASURED_ROWS: usize = 1_024;
 /// Lease renewals in flight on one keep-alive stream.
 pub(crate) const ETCD_RENEWALS: usize = 64;

@@ -296,13 +296,15 @@ impl Encoder {
         Some(size + size / 4 + most_bytes(self.format, first))
     }
 
-    /// A chunk ends with the element that fills `size`, or before one that would exceed its capacity.
+    /// A chunk ends with the element that fills `size`, before one that would exceed its capacity, or after a bounded
+    /// number of rows.
     fn next_chunk(&mut self, size: usize, capacity: usize) -> Vec<u8> {
-        let (format, mut chunk, mut skipped) = (self.format, Vec::with_capacity(capacity), 0);
+        let (format, mut chunk, mut steps) = (self.format, Vec::with_capacity(capacity), 0);
         let fits = |chunk: &[u8], length| chunk.len() + most_bytes(format, length) <= capacity;
         while let Some(part) =
-            self.parts.front_mut().filter(|_| chunk.len() < size && skipped < limits::ETCD_MEASURED_ROWS)
+            self.parts.front_mut().filter(|_| chunk.len() < size && steps < limits::ETCD_MEASURED_ROWS)
         {
+            steps += 1;
             match part {
                 Part::Encoded(bytes) => chunk.append(bytes),
                 Part::Element(element) if fits(&chunk, element.length()) => element.write(format, &mut chunk),
@@ -317,10 +319,7 @@ impl Encoder {
                         }
                         continue;
                     }
-                    Some(None) => {
-                        skipped += 1;
-                        continue;
-                    }
+                    Some(None) => continue,
                     None => chunk.extend((format == Format::Json && opening.is_none()).then_some(b']')),
                 },
             }

@@ -2,6 +2,7 @@
 //!
 //! It knows neither gRPC nor JSON. Start with `EtcdWriter::transact` in `writer.rs`.
 
+mod cost;
 mod election;
 pub(crate) mod ext;
 pub(crate) mod lease;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use self::snapshots::Snapshots;
 use super::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
 use crate::acl::{self, Access, Denied};
+use crate::budget::{Account, Resource};
 use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::{
@@ -109,18 +111,21 @@ impl EtcdStore {
         })
     }
 
-    /// Reads, or takes the results out of what the log has executed. If it has none, they come from the history.
+    /// Reads, or takes the results out of what the log has executed. If it has none, they come from the history. The
+    /// account pays for the memory of long work while that runs. It need not wait, because the turns bound that work.
     async fn results(
         &self,
-        caller: &Caller,
+        (caller, account): (&Caller, Option<&Account>),
         txn: &Txn,
         consistency: Consistency,
         executed: Option<&mut Executed>,
     ) -> Result<Transacted, EtcdError> {
-        let Some(executed) = executed else { return self.read(caller, txn, consistency).await };
+        let Some(executed) = executed else { return self.read(caller, account, txn, consistency).await };
         let results = match executed.results.take() {
             Some(results) => results,
-            None => Box::pin(self.evaluate(caller, txn.clone(), executed.clone())).await.ok_or_else(answer_lost)?,
+            None => Box::pin(self.evaluate(caller, account.cloned(), txn.clone(), executed.clone()))
+                .await
+                .ok_or_else(answer_lost)?,
         };
         Ok(Transacted { revision: executed.revision, results })
     }
@@ -188,18 +193,26 @@ impl EtcdStore {
         snapshot.ok_or(EtcdError::Refused(Refusal::Compacted))
     }
 
-    async fn read(&self, caller: &Caller, txn: &Txn, consistency: Consistency) -> Result<Transacted, EtcdError> {
+    async fn read(
+        &self,
+        caller: &Caller,
+        account: Option<&Account>,
+        txn: &Txn,
+        consistency: Consistency,
+    ) -> Result<Transacted, EtcdError> {
         let view = self.authorized.look(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
         let keys = view.state.etcd();
         self.permit(caller, &view.state, |rights| acl::etcd::permit_txn(keys, rights, txn))?;
         let near = |revision| self.snapshots.get(keys, revision, limits::ETCD_NEAR_PAST);
-        let Executed { revision, results, .. } =
-            keys.read(txn, limits::MAX_TXN_RESULTS, &near).map_err(EtcdError::Refused)?;
-        if let Some(results) = results {
+        if cost::compared_rows(keys, txn) <= limits::ETCD_INLINE_COMPARED
+            && let Executed { revision, results: Some(results), .. } =
+                keys.read(txn, limits::MAX_TXN_RESULTS, &near).map_err(EtcdError::Refused)?
+        {
             return Ok(Transacted { revision, results });
         }
-        let txn = txn.clone();
+        let (txn, account, revision) = (txn.clone(), account.cloned(), keys.revision());
         let read = move |keys: &KeySpace, past: &Past<'_>| {
+            let _working = account.map(|account| account.charge(Resource::Decoded, cost::read_bytes(keys, &txn)));
             let is_compacted = Cell::new(false);
             let past = |revision| past(revision).or_else(|| (None, is_compacted.set(true)).0);
             match keys.read(&txn, keys.read_budget(&txn), &past).map_err(EtcdError::Refused)?.results {
@@ -212,9 +225,19 @@ impl EtcdStore {
     }
 
     /// The results of a transaction that the log has executed without them.
-    async fn evaluate(&self, caller: &Caller, txn: Txn, executed: Executed) -> Option<Vec<OpResult>> {
+    async fn evaluate(
+        &self,
+        caller: &Caller,
+        account: Option<Account>,
+        txn: Txn,
+        executed: Executed,
+    ) -> Option<Vec<OpResult>> {
         let view = self.store().look(&ReadOptions::default()).await.ok()?.view;
-        let evaluate = move |_: &KeySpace, past: &Past<'_>| KeySpace::evaluate(&txn, &executed, past);
+        let evaluate = move |keys: &KeySpace, past: &Past<'_>| {
+            let _working =
+                account.map(|own| own.charge(Resource::Decoded, cost::evaluation_bytes(keys, &txn, &executed)));
+            cost::deletion_results(keys, &txn, &executed).or_else(|| KeySpace::evaluate(&txn, &executed, past))
+        };
         self.in_background(caller, view.state.etcd().clone(), evaluate).await.ok()?
     }
 
