@@ -11,7 +11,6 @@ use http::HeaderMap;
 
 use super::server::document::{Chunked, Chunks, Document};
 use super::server::held::{self, Reservation};
-use super::server::offload;
 use super::server::rendered::{Question, Rendered};
 use super::server::reply::{self, Encoded, Failure, Gzip};
 use super::server::shared_body::SharedBody;
@@ -112,8 +111,8 @@ impl<'a> Responder<'a> {
         let mut own = None;
         if let Some(Sharing { question, index, unchanged }) = &self.sharing {
             let rendered = edge.bodies.get(question, (*index, &**unchanged), self.render(&mut own));
-            let rendered = edge.world.timeout(limits::OFFLOAD_WAIT * 2, rendered).await.ok_or_else(offload::busy)?;
-            match rendered {
+            // The builder can be a client that waits behind its own work, which is no reason to fail this one.
+            match edge.world.timeout(limits::OFFLOAD_WAIT * 2, rendered).await.unwrap_or(Err(NotRendered::NoRoom)) {
                 Ok(Rendered { body: Some(body), hides }) => {
                     self.call.caller.filtered().set(hides);
                     return Ok(body.response(edge, headers));

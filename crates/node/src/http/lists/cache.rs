@@ -137,7 +137,7 @@ impl ListQuery {
         let (revision, index) = (state.revision(), state.index_of(self.table.scope().subject()));
         // An empty response stands for `None`. It takes no room.
         let response = || async {
-            let mut locked = self.lock(call, authorizer.rights()).await?;
+            let Ok(mut locked) = self.lock(call, authorizer.rights()).await else { return Ok(Response::default()) };
             let list = &mut *locked.list;
             let position = match list.position {
                 // All requests that have waited for one body share the next, however fast the rows change.
