@@ -55,6 +55,14 @@ pub async fn lists_in_chunks(t: &Testbed) -> Checked {
         let found = (answer.filtered, answer.body.as_array().map(Vec::len));
         ensure!(found == (true, Some(9)), "the keys at {node}: {found:?}")?;
     }
+    let read = |verb: &str, key: &str| json!({"KV": {"Verb": verb, "Key": key}});
+    let (client, tree) = (server.with(&token), read("get-tree", "k/"));
+    let answer = client.put("/v1/txn", json!([tree, read("get", "k/3"), tree])).await?;
+    let keys = answer["Results"].as_array().into_iter().flatten().filter_map(|it| it["KV"]["Key"].as_str());
+    let keys = String::from_iter(keys).replace("k/", "");
+    ensure!(keys == "0123456783012345678", "a transaction reads the keys {keys}")?;
+    let answer = client.send("PUT /v1/txn", json!([tree, read("get", "k/missing")])).await;
+    ensure!(answer.status == 409 && answer.body["Errors"][0]["OpIndex"] == 1, "a failed read: {answer:?}")?;
     let bytes = t.at("a1").metric("quorate_view_bytes").await?;
     ensure!(bytes == 0.0, "the agent keeps {bytes} bytes of a list that is too large for a view")
 }

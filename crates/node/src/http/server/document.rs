@@ -44,7 +44,8 @@ enum Node {
 /// An array or an object.
 #[derive(Clone)]
 struct Container {
-    brackets: [u8; 2],
+    /// `None` if its items belong to the container around it.
+    brackets: Option<[u8; 2]>,
     /// The items that are not written yet.
     positions: std::ops::Range<usize>,
     write: Arc<WriteItem>,
@@ -101,6 +102,17 @@ impl Document {
             let element = convert(handle)?;
             writer.element();
             element.begin(writer)
+        })
+    }
+
+    /// One array with the elements of several, for a list that is too long to have a handle for each element.
+    pub fn concat<H: Send + Sync + 'static>(
+        handles: impl IntoIterator<Item = H>,
+        convert: impl Fn(&H) -> Document + Send + Sync + 'static,
+    ) -> Document {
+        Document::container(ARRAY, handles, move |handle, _| match convert(handle).node {
+            Node::Container(part) => Some(Container { brackets: None, ..part }),
+            Node::Value(_) => unreachable!("a part of an array is an array"),
         })
     }
 
@@ -204,7 +216,7 @@ impl Document {
         let handles = Box::<[H]>::from_iter(handles);
         let (memory, positions) = (handles.len() * size_of::<H>(), 0..handles.len());
         let write = Arc::new(move |position: usize, writer: &mut Writer| write(&handles[position], writer));
-        Document { node: Node::Container(Container { brackets, positions, write }), memory }
+        Document { node: Node::Container(Container { brackets: Some(brackets), positions, write }), memory }
     }
 
     fn begin(&self, writer: &mut Writer) -> Option<Container> {
@@ -214,7 +226,7 @@ impl Document {
                 None
             }
             Node::Container(container) => {
-                writer.begin(container.brackets[0]);
+                container.brackets.iter().for_each(|[open, _]| writer.begin(*open));
                 Some(container.clone())
             }
         }
@@ -232,7 +244,7 @@ impl Chunked for Document {
                     let inner = (container.write)(position, &mut writer);
                     open.extend(inner);
                 } else {
-                    writer.end(container.brackets[1]);
+                    container.brackets.iter().for_each(|[_, close]| writer.end(*close));
                     open.pop();
                 }
             }
@@ -304,6 +316,13 @@ mod tests {
         let mut chunks = Document::nested(0..1000, inner).chunks(Style::Compact, 100);
         assert_eq!(CONVERTED.load(Relaxed), 0);
         assert_eq!((chunks.next().unwrap().len(), CONVERTED.load(Relaxed)), (101, 10));
+    }
+
+    #[test]
+    fn parts_make_one_array() {
+        let parts = |parts: Vec<Vec<u8>>| Document::concat(parts, |part| Document::list(part.clone(), |one| *one));
+        assert_eq!(text(&parts(vec![vec![], vec![1, 2], vec![], vec![3]])), "[1,2,3]");
+        assert_eq!(text(&parts(vec![vec![]])), "[]");
     }
 
     #[test]

@@ -10,7 +10,6 @@ use uuid::Uuid;
 
 use crate::acl::{Authorizer, Permission};
 use crate::api::decode::Unknown;
-use crate::api::json;
 use crate::api::kv::KvEntry;
 use crate::api::phrase;
 use crate::api::txn::{
@@ -23,14 +22,15 @@ use crate::convert::to_state;
 use crate::http::parameters::FRESH;
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
-use crate::http::server::document::Document;
+use crate::http::server::document::{Chunked, Document};
 use crate::http::server::reply::{self, Failure};
-use crate::http::server_call::no_state;
+use crate::http::server_call::{Seen, no_state, seen};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits::{self, MAX_TXN_OPERATIONS};
+use crate::state::etcd::KeyRange;
 use crate::state::refusal::{FailedOperation, Refusal};
 use crate::state::txn::{self, CatalogVerb, Given, KvVerb, Operation};
-use crate::state::{Command, Key, KvRow, Reply, State};
+use crate::state::{Command, Key, KvRow, KvTable, Reply, State};
 use crate::store::{AccessError, Consistency, ReadOptions, WriteError};
 
 pub static ROUTES: &[Route] = &[Route {
@@ -66,27 +66,23 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         return Ok(answer(&call, Err(refused)));
     }
     if only_reads {
-        let plan = |state: &State, sight: &Authorizer| {
-            Ok((state.clone(), sight.clone(), plan(&call, state, sight, &operations)?))
-        };
-        let read = call.glance(&options, plan).await?;
+        let look = |state: &State, sight: &Authorizer| Ok((seen(state, sight), plan(&call, state, sight, &operations)));
+        let read = call.glance(&options, look).await?;
         let mut headers = reply::indexed(&read);
         // Consul does not send this header here.
         headers.remove(reply::INDEX);
-        let (state, sight, plan) = read.value.ok_or_else(no_state)?;
+        let (seen, plan) = read.value.ok_or_else(no_state)?;
+        let plan = measure(&call, Some(seen.clone()), plan).await?;
         let (filtered, is_on) = (call.caller.filtered().clone(), call.edge.access.is_on());
-        let is_long = call.is_long(plan.size / limits::KIB);
+        let is_long = plan.is_long();
         let has_failed = Arc::new(AtomicBool::new(false));
         let failed = has_failed.clone();
         let select = move || {
-            let given = state.read_transaction(&plan.operations).map(|mut given| {
-                given.retain(|given| sight.given(given));
-                given
-            });
+            let results = results(&seen, &plan.operations);
             let filtered = is_on.then(|| filtered.get());
-            failed.store(given.is_err(), Relaxed);
-            Ok(match given {
-                Ok(given) => results(given, plan.size, filtered),
+            failed.store(results.is_err(), Relaxed);
+            Ok(match results {
+                Ok(results) => committed(results, filtered),
                 Err(failures) => Document::value(&rolled_back(failures, filtered)),
             })
         };
@@ -99,8 +95,12 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         return Ok(response);
     }
     let here = ReadOptions { consistency: Consistency::Stale, ..ReadOptions::default() };
-    let size =
-        call.glance(&here, |state, sight| Ok(plan(&call, state, sight, &operations)?.size)).await?.value.unwrap_or(0);
+    let look = |state: &State, sight: &Authorizer| {
+        let plan = plan(&call, state, sight, &operations);
+        Ok((plan.is_long().then(|| seen(state, sight)), plan))
+    };
+    let (seen, plan) = call.glance(&here, look).await?.value.ok_or_else(no_state)?;
+    let size = measure(&call, seen, plan).await?.size;
     // The answer is owed once the transaction is done, so its room comes first.
     let _reserved = call.account.acquire(Resource::Answers, size.min(limits::MAX_TXN_RESULTS)).await?;
     let command = Command::Txn(operations.clone());
@@ -131,16 +131,32 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
 /// What a transaction executes for its caller.
 struct Plan {
     operations: Vec<Operation>,
-    /// The bytes that they return.
+    /// The bytes that they return. Until [`measure`], it counts only as many as make a plan long.
     size: usize,
 }
 
-/// Comes before the transaction: many operations that each read a large tree would not fit into memory.
-fn plan(call: &Call, state: &State, authorizer: &Authorizer, operations: &[Operation]) -> Result<Plan, Failure> {
+impl Plan {
+    fn is_long(&self) -> bool {
+        self.size > limits::LIST_CHUNK
+    }
+}
+
+fn plan(call: &Call, state: &State, authorizer: &Authorizer, operations: &[Operation]) -> Plan {
     let restricted = Permission::restricted_reads(state, authorizer.rights(), operations);
     call.caller.filtered().set(restricted.is_some());
     let operations = restricted.unwrap_or_else(|| operations.to_vec());
-    let size = authorizer.returned_bytes(state, &operations, limits::MAX_TXN_ANSWER);
+    Plan { size: authorizer.returned_bytes(state, &operations, limits::LIST_CHUNK), operations }
+}
+
+/// Finds the size of a long plan in the background, and refuses many operations that each read a large tree.
+async fn measure(call: &Call, seen: Option<Seen>, plan: Plan) -> Result<Plan, Failure> {
+    let Some(seen) = seen.filter(|_| plan.is_long()) else { return Ok(plan) };
+    let count = move || {
+        let (state, authorizer) = &*seen;
+        let operations = plan.operations;
+        (authorizer.returned_bytes(state, &operations, limits::MAX_TXN_ANSWER), operations)
+    };
+    let (size, operations) = call.offload().run(count).await?;
     if size > limits::MAX_TXN_ANSWER {
         let most = limits::MAX_TXN_ANSWER / limits::MIB;
         let text = format!("The keys that this transaction reads have more than {most} MiB: read them in parts");
@@ -162,13 +178,11 @@ fn worded(failed: &FailedOperation) -> txn::Failure {
 /// The whole answer, if it is small: that of a write, or the operations that have failed.
 fn answer(call: &Call, outcome: Result<Vec<Given>, Vec<txn::Failure>>) -> reply::Response {
     let (status, body) = match outcome {
-        Ok(given) => {
-            let results = given.iter().map(result).collect();
-            (StatusCode::OK, TxnAnswer { results: Some(results), errors: None, filtered: None })
-        }
-        Err(failures) => (StatusCode::CONFLICT, rolled_back(failures, None)),
+        Ok(given) => (StatusCode::OK, committed(Document::list(given, result), None)),
+        Err(failures) => (StatusCode::CONFLICT, Document::value(&rolled_back(failures, None))),
     };
-    let mut response = reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style()));
+    let body = body.chunks(call.style(), usize::MAX).next().unwrap_or_default();
+    let mut response = reply::json(&call.head.headers, HeaderMap::new(), body);
     *response.status_mut() = status;
     response
 }
@@ -178,16 +192,75 @@ fn rolled_back(failures: Vec<txn::Failure>, filtered: Option<bool>) -> TxnAnswer
     TxnAnswer { results: None, errors: Some(failures.into_iter().map(error).collect()), filtered }
 }
 
-/// The answer to reads that return so many `bytes`.
-fn results(given: Vec<Given>, bytes: usize, filtered: Option<bool>) -> Document {
-    // Keys and values are shared with the state, and the rows of the catalog are copies.
-    let shared = given.iter().map(|given| match given {
-        Given::Kv(key, row) => key.as_bytes().len() + row.value.len() + size_of::<KvRow>(),
-        _ => 0,
-    });
-    let copied = bytes.saturating_sub(shared.sum());
-    let results = Document::list(given, result).holding(copied);
+fn committed(results: Document, filtered: Option<bool>) -> Document {
     Document::envelope(&TxnAnswer { results: None, errors: None, filtered }, [("Results", results)])
+}
+
+/// Some consecutive results of a transaction that only reads.
+enum Batch {
+    Given(Document),
+    /// The first key, and the number of keys.
+    Keys(Key, usize),
+}
+
+/// Reading a tree cannot fail, so its keys are read only when they are sent.
+fn results(seen: &Seen, operations: &[Operation]) -> Result<Document, Vec<txn::Failure>> {
+    let (state, authorizer) = &**seen;
+    let (mut batches, mut failures, mut memory, mut position) = (Vec::new(), Vec::new(), 0, 0);
+    for run in operations.chunk_by(|one, other| tree(one).is_none() && tree(other).is_none()) {
+        if let Some(ranges) = tree(&run[0]) {
+            for range in ranges {
+                let keys = keys_from(state.kv(), &range.from).take_while(|(key, _)| range.contains(key.as_bytes()));
+                for (number, (key, _)) in keys.enumerate() {
+                    match batches.last_mut() {
+                        Some(Batch::Keys(_, count)) if number % limits::INLINE_ROWS > 0 => *count += 1,
+                        _ => batches.push(Batch::Keys(key.clone(), 1)),
+                    }
+                }
+            }
+        } else {
+            match state.read_transaction(run) {
+                Ok(mut given) => {
+                    given.retain(|given| authorizer.given(given));
+                    // Values are shared with the state, and the rows of the catalog are copies.
+                    let copies = Vec::from_iter(run.iter().filter(|it| !matches!(it, Operation::Kv { .. })).cloned());
+                    let list = Document::list(given, result);
+                    memory += list.memory() + state.returned_bytes(&copies, limits::MAX_TXN_ANSWER);
+                    batches.push(Batch::Given(list));
+                }
+                Err(failed) => failures
+                    .extend(failed.into_iter().map(|it| txn::Failure { operation: position + it.operation, ..it })),
+            }
+        }
+        position += run.len() as u32;
+    }
+    if !failures.is_empty() {
+        return Err(failures);
+    }
+    let (table, authorizer) = (state.kv().clone(), authorizer.clone());
+    let list = move |batch: &Batch| match batch {
+        Batch::Given(list) => list.clone(),
+        Batch::Keys(first, count) => {
+            let rows = keys_from(&table, first).take(*count).filter(|(key, _)| authorizer.key(key.as_bytes()));
+            let rows = rows.map(|(key, row)| (key.clone(), row.clone()));
+            Document::list(rows, |(key, row)| TxnResult::Kv(entry(key, row)))
+        }
+    };
+    Ok(Document::concat(batches, list).holding(memory))
+}
+
+/// The keys that an operation reads, if they can be many.
+fn tree(operation: &Operation) -> Option<Vec<KeyRange>> {
+    match operation {
+        Operation::Kv { key, verb: KvVerb::GetTree } => Some(vec![KeyRange::prefix(key.as_bytes())]),
+        Operation::GetRanges(ranges) => Some(ranges.clone()),
+        _ => None,
+    }
+}
+
+fn keys_from<'a>(table: &'a KvTable, first: &'a Key) -> impl Iterator<Item = (&'a Key, &'a Arc<KvRow>)> {
+    let own = table.get(first.as_bytes()).map(|row| (first, row));
+    own.into_iter().chain(table.prefix_after(b"", first.as_bytes()))
 }
 
 fn result(given: &Given) -> TxnResult {
