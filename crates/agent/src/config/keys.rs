@@ -138,7 +138,7 @@ const NO_PARTITIONS: &str = "segments and partitions belong to Consul Enterprise
 const NO_CHARTS: &str = "the web page shows only quorate's own data";
 const OLD: &str = "a key of old versions of Consul; nothing replaces it";
 const NO_RATES: &str = "the number of open requests is limited, not their rate";
-const NO_CACHE: &str = "the agent keeps at most 64 MiB of answers, and follows their changes";
+const NO_CACHE: &str = "the agent keeps answers in 1/64 of its memory, and follows their changes";
 
 /// All keys, in alphabetical order within their sections.
 #[rustfmt::skip]
