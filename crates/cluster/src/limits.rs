@@ -273,6 +273,12 @@ pub const CHECKPOINT_POLL: Duration = Duration::from_millis(200);
 pub const CHECKPOINT_RETRY: Duration = Duration::from_secs(1);
 /// A leader whose log makes writes wait hands over if no checkpoint ends within this time.
 pub(crate) const CHECKPOINT_STALL: Duration = Duration::from_secs(30);
+/// A leader that has refused growth for lack of memory for this long hands over. Dropping caches and clients takes less.
+pub(crate) const MEMORY_GRACE: Duration = Duration::from_secs(10);
+/// A leader whose disk stays full for this long, or up to twice as long, drops the histories of keys if that makes enough room.
+pub(crate) const HISTORY_TRIM_DELAY: Duration = Duration::from_secs(5);
+/// What each history keeps then, for the watches that are running.
+pub(crate) const TRIMMED_HISTORY_BYTES: u64 = MIB as u64;
 /// Runs are merged early once their largest rows add up to this, because a merge and a start hold a row of each run.
 pub(crate) const CHECKPOINT_MERGE_MEMORY: u64 = 16 * MIB as u64;
 /// A compaction in place copies this much in one step, or the checkpoint divided by [`COMPACTION_PIECES`] if that is more.

@@ -222,7 +222,19 @@ pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Che
         inner.check_log(is_failing || now.since(long_since.1) >= limits::CHECKPOINT_STALL);
 
         let Ok(turn) = checkpointer.turn.try_lock() else { continue };
-        compactor.run(inner, &checkpointer, is_failing).await;
+        // A compaction holds up checkpoints, and can take long.
+        let stalling = async {
+            world.sleep(limits::CHECKPOINT_STALL).await;
+            loop {
+                inner.check_log(true);
+                world.sleep(limits::DISK_POLL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = compactor.run(inner, &checkpointer, is_failing) => {}
+            () = stalling => {}
+        }
         drop(turn);
 
         // The content from before a restore stays in memory until the next checkpoint.

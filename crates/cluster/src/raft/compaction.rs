@@ -7,13 +7,14 @@
 //! checkpoint takes from the spare room twice: for its files, and for their copy during the next compaction. On a tight disk, a
 //! compaction runs when it would double the spare room.
 
-use super::Inner;
 use super::checkpointer::Checkpointer;
 use super::room::DiskRoom;
 use super::types::LogId;
-use crate::error::Error;
+use super::{Inner, Raft};
+use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::State;
+use crate::state::history::Bounds;
+use crate::state::{Command, State, etcd};
 use crate::world::Instant;
 
 /// The sizes of a checkpoint.
@@ -26,6 +27,8 @@ struct Sizes {
     /// `None` if the store does not know its free space.
     spare: Option<u64>,
     free: u64,
+    /// How much more the compaction and the reserve need.
+    deficit: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,11 +58,10 @@ impl Compactor {
         let Some(mut sizes) = measure(server, checkpointer).await else { return };
         if let Some(method) = self.due(sizes, now, server.links.retention.limits.max, is_failing) {
             // Writers wait for its result.
-            server.room.set_disk(DiskRoom {
-                fault: None,
-                reclaimable: self.reclaimable(sizes),
-                ..disk_room(server, sizes, checkpoint)
-            });
+            server.room.set_disk(
+                &server.world,
+                DiskRoom { fault: None, reclaimable: self.reclaimable(sizes), ..disk_room(server, sizes, checkpoint) },
+            );
             let result = match method {
                 Method::Rewrite => checkpointer.rewrite().await,
                 Method::InPlace => checkpointer.store.compact().await,
@@ -77,7 +79,10 @@ impl Compactor {
                 }
             }
         }
-        server.room.set_disk(DiskRoom { reclaimable: self.reclaimable(sizes), ..disk_room(server, sizes, checkpoint) });
+        server.room.set_disk(
+            &server.world,
+            DiskRoom { reclaimable: self.reclaimable(sizes), ..disk_room(server, sizes, checkpoint) },
+        );
         self.next = (server.world.clock.now() + limits::DISK_POLL, checkpoint);
     }
 
@@ -93,7 +98,7 @@ impl Compactor {
     /// If checkpoints fail, the next one may need more room than any reserve.
     fn due(&self, sizes: Sizes, now: Instant, max_log: u64, is_failing: bool) -> Option<Method> {
         let is_hopeless = |(at, then): (Instant, Sizes)| {
-            now.since(at) < limits::COMPACTION_RETRY
+            (now.since(at) < limits::COMPACTION_RETRY || sizes.free < sizes.compaction)
                 && sizes.free + then.rows < then.free + sizes.rows + limits::COMPACTION_GAIN
         };
         if self.failed.is_some_and(is_hopeless) {
@@ -120,7 +125,8 @@ async fn measure(server: &Inner, checkpointer: &Checkpointer) -> Option<Sizes> {
     // The log counts as spare, because its bounds come from that.
     let log = server.wal.disk_bytes_from(0).saturating_sub(server.links.retention.limits.keep);
     let reserve = server.wal.segment_bytes() as u64 + deletion_bytes(&server.published.view().state);
-    Some(Sizes { compaction, free, spare: Some((free + log).saturating_sub(compaction + reserve)), ..sizes })
+    let deficit = (compaction + reserve).saturating_sub(free + log);
+    Some(Sizes { compaction, free, deficit, spare: Some((free + log).saturating_sub(compaction + reserve)), ..sizes })
 }
 
 /// What deletions can add to a checkpoint before a compaction removes their rows.
@@ -146,15 +152,61 @@ fn disk_room(server: &Inner, sizes: Sizes, checkpoint: Option<LogId>) -> DiskRoo
             sizes.free / limits::MIB as u64
         ))
     });
+    let missing = (sizes.deficit + limits::LOG_DISK_FACTOR * limits::MIN_LOG_ROOM).saturating_sub(spare);
     let for_checkpoints = (limits::LOG_DISK_FACTOR - 1) * log.min(bounds.max);
     let retainable = Some(bounds.keep + spare - for_checkpoints);
     DiskRoom {
         checkpoint: checkpoint.map_or(0, |log_id| log_id.index),
         log: Some(log),
         retainable,
+        missing,
         reclaimable: 0,
         fault,
     }
+}
+
+/// Drops the histories if the leader's disk stays full because of them. Deleted values move there, and only further writes
+/// would push them out. Runs until the node stops.
+pub(super) async fn trim_histories(raft: Raft) {
+    let mut before = None;
+    loop {
+        raft.inner.world.sleep(limits::HISTORY_TRIM_DELAY).await;
+        let missing = raft.inner.room.missing_disk_bytes();
+        // A leader that can hand over has done so by the second look.
+        let term = raft.leads_in().filter(|_| missing > 0 && raft.is_writable());
+        if let Some(term) = std::mem::replace(&mut before, term).filter(|_| term.is_some())
+            && let Err(error) = trim(&raft, term, missing).await
+        {
+            tracing::debug!(%error, "cannot trim the histories");
+        }
+    }
+}
+
+/// Lowers the bounds of the histories for a moment. If the leader changes meanwhile, the next one stores its own.
+async fn trim(raft: &Raft, term: u64, missing: u64) -> Result<()> {
+    let keep_etcd = |bytes| Command::Etcd(etcd::Change::KeepHistory(bytes).into());
+    let (mut bytes, mut commands) = (0, Vec::new());
+    {
+        let state = &raft.view().state;
+        let (keys, etcd, kept) = (state.kv().history(), state.etcd().history(), limits::TRIMMED_HISTORY_BYTES);
+        if keys.bytes() > kept {
+            bytes += keys.bytes() - kept;
+            commands.extend([Bounds { bytes: kept, ..keys.bounds() }, keys.bounds()].map(Command::KeepHistory));
+        }
+        if etcd.bytes() > kept {
+            bytes += etcd.bytes() - kept;
+            commands.extend([kept, etcd.bounds().bytes].map(keep_etcd));
+        }
+    }
+    // The reserve for deletions can shrink by as much again.
+    if 2 * bytes < missing {
+        return Ok(());
+    }
+    tracing::warn!(bytes, "the disk is full, so the old values of keys are dropped");
+    for command in commands {
+        raft.propose_in(term, command).await?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -168,7 +220,7 @@ mod tests {
     /// 200 MiB of rows with so many MiB of changes on top, and of spare room.
     fn sizes(changes: u64, spare: u64) -> Sizes {
         let [files, rows, compaction, free] = [200 + changes, 200, 16 + changes, 100 + spare].map(|mib| mib * MIB);
-        Sizes { files, rows, compaction, free, spare: Some(spare * MIB) }
+        Sizes { files, rows, compaction, free, deficit: 0, spare: Some(spare * MIB) }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Keeps a server with a lasting fault from leading (R9).
 //!
-//! Raft replaces only a leader that is silent. One with a full, stuck or slow disk, or with a slow network, still sends
+//! Raft replaces only a leader that is silent. One with a full, stuck or slow disk, a full memory or a slow network still sends
 //! heartbeats. So it hands over, if the other servers can work without it. Otherwise it stays, because it can still
 //! answer reads and tell writers the cause. A server with such a disk also lets the others begin elections first.
 //!
@@ -18,6 +18,7 @@ use uuid::Uuid;
 use super::forward::Leader;
 use super::message::{Role, RoleRequest, call};
 use super::{Inner, Raft, Server, no_leader};
+use crate::budget::gauge::Pressure;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::ISOLATION_VERSION;
@@ -46,6 +47,7 @@ pub(super) enum Unfit {
     SlowDisk(Duration),
     SlowCommits,
     SlowForwarding,
+    Memory,
 }
 
 impl fmt::Display for Unfit {
@@ -55,6 +57,7 @@ impl fmt::Display for Unfit {
             Unfit::SlowDisk(time) => write!(f, "a write of its log takes {} s", time.as_secs()),
             Unfit::SlowCommits => write!(f, "an entry was not committed within {} s", limits::COMMIT_STALL.as_secs()),
             Unfit::SlowForwarding => f.write_str("the writes of most servers take seconds to reach it"),
+            Unfit::Memory => f.write_str("its memory is so full that it refuses writes"),
         }
     }
 }
@@ -116,8 +119,13 @@ impl Inner {
         match fault {
             // It has no room, so a slow disk is better.
             Unfit::Unwritable(_) if self.has_room().is_err() => Duration::MAX,
+            Unfit::Memory => Duration::MAX,
             _ => self.wal.latency() / limits::SUCCESSOR_SPEEDUP,
         }
+    }
+
+    fn is_short_of_memory(&self) -> bool {
+        self.gauge.get().is_some_and(|gauge| gauge.pressure() >= Pressure::Growth)
     }
 
     /// What is wrong with the disk of this server.
@@ -174,6 +182,7 @@ impl Raft {
         // If its checkpoints fall behind too, it would soon hand over again.
         let has_long_log = self.inner.has_long_log();
         let unfit = self.inner.disk_fault().is_some() || wal.stall() >= limits::SUCCESSOR_STALL || has_long_log;
+        let unfit = unfit || self.inner.is_short_of_memory();
         let is_understood = self.view().state.cluster_version() >= ISOLATION_VERSION;
         let peak_sync = if is_understood { wal.peak_latency().as_millis() as u64 } else { 0 };
         Role { read_replica: *read_replica, unfit, stalled: self.has_stalled_writes(), fit_peers, peak_sync }
@@ -342,7 +351,7 @@ impl NetworkMonitor {
 pub(super) async fn run(raft: Raft) {
     let inner = &*raft.inner;
     let (mut network, mut resigned_in) = (NetworkMonitor::default(), None);
-    let mut disk_was_fit = inner.started;
+    let (mut disk_was_fit, mut memory_was_fit) = (inner.started, inner.started);
     loop {
         let slept = inner.world.clock.now();
         inner.world.sleep(limits::FITNESS_POLL).await;
@@ -350,6 +359,10 @@ pub(super) async fn run(raft: Raft) {
         if disk.is_none() {
             disk_was_fit = now;
         }
+        if !inner.is_short_of_memory() {
+            memory_was_fit = now;
+        }
+        let lacks_memory = now.since(memory_was_fit) >= limits::MEMORY_GRACE && now >= network.paused;
         // The time that this thread has spent on other work says nothing about the network.
         if now.since(slept) >= limits::FORWARD_STALL / 2 {
             network.commits = Commits::default();
@@ -361,6 +374,7 @@ pub(super) async fn run(raft: Raft) {
 
         let term = raft.elected_in().filter(|term| resigned_in != Some(*term));
         let fault = match term {
+            Some(_) if disk.is_none() && lacks_memory => Some(Unfit::Memory),
             Some(_) if disk.is_none() => network.check(&raft, now).await,
             _ => {
                 (network.commits, network.applies) = Default::default();

@@ -295,6 +295,7 @@ impl Raft {
         let world = &self.inner.world;
         let tasks = vec![
             world.spawn(checkpointer::run(self.clone(), checkpointer, checkpoints)),
+            world.spawn(compaction::trim_histories(self.clone())),
             world.spawn(fitness::run(self.clone())),
             world.spawn(lag::run(self.clone())),
             world.spawn(failover::run(self.clone())),

@@ -19,7 +19,7 @@ use crate::limits;
 use crate::state::Command;
 use crate::storage::wal::Usage;
 use crate::sync::{Mutex, MutexExt, Notify};
-use crate::world::World;
+use crate::world::{ProblemKind, World};
 
 /// How early a write waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +54,8 @@ pub(super) struct DiskRoom {
     pub log: Option<u64>,
     /// The most bytes of log on disk, with those for followers.
     pub retainable: Option<u64>,
+    /// How much more free space growth needs.
+    pub missing: u64,
     /// What a compaction would free.
     pub reclaimable: u64,
     pub fault: Option<Error>,
@@ -110,14 +112,14 @@ impl Room {
         self.disk.locked().retainable
     }
 
-    pub(super) fn set_disk(&self, new: DiskRoom) {
-        let mut disk = self.disk.locked();
-        match (&disk.fault, &new.fault) {
-            (None, Some(error)) => tracing::error!("{error}"),
-            (Some(_), None) => tracing::info!("the disk has room again; writes go on"),
-            _ => {}
-        }
-        *disk = new;
+    pub(super) fn missing_disk_bytes(&self) -> u64 {
+        self.disk.locked().missing
+    }
+
+    pub(super) fn set_disk(&self, world: &World, new: DiskRoom) {
+        let fault = new.fault.clone();
+        let old = std::mem::replace(&mut *self.disk.locked(), new);
+        report(world, "new data", old.fault, fault);
     }
 
     /// The pause between two looks at the log and its checkpoints.
@@ -158,9 +160,11 @@ impl Inner {
 
     /// Whether large writes wait, and only a checkpoint can end that.
     pub(super) fn has_long_log(&self) -> bool {
-        let (bounds, (usage, _)) = (self.links.retention.limits, self.log_usage());
+        let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
         let applied_memory = usage.memory - usage.loaded + usage.loaded.min(bounds.memory / limits::LOADED_LOG_DIVISOR);
-        usage.total > Class::Large.share(bounds.max) || applied_memory > Class::Large.share(bounds.memory)
+        usage.total > Class::Large.share(bounds.max)
+            || applied_memory > Class::Large.share(bounds.memory)
+            || disk.is_some_and(|bound| usage.recent > Class::Large.share(bound))
     }
 
     pub(super) fn takes_deletions(&self) -> bool {
@@ -170,7 +174,8 @@ impl Inner {
     /// Notes whether the log has a fault.
     pub(super) fn check_log(&self, are_checkpoints_stuck: bool) {
         let fault = (are_checkpoints_stuck && self.has_long_log()).then(|| log_is_full(self.log_usage().0.total));
-        *self.room.log_fault.locked() = fault;
+        let old = std::mem::replace(&mut *self.room.log_fault.locked(), fault.clone());
+        report(&self.world, "log", old, fault);
     }
 
     /// Whether the checkpoint up to this index is too far behind. Each bound asks for one before any write waits.
@@ -272,6 +277,12 @@ impl Raft {
         inner.world.timeout(limits::LOG_ROOM_WAIT, waiting).await.unwrap_or_else(|| {
             Err(Error::Busy("write refused: writes come faster than this server's checkpoints; try again later".into()))
         })
+    }
+}
+
+fn report(world: &World, subject: &str, old: Option<Error>, new: Option<Error>) {
+    if old != new {
+        world.problems().observe(ProblemKind::WriteFailed, subject, &new.map_or(Ok(()), Err));
     }
 }
 

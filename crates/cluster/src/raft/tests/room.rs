@@ -133,6 +133,24 @@ fn a_nearly_full_disk_refuses_growth_takes_deletions_and_recovers() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_disk_that_stays_full_of_deleted_values_loses_its_history() {
+    run_limited(|machine, store| async move {
+        let (world, raft) = (&machine.world, machine.start().await.unwrap());
+        for number in 0..20 {
+            raft.propose(None, set(&format!("k{number}"), &"v".repeat(400_000))).await.unwrap();
+        }
+        raft.propose(None, delete("k")).await.unwrap();
+        let (bounds, full) = (raft.view().state.kv().history().bounds(), raft.view().state.total_bytes());
+        checkpoint(world, &raft).await;
+        store.free.store(31 * MIB, Relaxed);
+        until(world, || raft.inner.disk_fault().is_some()).await;
+        until(world, || raft.view().state.total_bytes() < full / 4 && raft.inner.disk_fault().is_none()).await;
+        until(world, || raft.view().state.kv().history().bounds() == bounds).await;
+    });
+}
+
+#[test]
 fn a_checkpoint_without_room_gives_way_to_one_after_a_deletion() {
     run_limited(|machine, store| async move {
         let (world, raft) = (&machine.world, machine.start().await.unwrap());

@@ -138,11 +138,12 @@ impl FjallCheckpoint {
         }
         // The log goes on growing meanwhile.
         let needed = self.disk_bytes().await.unwrap_or(0) + 2 * limits::MAX_LOG_BYTES;
-        let is_tight = self.free_bytes().await.is_some_and(|free| free < needed);
-        match self
-            .with_open("merge the files of", if is_tight { Generations::compact } else { Generations::merge })
-            .await
-        {
+        let tight = self.free_bytes().await.filter(|free| *free < needed);
+        let merge = move |open: &mut Generations| match tight {
+            Some(free) => open.compact(free),
+            None => open.merge(),
+        };
+        match self.with_open("merge the files of", merge).await {
             Err(error) if !is_required => {
                 let remaining = limits::CHECKPOINT_MAX_RUNS - runs;
                 tracing::warn!(%error, remaining, "without a merge, only a limited number of checkpoints can follow");
@@ -188,7 +189,8 @@ impl CheckpointStore for FjallCheckpoint {
     }
 
     async fn compact(&self) -> Result<()> {
-        self.with_open("compact", Generations::compact).await
+        let free = self.free_bytes().await.unwrap_or(u64::MAX);
+        self.with_open("compact", move |open| open.compact(free)).await
     }
 
     async fn meta(&self) -> Option<Vec<u8>> {
@@ -287,21 +289,27 @@ impl Generations {
         Ok(())
     }
 
-    fn compact(&mut self) -> Result<(), Failure> {
+    /// If it does not fit, it stops before it has taken the last free space from the checkpoints of deletions.
+    fn compact(&mut self, free: u64) -> Result<(), Failure> {
         let piece_bytes = self.current.as_ref().map_or(0, Generation::piece_bytes);
-        self.compact_in_pieces(piece_bytes, &mut || Ok(()))
+        self.compact_in_pieces(piece_bytes, free.saturating_sub(limits::DELETION_RESERVE + piece_bytes), &mut || Ok(()))
     }
 
     /// See the module's documentation. Tests look at each step, and interrupt it.
     fn compact_in_pieces(
         &mut self,
         piece_bytes: u64,
+        room: u64,
         step: &mut dyn FnMut() -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let Some(mut current) = self.current.take() else { return Ok(()) };
         let mut old = Vec::from_iter(current.tables().into_iter().flatten());
         let mut copied = None;
+        let most = size_of_dir(&self.dir).saturating_add(room);
         while !old.is_empty() {
+            if copied.is_some() && size_of_dir(&self.dir) > most {
+                return Err(io::Error::from(io::ErrorKind::StorageFull).into());
+            }
             copied = current.copy_piece(copied, piece_bytes)?;
             step()?;
             let is_covered = |table: &mut TableInfo| {
@@ -652,7 +660,7 @@ mod tests {
         };
         let mut open = succeeds(Generations::open(dir, Depth::Blocks));
         succeeds(open.install(Vec::new(), &Vec::from_iter((0..200).map(|key| row(key, Some(0))))));
-        succeeds(open.compact_in_pieces(PIECE, &mut || Ok(())));
+        succeeds(open.compact_in_pieces(PIECE, u64::MAX, &mut || Ok(())));
         let runs = [
             vec![row(3, Some(1)), row(4, Some(1)), row(190, Some(1))],
             // It is covered long before the run with the rows that it hides.
@@ -682,7 +690,7 @@ mod tests {
         let announced = open.current.as_ref().unwrap().compaction_bytes() - limits::COMPACTION_PIECE_BYTES + PIECE;
         let before = size_of_dir(dir.path());
         let mut peak = 0;
-        succeeds(open.compact_in_pieces(PIECE, &mut || {
+        succeeds(open.compact_in_pieces(PIECE, u64::MAX, &mut || {
             peak = size_of_dir(dir.path()).max(peak);
             Ok(())
         }));
@@ -694,18 +702,30 @@ mod tests {
     }
 
     #[test]
+    fn a_compaction_that_does_not_fit_stops_at_its_room() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut open = succeeds(Generations::open(dir.path(), Depth::Blocks));
+        let rows = (0..200).map(|key| CheckpointRow { table: 1, key: vec![key], row: Some(vec![0; 5_000]) });
+        succeeds(open.install(vec![7], &Vec::from_iter(rows)));
+        let before = size_of_dir(dir.path());
+        assert!(open.compact_in_pieces(PIECE, 2 * PIECE, &mut || Ok(())).is_err());
+        assert!(size_of_dir(dir.path()) < before + 4 * PIECE);
+        assert_eq!(loaded(&succeeds(Generations::open(dir.path(), Depth::Blocks))).len(), 200);
+    }
+
+    #[test]
     fn an_interrupted_compaction_keeps_the_rows_and_takes_later_changes() {
         for steps in [0, 1, 2, 3, 20, 37, 38, 39] {
             let dir = tempfile::tempdir().unwrap();
             let (mut open, mut rows) = layered(dir.path());
             let mut left = 0..steps;
-            let _ = open.compact_in_pieces(PIECE, &mut || left.next().map(drop).ok_or(Failure::Lost));
+            let _ = open.compact_in_pieces(PIECE, u64::MAX, &mut || left.next().map(drop).ok_or(Failure::Lost));
             drop(open);
             let mut open = succeeds(Generations::open(dir.path(), Depth::Blocks));
             assert!(loaded(&open) == rows, "after {steps} steps");
             let removal = CheckpointRow { row: None, ..rows.remove(0) };
             succeeds(open.current.as_ref().unwrap().ingest(vec![7], &vec![removal]));
-            succeeds(if steps % 2 == 0 { open.merge() } else { open.compact() });
+            succeeds(if steps % 2 == 0 { open.merge() } else { open.compact(u64::MAX) });
             assert!(loaded(&open) == rows, "after {steps} steps and a change");
         }
     }
