@@ -72,6 +72,14 @@ fn the_parts_of_a_name_go_into_every_text_of_the_question() {
 }
 
 #[test]
+fn a_huge_expression_is_not_applied_to_a_long_name() {
+    let template = template("", "(?:a?){5000}Z", json!({"Service": "db"}));
+    assert!(template::filled(&template, "short").is_ok());
+    let refused = template::filled(&template, &"a".repeat(512)).unwrap_err();
+    assert!(refused.contains("too many steps"), "{refused}");
+}
+
+#[test]
 fn what_is_filled_in_is_bounded_by_the_longest_name() {
     let mut state = State::default();
     let stored = checked(template("", "", json!({"Service": "${name.full}"}))).unwrap();

@@ -91,3 +91,14 @@ fn the_released_apply_names_each_key_of_a_large_deletion() {
     locked().apply(1, &entry(delete_tree("a/")), &mut touched);
     assert_eq!(touched.iter().filter(|change| change.subject == Subject::Kv).count(), MANY);
 }
+
+#[test]
+fn the_estimate_counts_the_tags_that_checks_copy() {
+    let work = |tags: usize| {
+        let service = catalog::Service { id: "web".into(), tags: vec!["tag".into(); tags], ..Default::default() };
+        let checks = vec![catalog::Check { service_id: "web".into(), ..Default::default() }; 100];
+        let registration = Registration { skip_node: true, service: Some(service), checks, ..Default::default() };
+        State::default().own_work(&Command::Register(registration.into()), 2_000)
+    };
+    assert_eq!([work(3), work(4_000)], [101, 2_000]);
+}
