@@ -17,7 +17,7 @@ use futures_util::StreamExt;
 use futures_util::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use http::Response;
 use prost::Message;
-use quorate_cluster::internal::{Changes, EtcdStoreExt};
+use quorate_cluster::internal::{Changes, EtcdStoreExt, KeptView};
 
 use self::long::Long;
 use super::kv::key_value;
@@ -57,6 +57,7 @@ pub(super) fn serve(call: &Call, requests: Requests) -> Response<Body> {
         tick,
         owes_progress: false,
         queued: Permit::default(),
+        kept: None,
         is_unchecked: format == Format::Grpc && call.service.keys.authorized().may_enforce(&call.caller),
         end: None,
     };
@@ -81,6 +82,8 @@ struct Watches {
     owes_progress: bool,
     /// For the events in the queue, and in the last message.
     queued: Permit,
+    /// For their values, which a stream that is not read keeps after the history has dropped them.
+    kept: Option<KeptView>,
     /// Whether the client may have no right at all, and can still send more.
     is_unchecked: bool,
     /// What ends the stream once the queue is empty.
@@ -117,7 +120,7 @@ impl Watches {
         loop {
             self.drop_ended();
             if self.queue.is_empty() {
-                self.queued = Permit::default();
+                (self.queued, self.kept) = (Permit::default(), None);
                 self.end.take().map_or(Ok(()), Err)?;
             }
             if self.queue.is_empty() && self.owes_progress {
@@ -166,14 +169,23 @@ impl Watches {
         self.call.refresh_token().await?;
         let filled = self.call.service.clone().store().here(|state| fill(self, state));
         self.queued = self.call.account.charge(Resource::Decoded, self.queued_bytes(0));
+        let rows = self.queued_events(0).flat_map(|event| event.kv.iter().chain(&event.prev_kv));
+        let has_values = rows.map(|row| row.value.len()).sum::<usize>() > limits::UNCOUNTED_BYTES;
+        self.kept = has_values.then(|| KeptView::new(&self.call.account, || {}));
         self.end.take_if(|_| self.queue.is_empty()).map_or(Ok(filled), Err)
+    }
+
+    /// The events of the whole messages in the queue, from a position on.
+    fn queued_events(&self, from: usize) -> impl Iterator<Item = &messages::Event> {
+        self.queue.range(from..).flat_map(|outgoing| match outgoing {
+            Outgoing::Whole(response) => &response.events[..],
+            Outgoing::Chunks(_) => &[],
+        })
     }
 
     /// The memory of the queue from a position on. Events share their values with the history.
     fn queued_bytes(&self, from: usize) -> usize {
-        let whole =
-            self.queue.range(from..).filter_map(|own| if let Outgoing::Whole(it) = own { Some(it) } else { None });
-        let rows = whole.flat_map(|response| &response.events).flat_map(|event| &event.kv);
+        let rows = self.queued_events(from).flat_map(|event| &event.kv);
         rows.map(|row| limits::ETCD_ROW_BYTES + 2 * row.key.len()).sum()
     }
 
