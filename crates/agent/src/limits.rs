@@ -190,6 +190,9 @@ pub(crate) const PROBE_HEAD: usize = MIB;
 
 /// Services and checks of one agent together. Further registrations are refused.
 pub const AGENT_ITEMS: usize = 100_000;
+/// Each check of an agent has a copy of its service's tags. A request is refused if these copies would take more memory for
+/// one service.
+pub(crate) const COPIED_TAG_BYTES: usize = 8 * MIB;
 /// Changes that an agent writes to the catalog at once. Further ones wait.
 pub const TOLD_AT_ONCE: usize = 64;
 /// Pause before an agent retries a write to the catalog that failed.

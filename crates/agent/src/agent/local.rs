@@ -671,7 +671,8 @@ impl Local {
 
     /// Takes over the tags that others have changed in the catalog, if the service allows it.
     pub fn retag(&mut self, id: &str, tags: &[String]) {
-        if let Some(own) = self.services.get_mut(id).filter(|_| !self.new_tags.contains(id)) {
+        let fits = register::tags_fit(tags, self.ids_under(id).len());
+        if let Some(own) = self.services.get_mut(id).filter(|_| fits && !self.new_tags.contains(id)) {
             own.service.tags = tags.to_vec();
             self.changed_services.insert(id.into());
             self.changes += 1;

@@ -1,6 +1,6 @@
 //! Turns definitions into the services and checks of this node.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use super::{Item, Local, OwnCheck, OwnService, Refused, Result, Source, take_checks, unknown};
 use super::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
@@ -67,6 +67,7 @@ impl Local {
         {
             service.tags.clone_from(&old.service.tags);
         }
+        self.limit_copies(origin, &service, checks.iter().map(|check| &*check.id), !replace_checks)?;
         let checks = checks.into_iter().map(|check| self.prepare(check, origin, Some(&service)));
         let checks = checks.collect::<Result<Vec<_>>>()?;
         let new = [Item::Service(id.clone())].into_iter().chain(checks.iter().map(|(id, _)| Item::Check(id.clone())));
@@ -116,6 +117,9 @@ impl Local {
             id => Some(self.service(id).ok_or_else(|| unknown("service", id))?.service.clone()),
         };
         let (id, mut own) = self.prepare(definition, origin, service.as_ref())?;
+        if let Some(service) = service.as_ref().filter(|_| !id.starts_with(SERVICE_MAINTENANCE)) {
+            self.limit_copies(origin, service, [&*id], true)?;
+        }
         if own.work != Work::Nothing {
             // As in Consul: a missing time is zero here, but empty in a check that is registered with its service.
             let times = [&mut own.check.interval, &mut own.check.timeout];
@@ -171,6 +175,29 @@ impl Local {
         }
     }
 
+    /// What a program registers is limited. The operator's files and earlier registrations must always load.
+    fn limit_copies<'a>(
+        &self,
+        origin: Origin,
+        service: &Service,
+        new_checks: impl IntoIterator<Item = &'a str>,
+        keeps_old: bool,
+    ) -> Result<()> {
+        if !matches!(origin, Origin::New(Source::Program)) || service.tags.is_empty() {
+            return Ok(());
+        }
+        let old = BTreeSet::from_iter(self.ids_under(&service.id).into_iter().filter(|_| keeps_old));
+        let checks = old.len() + new_checks.into_iter().filter(|id| !old.contains(&id.to_ascii_lowercase())).count();
+        if tags_fit(&service.tags, checks) {
+            return Ok(());
+        }
+        Err(Refused::Invalid(format!(
+            "each check has a copy of the service's tags, and {checks} copies would take more than {} MiB: register fewer \
+             tags or checks",
+            limits::COPIED_TAG_BYTES / limits::MIB
+        )))
+    }
+
     fn make_room(&self, new: impl IntoIterator<Item = Item>) -> Result<()> {
         let fresh = new.into_iter().filter(|item| !self.has(item));
         if self.services.len() + self.checks.len() + fresh.count() > limits::AGENT_ITEMS {
@@ -178,5 +205,38 @@ impl Local {
             return Err(Refused::Denied(text));
         }
         Ok(())
+    }
+}
+
+/// Whether so many checks may have a copy of these tags.
+pub(super) fn tags_fit(tags: &[String], checks: usize) -> bool {
+    let bytes = size_of_val(tags) + tags.iter().map(String::len).sum::<usize>();
+    bytes.saturating_mul(checks) <= limits::COPIED_TAG_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn the_copies_of_tags_are_limited_in_whichever_order_they_come() {
+        let (mut local, now) = (Local::new("n".into(), Default::default()), Instant(0));
+        let service = |tag_bytes: usize, checks: usize| {
+            let checks = Vec::from_iter((0..checks).map(|id| json!({"CheckID": id.to_string(), "TTL": "1h"})));
+            from_value(json!({"Name": "db", "Tags": ["x".repeat(tag_bytes)], "Checks": checks})).unwrap()
+        };
+        let large = limits::COPIED_TAG_BYTES / 64 - size_of::<String>();
+        assert!(local.register(service(large, 65), Source::Program, false, now).is_err());
+        for _ in 0..2 {
+            local.register(service(large, 64), Source::Program, false, now).unwrap();
+        }
+        let check = from_value(json!({"Name": "more", "ServiceID": "db", "TTL": "1h"})).unwrap();
+        assert!(local.register_check(check, Source::Program, now).is_err());
+        assert!(local.register(service(large + 1, 0), Source::Program, false, now).is_err());
+        local.retag("db", &["x".repeat(large + 1)]);
+        assert_eq!(local.service("db").unwrap().service.tags[0].len(), large);
+        local.register(service(large, 65), Source::Configuration, false, now).unwrap();
     }
 }
