@@ -6,6 +6,7 @@ import json
 import re
 import socket
 import struct
+import time
 import urllib.parse
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -13,6 +14,8 @@ from typing import Any
 
 HTTP, ETCD, ZOOKEEPER = 8500, 2379, 2181
 TIMEOUT = 60
+# Nobody pings a session of ZooKeeper, so it is used again only within half of this time.
+SESSION_TIMEOUT = 30
 # Other methods need a server in the test's own process, or a client of gRPC.
 METHODS = {"GET", "PUT", "POST", "DELETE", "ZK", "NEWZK"}
 STREAMS = ("/v1/watch", "/v1/agent/monitor", "/v3/watch", "/v3/election/observe")
@@ -87,21 +90,19 @@ def jute(value: Any, name: str = "") -> bytes:
     return b"".join(jute(field, name) for name, field in value.items())
 
 
-def discard(connection: socket.socket, length: int) -> None:
+def read(connection: socket.socket, length: int) -> bytes:
+    """Reads so many bytes, and returns the first 20."""
+    head = b""
     while length > 0:
-        if not (received := connection.recv_into(SINK, min(length, len(SINK)))):
-            raise ConnectionResetError("the connection has ended within a frame")
-        length -= received
+        if not (data := connection.recv(min(length, len(SINK)))):
+            raise ConnectionResetError("the connection has ended")
+        head, length = (head + data[:20])[:20], length - len(data)
+    return head
 
 
 def read_frame(connection: socket.socket) -> bytes:
     """The beginning of ZooKeeper's next frame."""
-    length = int.from_bytes(connection.recv(4, socket.MSG_WAITALL), "big")
-    head = connection.recv(min(length, 20), socket.MSG_WAITALL) if length else b""
-    if len(head) < 16:
-        raise ConnectionResetError("the connection has ended")
-    discard(connection, length - len(head))
-    return head
+    return read(connection, int.from_bytes(read(connection, 4), "big"))
 
 
 class Client:
@@ -110,13 +111,14 @@ class Client:
     def __init__(self, address: str, token: str, variables: Mapping[str, str]) -> None:
         self.address, self.token, self.variables = address, token, dict(variables)
         self.session: socket.socket | None = None
+        self.session_used = 0.0
 
     def connect(self, port: int) -> socket.socket:
         return socket.create_connection((self.address, port), TIMEOUT)
 
     def new_session(self) -> socket.socket:
         connection = self.connect(ZOOKEEPER)
-        connection.sendall(sized(struct.pack(">iqiq", 0, 0, 30_000, 0) + sized(bytes(16))))
+        connection.sendall(sized(struct.pack(">iqiq", 0, 0, SESSION_TIMEOUT * 1000, 0) + sized(bytes(16))))
         read_frame(connection)
         connection.sendall(sized(struct.pack(">iii", -4, 100, 0) + jute("digest") + jute(f"quorate:{self.token}")))
         read_frame(connection)
@@ -127,7 +129,7 @@ class Client:
         variables = self.variables | {"n": str(repetition)}
         target, body = (expand(text, variables) if VARIABLE.search(text) else expand_constant(text) for text in (step.target, step.body))
         if step.method.endswith("ZK"):
-            if step.method == "ZK" and self.session:
+            if step.method == "ZK" and self.session and time.monotonic() < self.session_used + SESSION_TIMEOUT / 2:
                 connection, self.session = self.session, None
             else:
                 connection = self.new_session()
@@ -147,7 +149,7 @@ class Client:
             while struct.unpack_from(">i", head := read_frame(connection))[0] == EVENT:
                 pass
             if step.method == "ZK" and not step.target.startswith(f"{CLOSE_SESSION}/"):
-                self.session = connection
+                self.session, self.session_used = connection, time.monotonic()
             else:
                 connection.close()
             return Reply(head[12:16] == bytes(4) and head[16:] != jute(-1), head)

@@ -7,7 +7,7 @@
 //! | variable | effect |
 //! |---|---|
 //! | `EXPENSE_ONLY=TEXT` | sends only the operations whose names contain the text, and prints each cost |
-//! | `EXPENSE_SCALE=10` | multiplies the rows of each table |
+//! | `EXPENSE_SCALE=10` | multiplies the rows of each table, and tries all pairs of a body |
 //! | `EXPENSE_EXPORT=FILE` | writes the most expensive requests and their data, for `tests/run overload` |
 #![allow(clippy::unwrap_used, reason = "a test")]
 

@@ -77,7 +77,8 @@ async fn run_with(site: &Arc<Site>, tenths: usize) -> Run {
         ("a snapshot", snapshot, 1.25),
         ("a new leader", new_leader, 0.25),
         ("a backup", backup, 0.0),
-        ("a restore", restore, 3.0 * 1.25),
+        // Each of three servers has the backup as a second state, and in its log.
+        ("a restore", restore, 3.0 * 1.75),
     ];
     Run { procedures, state, rows }
 }

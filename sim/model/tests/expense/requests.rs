@@ -196,10 +196,12 @@ impl Search<'_> {
     /// Sends each pair at small sizes. The dearest ones then get half a body for each site, or as much as succeeds.
     async fn inflate_pairs(&mut self, seed: &Probe, accepted: &[(Site, usize)]) {
         let large = Vec::from_iter(accepted.iter().filter(|(site, largest)| *largest >= site.sizes()[1]));
+        // A schema has hundreds of pairs, for which only a long run has the time.
+        let multiplies = |site: &Site| site.is_collection() && (site.is_in_seed || script::scale() > 1);
         let mut pairs = Vec::new();
         for (index, first) in large.iter().enumerate() {
             for second in &large[..index] {
-                if first.0.is_beside(&second.0) && (first.0.is_collection() || second.0.is_collection()) {
+                if first.0.is_beside(&second.0) && (multiplies(&first.0) || multiplies(&second.0)) {
                     let pair = [*first, *second];
                     let (cost, _) = self.send_inflated(seed, &pair.map(|(site, _)| (site, site.sizes()[1]))).await;
                     pairs.push((cost.peak as u64 + 100 * cost.visits, pair));

@@ -54,8 +54,7 @@ impl Step {
 
     /// The same with so many tenths of its count.
     pub fn scaled(&self, tenths: usize) -> Step {
-        let scale = env::var("EXPENSE_SCALE").map_or(1, |scale| scale.parse().unwrap());
-        let count = self.real_count.map_or(self.count, |most| (self.count * scale).min(most) * tenths / 10);
+        let count = self.real_count.map_or(self.count, |most| (self.count * scale()).min(most) * tenths / 10);
         Step { count: count.max(1), ..self.clone() }
     }
 }
@@ -64,6 +63,10 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {:.200} {:.500}", self.method, self.target, self.body)
     }
+}
+
+pub fn scale() -> usize {
+    env::var("EXPENSE_SCALE").map_or(1, |scale| scale.parse().unwrap())
 }
 
 pub fn only() -> Option<String> {

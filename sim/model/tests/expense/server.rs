@@ -21,7 +21,7 @@ const SETTINGS: &str = r#"
     retry_interval = "1s"
     ports { dns = -1, etcd = 2379, zookeeper = 2181 }
     zookeeper { max_session_timeout = "1h" }
-    limits { http_max_conns_per_client = -1, memory = "1GiB" }
+    limits { http_max_conns_per_client = -1, memory = "1GiB", sessions_per_client = 100000 }
     raft_logstore { wal { segment_size_mb = 8 } }
     acl {
         enabled = true
