@@ -9,6 +9,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method};
+use quorate_cluster::internal::KeptView;
 
 use super::listing;
 use crate::api::json::{Style, Writer};
@@ -66,6 +67,7 @@ pub async fn get(call: ServerCall) -> Outcome {
         stream,
         shape,
         record: None,
+        kept: None,
         writer: Writer::new(Style::Compact),
         stopped: Box::pin(call.edge.stopped()),
         edge: call.edge.clone(),
@@ -115,6 +117,8 @@ struct Text {
     shape: Shape,
     /// The remaining changes of the current record.
     record: Option<std::vec::IntoIter<Arc<Change>>>,
+    /// A record that spans chunks keeps its values after the history has dropped them, so the backstop must know of it.
+    kept: Option<KeptView>,
     writer: Writer,
     stopped: Pin<Box<dyn Future<Output = ()> + Send>>,
     edge: Opaque<Edge>,
@@ -130,6 +134,10 @@ impl Text {
             self.account.room(Resource::Answers).await;
             let size = self.edge.world.entropy.portion(limits::LIST_CHUNK);
             while self.writer.len() < size && self.write() {}
+            if self.record.is_some() {
+                // An eviction closes the connection, which drops the record.
+                self.kept.get_or_insert_with(|| KeptView::new(&self.account, || {}));
+            }
             if !self.writer.is_empty() {
                 return Some(self.writer.take());
             }
@@ -150,7 +158,7 @@ impl Text {
             match changes.next() {
                 Some(change) => change_object(&change, self.shape.prev, &mut self.writer),
                 None => {
-                    self.record = None;
+                    (self.record, self.kept) = (None, None);
                     self.writer.end(b']');
                     self.end();
                 }
