@@ -380,8 +380,6 @@ pub(crate) const MIN_RESERVE: u64 = 56 * MIB as u64;
 pub(crate) const PLAIN_GROWTH: u64 = 3 * MAX_ENTRY as u64;
 /// Changes, tombstones and stored responses that one log entry evicts to bring the state below its ceiling.
 pub(crate) const EVICTED_AT_ONCE: usize = EVICTED_ETCD_CHANGES;
-/// A node's liveness check with texts up to this size is stored even if the catalog may not grow.
-pub(crate) const LIVENESS_TEXT: usize = 256;
 
 // --- The storage quota -----------------------------------------------------------------------------------------------
 

@@ -16,12 +16,13 @@ use super::growth::stages_or_reports;
 use super::lifecycle::AtQuota;
 use super::memory_plan::{MemoryPlan, default_quota};
 use super::refusal::{Refusal, Result};
-use super::session::SERF_HEALTH;
+use super::catalog::Check;
+use super::txn::Operation;
 use super::table::id;
 use super::tables::TABLES;
 use super::{Command, Reply, State, Step};
 use crate::limits::{
-    EVICTED_AT_ONCE, LIVENESS_TEXT, MAX_ENTRY, MEMORY_PARTS, MIN_RESERVE, MIN_SERVER_MEMORY, PLAIN_GROWTH,
+    EVICTED_AT_ONCE, MAX_ENTRY, MEMORY_PARTS, MIN_RESERVE, MIN_SERVER_MEMORY, PLAIN_GROWTH,
     RESERVE_PARTS, state_memory,
 };
 
@@ -131,7 +132,6 @@ impl State {
         let reply = self.dispatch_within_ceilings(command, step)?;
         let Some(occupancy) = self.occupancy().filter(|it| it.retained > it.base()) else { return Ok(reply) };
         let is_beyond = |(table, class): &(&dyn Declared, Class)| match class {
-            _ if table.id() == id::CHECKS && before.reports_liveness(command) => false,
             Class::Retained(rule) => {
                 has_grown(*table, &before, self, step) && !occupancy.admits(*rule, table.footprint(self))
             }
@@ -142,6 +142,9 @@ impl State {
         }
         *self = before;
         step.undo(touched);
+        if let Some(shorter) = self.without_longer_outputs(command) {
+            return self.dispatch_below_ceiling(&shorter, step);
+        }
         Err(Refusal::QuotaExceeded { bytes: occupancy.retained, quota: self.storage_quota().unwrap_or_default() })
     }
 
@@ -154,15 +157,24 @@ impl State {
         }
     }
 
-    /// Whether it only says that a node has failed or returned. The sessions of the node end by that.
-    fn reports_liveness(&self, command: &Command) -> bool {
-        let Command::Register(all) = command else { return false };
-        let [check] = &all.checks[..] else { return false };
-        let texts = [&check.name, &check.output, &check.notes, &check.definition, &check.interval, &check.timeout];
-        check.id == SERF_HEALTH
-            && check.service_id.is_empty()
-            && texts.iter().map(|text| text.len()).sum::<usize>() <= LIVENESS_TEXT
-            && self.catalog.check(&all.node.name, SERF_HEALTH).is_some()
+    /// The same command with the output of each known check cut to its present length, if any is longer. A failure must be
+    /// stored however full the cluster is, because sessions end by it and DNS follows it.
+    fn without_longer_outputs(&self, command: &Command) -> Option<Command> {
+        let cut = |node: &str, check: &mut Check| {
+            let room = self.catalog.check(node, &check.id).map_or(usize::MAX, |row| row.check.output.len());
+            check.output.truncate(check.output.floor_char_boundary(room));
+        };
+        let mut shorter = Some(command).filter(|it| matches!(it, Command::Register(_) | Command::Txn(_)))?.clone();
+        match &mut shorter {
+            Command::Register(all) => all.checks.iter_mut().for_each(|check| cut(&all.node.name, check)),
+            Command::Txn(operations) => operations.iter_mut().for_each(|operation| {
+                if let Operation::Check { node, check, .. } = operation {
+                    cut(node, check);
+                }
+            }),
+            _ => {}
+        }
+        (shorter != *command).then_some(shorter)
     }
 
     /// Whether the tables that the quota refuses may grow by so much. For a batch that is not undone as a whole.

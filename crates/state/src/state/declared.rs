@@ -120,7 +120,7 @@ impl<R: Row> Declared for Rows<R> {
     }
 
     fn footprint(&self, state: &State) -> u64 {
-        (self.of)(state).footprint()
+        (self.of)(state).footprint() + state.index_footprint(R::TABLE)
     }
 
     fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a> {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::acl::Grants;
 use super::catalog::{Check, Node, Service};
-use super::cluster::FOOTPRINT_VERSION;
+use super::cluster::{FOOTPRINT_VERSION, SHARES_VERSION};
 use super::config::StoredEntry;
 use super::declared::Declared;
 use super::table::id;
@@ -42,6 +42,11 @@ const MAP_NODE_PAIRS: u64 = 11;
 
 pub(super) fn texts(list: &[String]) -> u64 {
     list.len() as u64 * TEXT
+}
+
+/// An entry in the catalog's index of names and tags. Each has a copy of its service's name.
+pub(super) fn offer_footprint(length: usize) -> u64 {
+    LINK + length as u64
 }
 
 fn map<V>(map: &BTreeMap<String, V>) -> u64 {
@@ -122,6 +127,11 @@ impl Collections for zookeeper::Acl {
 }
 
 impl State {
+    /// What the indexes of a table take beyond the overheads of its rows, because rows share their entries.
+    pub(super) fn index_footprint(&self, table: u8) -> u64 {
+        if table == id::SERVICES && self.cluster_version() >= SHARES_VERSION { self.catalog.offered_bytes } else { 0 }
+    }
+
     /// The footprint of all tables, also of those that the quota does not count.
     pub(crate) fn footprint(&self) -> u64 {
         TABLES.iter().map(|table| table.footprint(self)).sum()

@@ -6,7 +6,7 @@
 use super::catalog::{Check, Node, Service, inner_key};
 use super::config::ConfigChange;
 use super::folder::FolderChange;
-use super::footprint::Collections;
+use super::footprint::{Collections, offer_footprint};
 use super::refusal::{Refusal, Result};
 use super::replica::ReplicaChange;
 use super::restore::Stage;
@@ -103,6 +103,7 @@ impl State {
                     // The result has the row, too.
                     Operation::Check { node, check, .. } => 2 * self.copied_by_check(node, check, services()),
                     Operation::Node { node, .. } => self.copied_by_node(node),
+                    Operation::Service { service, .. } => copied_by_service(service),
                     _ => 0,
                 };
                 writes().map(copied).sum()
@@ -113,7 +114,8 @@ impl State {
 
     fn copied_by_registration(&self, Registration { node, skip_node, service, checks }: &Registration) -> u64 {
         let checks = checks.iter().map(|check| self.copied_by_check(&node.name, check, service.iter()));
-        checks.sum::<u64>() + if *skip_node { 0 } else { self.copied_by_node(node) }
+        checks.chain(service.iter().map(copied_by_service)).sum::<u64>()
+            + if *skip_node { 0 } else { self.copied_by_node(node) }
     }
 
     /// `written` are the services of the same command.
@@ -152,6 +154,11 @@ impl State {
     fn visits_of_instances(&self, node: &str) -> u64 {
         REGISTRATION_VISIT * self.catalog.services.count(inner_key(node, "").as_bytes()) as u64
     }
+}
+
+/// The index of tags copies the name of the service for each.
+fn copied_by_service(service: &Service) -> u64 {
+    service.tags.len() as u64 * offer_footprint(service.name.len())
 }
 
 fn tag_bytes(tags: &[String]) -> u64 {

@@ -175,6 +175,8 @@ struct Step<'a> {
     /// Locks that this command freed, and that the next waiter has not got yet.
     freed: BTreeSet<Key>,
     touched: &'a mut Vec<Touched>,
+    /// The nodes whose instances are all in `touched`. Otherwise it would grow with checks times instances.
+    touched_nodes: BTreeSet<Key>,
     /// For the versions that this command makes.
     stamp: Option<Arc<folder::Stamp>>,
     /// The first key under a rule with review whose value or expiry this command has changed, also if only for a moment.
@@ -193,6 +195,7 @@ impl<'a> Step<'a> {
             granted: BTreeSet::new(),
             freed: BTreeSet::new(),
             touched,
+            touched_nodes: BTreeSet::new(),
             stamp: None,
             under_review: None,
             displaced: BTreeMap::new(),
@@ -213,6 +216,7 @@ impl<'a> Step<'a> {
     /// Forgets all changes but the first `touched`.
     fn undo(&mut self, touched: usize) {
         self.touched.truncate(touched);
+        self.touched_nodes.clear();
         self.granted.clear();
         self.freed.clear();
         self.under_review = None;

@@ -21,6 +21,7 @@ use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
 use super::footprint::Collections;
+use super::footprint::offer_footprint;
 use super::table::{self, Row, Table};
 use super::{GROWN, Key};
 use crate::api::catalog::Mesh;
@@ -242,6 +243,8 @@ pub struct Catalog {
     by_target: OrdSet<(Key, Key)>,
     /// The number of instances for each name and each tag: see [`offers`].
     offered: OrdMap<Key, usize>,
+    /// The footprint of the entries for tags.
+    pub(super) offered_bytes: u64,
     /// The keys of the checks that do not pass.
     failing: OrdSet<(Status, Key)>,
     /// The keys of the nodes, by the hash of each pair of their metadata.
@@ -464,7 +467,12 @@ impl Catalog {
             self.by_name.insert((name, key.clone()), (number, row.clone()));
         }
         self.services_at.extend(at(&row.service.address, &key));
-        offers(&row.service).for_each(|offer| *self.offered.entry(offer).or_default() += 1);
+        for offer in offers(&row.service) {
+            let bytes = tag_footprint(&offer);
+            let instances = self.offered.entry(offer).or_default();
+            *instances += 1;
+            self.offered_bytes += if *instances == 1 { bytes } else { 0 };
+        }
         self.services.insert(key, row);
     }
 
@@ -507,7 +515,11 @@ impl Catalog {
             }
         }
         at(&old.service.address, key).and_then(|place| self.services_at.remove(&place));
-        offers(&old.service).for_each(|offer| self.offered.decrement(&offer));
+        for offer in offers(&old.service) {
+            let before = self.offered.len();
+            self.offered.decrement(&offer);
+            self.offered_bytes -= if self.offered.len() < before { tag_footprint(&offer) } else { 0 };
+        }
         Some(old)
     }
 }
@@ -524,6 +536,11 @@ fn meta_hash(name: &str, value: &str) -> u64 {
 /// The number of a node's rows in a table. The cost does not depend on it.
 fn count_on<R: Row>(table: &Table<R>, node: &str) -> usize {
     table.count(inner_key(node, "").as_bytes())
+}
+
+/// The overhead of an instance covers the entry of its name.
+fn tag_footprint(offer: &Key) -> u64 {
+    if offer.as_bytes().contains(&0) { offer_footprint(offer.as_bytes().len()) } else { 0 }
 }
 
 /// What an instance adds to `offered`: the name of its service, and for each tag the name, a zero byte and the tag.

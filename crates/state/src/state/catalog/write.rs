@@ -252,6 +252,13 @@ impl State {
     fn touch_node(&self, key: &Key, step: &mut Step<'_>) {
         step.touch(Subject::Node, key.clone());
         step.touch(Subject::NodeServices, key.clone());
+        self.touch_instances(key, step);
+    }
+
+    fn touch_instances(&self, key: &Key, step: &mut Step<'_>) {
+        if !step.touched_nodes.insert(key.clone()) {
+            return;
+        }
         let mut under = key.as_bytes().to_vec();
         under.push(0);
         for (_, row) in self.catalog.services.under(Key::from(&under[..])) {
@@ -262,9 +269,9 @@ impl State {
     /// A change of a check is also a change of its instance, or of every instance on the node.
     fn touch_check(&self, node: &str, id: &str, service_id: &str, step: &mut Step<'_>) {
         step.touch(Subject::Check, inner_key(node, id));
-        // A node can have thousands of instances.
-        let all = service_id.is_empty().then(|| self.catalog.services_on(node)).into_iter().flatten();
-        for row in self.catalog.service(node, service_id).into_iter().chain(all) {
+        if service_id.is_empty() {
+            self.touch_instances(&node_key(node), step);
+        } else if let Some(row) = self.catalog.service(node, service_id) {
             touch_instance(row, step);
         }
     }

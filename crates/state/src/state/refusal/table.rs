@@ -108,8 +108,8 @@ refusals! {
     52 MeshSettingsTooLarge => "the service mesh settings of a service have at most {MAX_MESH} bytes";
     53 CheckTooLarge => "a check's texts have at most {MAX_CHECK_OUTPUT} bytes each";
     250 CopiesTooMuch { limit: u64 } =>
-        "the write has too many checks: with the tags that each copies from its service, and the instances of their node, \
-         they need more than {limit} bytes: register them in parts";
+        "the write has too many checks or services: with the copies of their tags, and the instances of their node, they \
+         need more than {limit} bytes: register them in parts";
     54 EmptyCatalogName { what: Entity } => "the {what} has no name";
     55 InvalidCatalogName { what: Entity } =>
         "the name of the {what} is longer than {MAX_NAME} bytes, or has a zero byte";

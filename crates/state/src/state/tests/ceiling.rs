@@ -10,7 +10,6 @@ use crate::state::acl::{Change, Policy};
 use crate::state::catalog::{Check, Node, Service, Status};
 use crate::state::cluster::SHARES_VERSION;
 use crate::state::memory_plan::MemoryPlan;
-use crate::state::session::SERF_HEALTH;
 use crate::state::txn::{CatalogVerb, Operation};
 
 const SESSION: Uuid = Uuid::from_u128(0xa);
@@ -84,12 +83,14 @@ fn the_parts_add_up_and_a_full_cluster_has_room_for_its_own_backup() {
 #[test]
 fn floods_of_all_kinds_stay_below_the_ceiling_and_leave_room_for_the_others() {
     let mut state = empty();
-    (0..500).for_each(|number| must(&mut state, check(&number.to_string(), 0)));
-    [check(SERF_HEALTH, 0), session(SESSION)].into_iter().for_each(|command| must(&mut state, command));
+    [check("old", 3), session(SESSION)].into_iter().for_each(|command| must(&mut state, command));
     let mut state = with_quota(&state, 1);
-    flood(&mut state, |number| check(&number.to_string(), MAX_CHECK_OUTPUT));
-    must(&mut state, check(SERF_HEALTH, 200));
+    flood(&mut state, |number| check(&format!("_service_maintenance:{number}"), MAX_CHECK_OUTPUT));
     flood(&mut state, lock);
+    let failed = Check { id: "old".into(), output: "timeout".into(), status: Status::Critical, ..Check::default() };
+    must(&mut state, on_node(None, vec![failed]));
+    let stored = &state.catalog.check("n", "old").unwrap().check;
+    assert_eq!((stored.status, stored.output.as_str()), (Status::Critical, "tim"));
     flood(&mut state, policy);
     must(&mut state, session(Uuid::max()));
     assert!(state.stored_bytes() > MIN_RESERVE / 2);
@@ -168,4 +169,33 @@ fn the_upgrade_changes_no_quota_and_a_cluster_above_the_ceiling_keeps_its_sessio
         assert_eq!(apply(&mut state, set("k", "v")).is_ok(), quota > 1);
         must(&mut state, session(SESSION));
     }
+}
+
+#[test]
+fn checks_of_a_node_touch_each_of_its_instances_once() {
+    let mut state = empty();
+    for number in 0..50 {
+        let service = Service { id: number.to_string(), name: "s".into(), ..Service::default() };
+        must(&mut state, on_node(Some(service), Vec::new()));
+    }
+    let checks = Vec::from_iter((0..50).map(|number| Check { id: number.to_string(), ..Check::default() }));
+    let delete = |check: &Check| Operation::Check { node: "n".into(), check: check.clone(), verb: CatalogVerb::Delete };
+    for command in [on_node(None, checks.clone()), Command::Txn(checks.iter().map(delete).collect())] {
+        let mut touched = Vec::new();
+        state.apply_entry(1, &entry(command), None, &mut touched).reply.unwrap();
+        assert_eq!(touched.iter().filter(|change| change.subject == Subject::Service).count(), 50);
+    }
+}
+
+#[test]
+fn the_quota_counts_the_name_that_each_tag_copies() {
+    let tags = Vec::from_iter((0..2_000).map(|number| number.to_string()));
+    let service = Service { id: "s".into(), name: "s".repeat(500), tags, ..Service::default() };
+    let (mut state, command) = (empty(), on_node(Some(service), Vec::new()));
+    let (before, memory) = (state.stored_bytes(), Measurement::start());
+    must(&mut state, command.clone());
+    assert!(memory.retained() as u64 <= state.stored_bytes() * 11 / 10, "{}", memory.retained());
+    assert_eq!(load(rows(&state)).unwrap().stored_bytes(), state.stored_bytes());
+    must(&mut state, Command::Deregister { node: "n".into(), service: None, check: None });
+    assert_eq!(state.stored_bytes(), before);
 }

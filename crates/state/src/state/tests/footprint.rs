@@ -32,6 +32,7 @@ fn assert_footprints(state: &State) -> usize {
         table.rows_after(state, None).for_each(|row| loader.row(row).unwrap());
         let allocated = measurement.retained() as u64 / count;
         let counted = table.footprint(state) / count;
+        loader.state.cluster = state.cluster;
         assert_eq!(table.footprint(&loader.state), table.footprint(state));
         is_right &= (allocated..=allocated * 3 / 2).contains(&counted);
         lines.push(format!("{}: a row takes {allocated} bytes, and counts {counted}", table.decisions().name));
