@@ -28,20 +28,20 @@ pub fn run(world: World, budgets: Arc<Budgets>, store: Option<AuthorizedStore>) 
 }
 
 async fn watch(world: World, budgets: Arc<Budgets>, authorized: Option<AuthorizedStore>) {
-    if world.spawn.memory_used().is_none() {
+    let limit = world.spawn.memory_limit().unwrap_or(limits::REFERENCE_MEMORY);
+    if world.spawn.memory_used(limit).is_none() {
         return;
     }
     let store = authorized.as_ref().map(|store| store.unchecked().clone());
     if let Some(store) = &store {
         store.raft().attach_gauge(budgets.gauge.clone());
     }
-    let limit = world.spawn.memory_limit().unwrap_or(limits::REFERENCE_MEMORY);
     let negligible = world.entropy.portion(limits::NEGLIGIBLE_HOLDING) as u64;
     let mut policy = Policy { limit, negligible, ..Policy::default() };
     let mut before = store.as_ref().map(Progress::of).unwrap_or_default();
     loop {
         // A failed reading changes nothing.
-        let used = world.spawn.memory_used().unwrap_or_else(|| budgets.gauge.reading().0);
+        let used = world.spawn.memory_used(limit).unwrap_or_else(|| budgets.gauge.reading().0);
         budgets.gauge.set(used, limit);
         let progress = store.as_ref().map(Progress::of).unwrap_or_default();
         budgets.count_replaced(progress.replaced_since(before));

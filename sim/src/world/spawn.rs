@@ -12,7 +12,6 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use quorate::budget::Memory;
 use quorate::world::{Abort, BoxTask, Sleep, Spawn};
 
 use super::hold;
@@ -216,8 +215,8 @@ impl Spawn for SimSpawn {
         work();
     }
 
-    fn memory_used(&self) -> Option<u64> {
-        Some(Memory::default().bytes() / 100 * self.gate.memory_percent.load(Ordering::Relaxed))
+    fn memory_used(&self, limit: u64) -> Option<u64> {
+        Some(limit / 100 * self.gate.memory_percent.load(Ordering::Relaxed))
     }
 }
 

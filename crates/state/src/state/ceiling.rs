@@ -10,20 +10,19 @@
 use std::sync::LazyLock;
 
 use super::bounds::has_grown;
+use super::catalog::Check;
 use super::cluster::SHARES_VERSION;
 use super::declared::Declared;
 use super::growth::stages_or_reports;
 use super::lifecycle::AtQuota;
 use super::memory_plan::{MemoryPlan, default_quota};
 use super::refusal::{Refusal, Result};
-use super::catalog::Check;
-use super::txn::Operation;
 use super::table::id;
 use super::tables::TABLES;
+use super::txn::Operation;
 use super::{Command, Reply, State, Step};
 use crate::limits::{
-    EVICTED_AT_ONCE, MAX_ENTRY, MEMORY_PARTS, MIN_RESERVE, MIN_SERVER_MEMORY, PLAIN_GROWTH,
-    RESERVE_PARTS, state_memory,
+    EVICTED_AT_ONCE, MAX_ENTRY, MEMORY_PARTS, MIN_RESERVE, MIN_SERVER_MEMORY, PLAIN_GROWTH, RESERVE_PARTS, state_memory,
 };
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -187,7 +186,9 @@ impl State {
     fn evictable_bytes(&self) -> Option<(u64, u64)> {
         let it = self.occupancy()?;
         let beside_staged = self.server_memory().filter(|_| it.staged > 0).map(|it| self.two_states(it));
-        let ceiling = beside_staged.map_or(it.ceiling, |both| it.ceiling.min(both.saturating_sub(it.staged)));
+        // The histories end with the restore anyway, so they leave both reserves free.
+        let ceiling =
+            beside_staged.map_or(it.ceiling, |both| it.ceiling.min(both.saturating_sub(it.staged + 2 * it.reserve)));
         Some((ceiling.saturating_sub(it.retained).max(it.evictable_floor()), it.evictable))
     }
 

@@ -42,8 +42,8 @@ impl Spawn for Scoped {
         self.memory_limit.or_else(|| self.inner.memory_limit())
     }
 
-    fn memory_used(&self) -> Option<u64> {
-        self.inner.memory_used()
+    fn memory_used(&self, limit: u64) -> Option<u64> {
+        self.inner.memory_used(limit)
     }
 
     fn problems(&self) -> Option<Problems> {

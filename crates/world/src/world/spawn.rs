@@ -72,8 +72,9 @@ pub trait Spawn: Send + Sync {
     fn memory_limit(&self) -> Option<u64> {
         None
     }
-    /// How many bytes of memory this process really uses, if the world knows it. Unlike [`Spawn::usage`], it is cheap.
-    fn memory_used(&self) -> Option<u64> {
+    /// How many of `limit` bytes of memory this process really uses, if the world knows it. Unlike [`Spawn::usage`], it is
+    /// cheap. Some limits of a system also count memory that is only reserved.
+    fn memory_used(&self, _limit: u64) -> Option<u64> {
         None
     }
     /// The register that these tasks report to. See [`World::with_problems`].

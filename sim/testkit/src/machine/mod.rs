@@ -172,7 +172,7 @@ impl Spawn for Machine {
         work();
     }
 
-    fn memory_used(&self) -> Option<u64> {
+    fn memory_used(&self, _limit: u64) -> Option<u64> {
         Some(self.memory_used.load(Relaxed)).filter(|bytes| *bytes > 0)
     }
 }

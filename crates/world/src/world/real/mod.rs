@@ -103,8 +103,8 @@ impl Spawn for RealSpawn {
         *LIMIT
     }
 
-    fn memory_used(&self) -> Option<u64> {
-        platform::memory_used()
+    fn memory_used(&self, limit: u64) -> Option<u64> {
+        platform::memory_used(limit)
     }
 
     fn usage(&self) -> Option<Usage> {

@@ -95,8 +95,8 @@ impl Spawn for Threads {
         RealSpawn.memory_limit()
     }
 
-    fn memory_used(&self) -> Option<u64> {
-        RealSpawn.memory_used()
+    fn memory_used(&self, limit: u64) -> Option<u64> {
+        RealSpawn.memory_used(limit)
     }
 
     fn usage(&self) -> Option<Usage> {

@@ -64,13 +64,6 @@ pub fn describe(dir: &Path) -> io::Result<Machine> {
     })
 }
 
-/// The resident memory that is no file. The system can drop the pages of files at any time.
-pub fn memory_used() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let kibibytes = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
-    Some(kibibytes.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
-}
-
 pub fn usage() -> Option<Usage> {
     let status = BTreeMap::from_iter(pairs(&fs::read_to_string("/proc/self/status").ok()?, ':'));
     let number = |name: &str| status.get(name)?.trim_end_matches(" kB").parse::<u64>().ok();

@@ -1,4 +1,4 @@
-//! How much memory this process may use.
+//! How much memory this process may use, and does use.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,9 +8,29 @@ use rustix::process::{Resource, getrlimit};
 /// The lowest limit among the machine, the cgroups of the process, and its resource limits.
 pub fn memory_limit() -> Option<u64> {
     let read = |path: &Path| fs::read_to_string(path).ok();
-    let data = getrlimit(Resource::Data).current;
-    let address_space = getrlimit(Resource::As).current;
-    [machine_limit(&read), cgroup_limit(&read), data, address_space].into_iter().flatten().min()
+    [machine_limit(&read), cgroup_limit(&read), resource_limit()].into_iter().flatten().min()
+}
+
+pub fn memory_used(limit: u64) -> Option<u64> {
+    used(&fs::read_to_string("/proc/self/status").ok()?, resource_limit().map(|own| own.saturating_sub(limit)))
+}
+
+fn resource_limit() -> Option<u64> {
+    [Resource::Data, Resource::As].into_iter().filter_map(|resource| getrlimit(resource).current).min()
+}
+
+/// The memory that is no file, because the system can drop the pages of files at any time.
+///
+/// A resource limit also counts whole stacks, unless it has the `slack` for them. Its own figure, `VmData`, is of no use,
+/// because the allocator never lowers it.
+fn used(status: &str, slack: Option<u64>) -> Option<u64> {
+    let number = |name: &str| {
+        let value = status.lines().find_map(|line| line.strip_prefix(name))?;
+        value.trim().trim_end_matches(" kB").parse::<u64>().ok()
+    };
+    let stacks = number("Threads:")? * crate::limits::THREAD_STACK as u64;
+    let anonymous = (number("RssAnon:")? + number("VmSwap:").unwrap_or(0)) * 1024;
+    Some(anonymous + slack.map_or(0, |slack| stacks.saturating_sub(slack)))
 }
 
 type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
@@ -88,6 +108,14 @@ mod tests {
         let stat = "cache 0\nhierarchical_memory_limit 600\nhierarchical_memsw_limit 500";
         let files = [("/cg/memory.limit_in_bytes", "9223372036854771712"), ("/cg/memory.stat", stat)];
         assert_eq!(limit("4:memory:/task/x", mount, &files), Some(600));
+    }
+
+    #[test]
+    fn stacks_count_only_where_a_resource_limit_has_no_room_for_them() {
+        let status = "VmRSS:\t 9 kB\nRssAnon:\t 2 kB\nVmSwap:\t 1 kB\nThreads:\t2\n";
+        let stack = crate::limits::THREAD_STACK as u64;
+        let uses = [None, Some(2 * stack), Some(stack), Some(0)].map(|slack| used(status, slack));
+        assert_eq!(uses, [0, 0, stack, 2 * stack].map(|stacks| Some(3072 + stacks)));
     }
 
     #[test]
