@@ -93,7 +93,7 @@ impl Spawn for Threads {
         aside(work);
     }
 
-    fn memory_used(&self) -> Option<u64> {
+    fn memory_used(&self, _limit: u64) -> Option<u64> {
         Some(MEMORY_USED.get())
     }
 
