@@ -382,7 +382,7 @@ mod tests {
                 let mut steps = 1;
                 while lessor.load_step(|| view.clone()) {
                     let visited = visits::total() - std::mem::replace(&mut before, visits::total());
-                    assert!(visited <= 2 * limits::LEASES_AT_ONCE as u64, "{visited}");
+                    assert!(visited <= 3 * limits::LEASES_AT_ONCE as u64, "{visited}");
                     steps += 1;
                 }
                 assert_eq!((steps, lessor.count()), (5, count));

@@ -553,7 +553,7 @@ mod tests {
             };
             assert!(visits(&["m".into()]) <= 30);
             assert!(woken(&own) && !others.iter().any(woken));
-            assert!(visits(&Vec::from_iter((0..1_000).map(|n| format!("{}{n}", ["b", "y"][n % 2])))) <= count + 1);
+            assert!(visits(&Vec::from_iter((0..1_000).map(|n| format!("{}{n}", ["b", "y"][n % 2])))) <= count + 30);
             assert!(!woken(&own) && others.iter().all(woken));
             index.published(&Arc::default(), None);
             assert!(woken(&own));

@@ -210,7 +210,7 @@ mod tests {
         let put = |key: String| {
             Op::Put(Put { key: key.as_str().into(), value: Some("v".into()), lease: Some(0), returns_old: false })
         };
-        let deletion = Op::Delete { range: KeyRange::prefix(b""), returns_old: false };
+        let deletion = Op::Delete { range: KeyRange::new(b"a", b"c"), returns_old: false };
         let puts = (0..200).map(|number| put(format!("{}{number}", ["a", "b"][number % 2])));
         for operation in puts.chain([deletion, put("a".into())]) {
             let command = Command::Etcd(Change::Txn(Txn::of(operation)).into());
