@@ -16,7 +16,7 @@ use quorate_node::state::{Command, Entry, Reply, Response, State, Touched};
 use quorate_node::visits;
 use quorate_node::world::{Abort, BoxTask, Pool, Spawn};
 use quorate_testkit::hold;
-use quorate_testkit::memory::Measurement;
+use quorate_testkit::memory::{Measurement, uncounted};
 
 /// An entry may visit so many rows and entries of indexes for each row of `State::work`, and so many more.
 const VISITS_PER_ROW: u64 = 32;
@@ -117,13 +117,15 @@ impl Observer for Entries {
         let before = hold(&self.0).replace(state.clone());
         let most = (visits / VISITS_PER_ROW) as usize + 1;
         let estimate = aside(|| before.map_or(most, |before| before.work(entry, most)));
+        // The server has no such copy of the command.
+        let inner = uncounted(|| name(&entry.command.without_annotation()));
         COST.with_borrow_mut(|cost| {
             cost.entry_visits += visits;
             if visits > estimate as u64 * VISITS_PER_ROW + VISITS_PER_ENTRY {
-                cost.underestimated = cost.underestimated.take().max(Some((visits, estimate, name(&entry.command))));
+                cost.underestimated = cost.underestimated.take().max(Some((visits, estimate, inner.clone())));
             }
             if !matches!(response.reply, Reply::Refused(_) | Reply::RolledBack(_)) {
-                cost.commands.insert(name(&entry.command));
+                cost.commands.extend([name(&entry.command), inner]);
             }
         });
     }
