@@ -31,20 +31,17 @@ pub fn test<T: Selected>(expression: Expression) -> Result<Test<T>, Mistake> {
     Ok(match expression {
         Expression::Any(parts) => {
             let parts = tests(parts)?;
-            Box::new(move |row| parts.iter().any(|part| part(row)))
+            Box::new(move |row| parts.iter().any(|part| steps::spend(1) && part(row)))
         }
         Expression::All(parts) => {
             let parts = tests(parts)?;
-            Box::new(move |row| parts.iter().all(|part| part(row)))
+            Box::new(move |row| parts.iter().all(|part| steps::spend(1) && part(row)))
         }
         Expression::Not(inner) => {
             let inner = test::<T>(*inner)?;
             Box::new(move |row| !inner(row))
         }
-        Expression::Match(question) => {
-            let test = T::test(&question.path, &question)?;
-            Box::new(move |row| steps::spend(1) && test(row))
-        }
+        Expression::Match(question) => T::test(&question.path, &question)?,
     })
 }
 
