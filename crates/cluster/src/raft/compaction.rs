@@ -60,7 +60,12 @@ impl Compactor {
             // Writers wait for its result.
             server.room.set_disk(
                 &server.world,
-                DiskRoom { fault: None, reclaimable: self.reclaimable(sizes), ..disk_room(server, sizes, checkpoint) },
+                DiskRoom {
+                    fault: None,
+                    missing: 0,
+                    reclaimable: self.reclaimable(sizes),
+                    ..disk_room(server, sizes, checkpoint)
+                },
             );
             let result = match method {
                 Method::Rewrite => checkpointer.rewrite().await,
@@ -172,8 +177,7 @@ pub(super) async fn trim_histories(raft: Raft) {
     loop {
         raft.inner.world.sleep(limits::HISTORY_TRIM_DELAY).await;
         let missing = raft.inner.room.missing_disk_bytes();
-        // A leader that can hand over has done so by the second look.
-        let term = raft.leads_in().filter(|_| missing > 0 && raft.is_writable());
+        let term = raft.leads_in().filter(|_| missing > 0 && raft.is_last_resort() && raft.is_writable());
         if let Some(term) = std::mem::replace(&mut before, term).filter(|_| term.is_some())
             && let Err(error) = trim(&raft, term, missing).await
         {

@@ -141,10 +141,14 @@ impl Raft {
         self.inner.fitness.resignations.load(Relaxed)
     }
 
+    /// Whether this leader stays although it is unfit, because no other server can take over.
+    pub(super) fn is_last_resort(&self) -> bool {
+        self.inner.fitness.stays.load(Relaxed) || self.inner.raft.voter_ids().count() < 3
+    }
+
     /// Refuses a write on a leader that cannot store it. While another server may take over, the writer waits for that.
     pub(super) fn accepts(&self, writable: Result<()>) -> Result<()> {
-        let is_last = || self.inner.fitness.stays.load(Relaxed) || self.inner.raft.voter_ids().count() < 3;
-        writable.map_err(|error| if is_last() { error } else { no_leader() })
+        writable.map_err(|error| if self.is_last_resort() { error } else { no_leader() })
     }
 
     /// Whether a write that this server forwarded to the leader has stalled recently. Then its link may be too slow.
