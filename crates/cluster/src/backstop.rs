@@ -82,18 +82,18 @@ async fn watch(world: World, budgets: Arc<Budgets>, authorized: Option<Authorize
 struct Progress {
     log_bytes: u64,
     footprint: u64,
-    epoch: u64,
+    replacements: u64,
 }
 
 impl Progress {
     fn of(store: &Store) -> Progress {
-        let (footprint, epoch) = store.here(|state| (state.memory(), state.epoch()));
-        Progress { log_bytes: store.raft().appended_bytes(), footprint, epoch }
+        let (raft, footprint) = (store.raft(), store.here(|state| state.memory()));
+        Progress { log_bytes: raft.appended_bytes(), footprint, replacements: raft.replacements() }
     }
 
     /// About how many bytes of rows have left the state: what was written, less what the state has grown.
     fn replaced_since(self, before: Progress) -> u64 {
-        if self.epoch != before.epoch {
+        if self.replacements != before.replacements {
             return before.footprint;
         }
         (self.log_bytes.saturating_sub(before.log_bytes) + before.footprint).saturating_sub(self.footprint)

@@ -22,6 +22,11 @@ impl Raft {
         self.inner.wal.appended_bytes()
     }
 
+    /// How often a snapshot or a restore has replaced the whole state since the start.
+    pub(crate) fn replacements(&self) -> u64 {
+        self.inner.published.replacements.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
     /// Refuses a validation whose worst case does not fit. A server below the planned size assumes a milder case.
     pub(crate) fn admit_validation(&self) -> Result<()> {
         let Some(gauge) = self.inner.gauge.get() else { return Ok(()) };

@@ -4,6 +4,7 @@
 //! newest view without a lock, and can keep it as long as they like.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
@@ -69,12 +70,14 @@ pub(super) struct Published {
     /// The last applied raft index plus one, so that 0 means "nothing yet".
     applied: watch::Sender<u64>,
     observers: Vec<Arc<dyn Observer>>,
+    /// How often a snapshot or a restore has replaced the whole state.
+    pub(super) replacements: AtomicU64,
 }
 
 impl Published {
     pub(super) fn new(view: View, observers: Vec<Arc<dyn Observer>>) -> Self {
         let (applied, _) = watch::channel(next(&view));
-        Published { view: ArcSwap::from_pointee(view), applied, observers }
+        Published { view: ArcSwap::from_pointee(view), applied, observers, replacements: AtomicU64::new(0) }
     }
 
     pub(super) fn observers(&self) -> &[Arc<dyn Observer>] {
@@ -87,6 +90,9 @@ impl Published {
 
     /// Publishes a view, and wakes those who wait for it.
     pub(super) fn publish(&self, view: View, touched: Option<&[Touched]>) {
+        if touched.is_none() {
+            self.replacements.fetch_add(1, Relaxed);
+        }
         let view = Arc::new(view);
         self.view.store(view.clone());
         self.applied.send_replace(next(&view));
