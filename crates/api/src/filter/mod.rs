@@ -12,6 +12,8 @@ mod grammar;
 mod mistake;
 mod selected;
 #[cfg(test)]
+mod step_tests;
+#[cfg(test)]
 mod tests;
 
 use crate::limits;
