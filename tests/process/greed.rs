@@ -167,7 +167,6 @@ fn large_answers_that_nobody_reads_are_counted_until_their_clients_are_gone() {
     }
     let held = || figures(&agent)["quorate_http_held_bytes"];
     let transaction = r#"[{"KV": {"Verb": "get-tree", "Key": ""}}]"#;
-    let mut uncounted = Vec::new();
     for (asked, body) in [("GET /v1/health/state/any", ""), ("PUT /v1/txn", transaction)] {
         let mut stream = TcpStream::connect(agent.http).unwrap();
         let length = body.len();
@@ -176,11 +175,9 @@ fn large_answers_that_nobody_reads_are_counted_until_their_clients_are_gone() {
         let mut status = [0; 12];
         stream.read_exact(&mut status).unwrap();
         assert_eq!(&status, b"HTTP/1.1 200", "{asked}");
-        if held() == 0.0 {
-            uncounted.push(asked);
-        }
+        // Chunks count only once the connection's buffers are full.
+        wait_until(&format!("the response to {asked} to be counted"), || held() > 0.0);
         drop(stream);
         wait_until("the client to be missed", || held() == 0.0);
     }
-    assert!(uncounted.is_empty(), "{uncounted:?}");
 }

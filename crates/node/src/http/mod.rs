@@ -123,6 +123,7 @@ pub(crate) struct Edge {
     subscriptions: lists::Subscriptions,
     /// One permit for each byte of the shared bodies that are being sent.
     shared_bodies: Arc<Semaphore>,
+    shared_body_capacity: usize,
     /// See [`WHOLE_BODY_MEMORY_DIVISOR`](crate::limits::WHOLE_BODY_MEMORY_DIVISOR).
     max_whole_body: usize,
     /// For the node's own work. That of a request goes through [`Call::offload`].

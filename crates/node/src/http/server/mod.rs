@@ -123,6 +123,7 @@ impl Edge {
         let world = &context.world;
         let memory = usize::try_from(context.budgets.memory().bytes()).unwrap_or(usize::MAX);
         let max_whole_body = (memory / limits::WHOLE_BODY_MEMORY_DIVISOR).min(limits::MAX_VIEW_BYTES);
+        let shared_body_capacity = memory / limits::SHARED_BODY_MEMORY_DIVISOR;
         let scaled = |bound: usize| (bound as u128 * memory as u128 / u128::from(Memory::default().bytes())) as usize;
         Edge {
             domain: ArcSwap::from_pointee(config.domain.clone()),
@@ -140,7 +141,8 @@ impl Edge {
             bodies: Bodies::new(scaled(limits::RENDERED_BYTES)),
             lists: ListCache::new(memory / limits::LIST_MEMORY_DIVISOR),
             subscriptions: Subscriptions::new(memory / limits::SUBSCRIPTION_MEMORY_DIVISOR),
-            shared_bodies: Arc::new(Semaphore::new(memory / limits::SHARED_BODY_MEMORY_DIVISOR)),
+            shared_bodies: Arc::new(Semaphore::new(shared_body_capacity)),
+            shared_body_capacity,
             max_whole_body,
             views: Views::new(memory / limits::LIST_MEMORY_DIVISOR, max_whole_body),
             shared_queries: SharedQueries::default(),

@@ -237,10 +237,11 @@ fn of_budgets(budgets: &budget::Budgets) -> [Metric; 5] {
 
 fn of_http(edge: &Edge) -> Vec<Metric> {
     let help = "Bytes of large responses that clients have not read yet.";
+    let shared = edge.shared_body_capacity - edge.shared_bodies.available_permits();
     let mut metrics = vec![Metric::one(
         "quorate_http_held_bytes",
         help,
-        Gauge(edge.budgets.usage(budget::Resource::Answers).used as u64),
+        Gauge((edge.budgets.usage(budget::Resource::Answers).used + shared) as u64),
     )];
     metrics.extend(of_budgets(&edge.budgets));
     metrics.extend(edge.traffic.metrics());
