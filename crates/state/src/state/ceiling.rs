@@ -3,7 +3,7 @@
 //!
 //! The ceiling is the quota plus a *reserve*, or the state's part of the memory if that is more. Three quarters of the
 //! reserve are for what a full cluster still accepts, and no kind of row can take all of that. The histories and other
-//! *evictable* rows have whatever is left below the ceiling, which is at least the last quarter.
+//! *evictable* rows have what the data leaves of the quota, and at least the last quarter.
 //!
 //! A new table counts without any declaration. Start at [`State::dispatch_below_ceiling`] and [`State::evict_to_ceiling`].
 
@@ -185,10 +185,12 @@ impl State {
     /// What the evictable rows may take now, and what they do take.
     fn evictable_bytes(&self) -> Option<(u64, u64)> {
         let it = self.occupancy()?;
-        let beside_staged = self.server_memory().filter(|_| it.staged > 0).map(|it| self.two_states(it));
-        // The histories end with the restore anyway, so they leave both reserves free.
-        let ceiling =
-            beside_staged.map_or(it.ceiling, |both| it.ceiling.min(both.saturating_sub(it.staged + 2 * it.reserve)));
+        // In a planned memory they leave the reserves free, because an allocator can lose that much with large values.
+        let planned = |memory| it.base().min(self.two_states(memory).saturating_sub(it.staged + 2 * it.reserve));
+        let ceiling = self.server_memory().map_or(it.ceiling, |memory| match it.staged {
+            0 => it.base(),
+            _ => planned(memory),
+        });
         Some((ceiling.saturating_sub(it.retained).max(it.evictable_floor()), it.evictable))
     }
 

@@ -129,6 +129,10 @@ fn the_histories_yield_to_the_data_and_to_a_restore() {
     assert!(state.kv.history.bytes() < before && state.footprint() <= occupancy.ceiling);
     assert!(load(rows(&state)).unwrap() == state);
 
+    let mut small = with_memory(state.clone(), MIN_SERVER_MEMORY / 4);
+    write(&mut small, "k");
+    assert!(small.footprint() <= MemoryPlan::of(MIN_SERVER_MEMORY / 4).state - MIN_RESERVE, "the reserve stays free");
+
     let beside = state.two_states(MIN_SERVER_MEMORY) - state.restore_capacity(Some(MIN_SERVER_MEMORY));
     assert!(occupancy.evictable > 50 * MIB as u64 && beside < 40 * MIB as u64, "{beside}");
 }
