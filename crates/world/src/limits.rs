@@ -19,8 +19,10 @@ pub(crate) const CLUSTER_CA_BACKDATE: Duration = Duration::from_secs(24 * 60 * 6
 
 // --- The process -----------------------------------------------------------------------------------------------------
 
-/// Stack size of each thread. In a debug build, the deepest schema validation needs more than the default of 2 MiB.
-pub(crate) const THREAD_STACK: usize = 12 * MIB;
+/// Stack size of each thread in a debug build, where the deepest schema validation needs more than the default of 2 MiB.
+pub(crate) const DEBUG_THREAD_STACK: usize = 12 * MIB;
+/// Stack size of each thread in an optimized build. It is smaller because `ulimit -d` counts whole stacks.
+pub(crate) const THREAD_STACK: usize = 4 * MIB;
 /// When quorate runs as PID 1: how often it looks for orphaned processes without being signalled. The kernel's list of
 /// children can miss a process while the list changes.
 pub const ORPHAN_SWEEP: Duration = Duration::from_secs(5);

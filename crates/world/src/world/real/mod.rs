@@ -46,13 +46,16 @@ pub fn world() -> World {
     }
 }
 
+const THREAD_STACK: usize =
+    if cfg!(debug_assertions) { crate::limits::DEBUG_THREAD_STACK } else { crate::limits::THREAD_STACK };
+
 /// Runs a future on this thread. Its world starts all tasks here, whichever thread asks, and can start [pools](World::pool).
 ///
 /// # Errors
 /// If the operating system provides no event queue.
 pub fn block_on<F: Future>(future: impl FnOnce(World) -> F) -> io::Result<F::Output> {
     let mut builder = tokio::runtime::Builder::new_current_thread();
-    let runtime = builder.thread_stack_size(crate::limits::THREAD_STACK).enable_all().build()?;
+    let runtime = builder.thread_stack_size(THREAD_STACK).enable_all().build()?;
     let world = World { spawn: Arc::new(threads::Threads::of(runtime.handle().clone())), ..world() };
     let output = runtime.block_on(world.enter(future(world.clone())));
     // Does not wait for blocking work, such as a sync. It is safe to interrupt.

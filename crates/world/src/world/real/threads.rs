@@ -62,8 +62,7 @@ impl Spawn for Threads {
             Pool::Workers => builder.thread_name("worker").on_thread_start(move || POOL.set(number)),
             Pool::Background => builder.thread_name("background").on_thread_start(platform::lower_thread_priority),
         };
-        let runtime =
-            builder.worker_threads(threads).thread_stack_size(crate::limits::THREAD_STACK).enable_all().build()?;
+        let runtime = builder.worker_threads(threads).thread_stack_size(super::THREAD_STACK).enable_all().build()?;
         let (handle, (stop, stopped), (alive, dropped)) =
             (runtime.handle().clone(), oneshot::channel(), oneshot::channel());
         let thread = thread::Builder::new().name(if is_alone { "worker" } else { "pool" }.into()).spawn(move || {

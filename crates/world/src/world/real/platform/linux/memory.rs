@@ -28,7 +28,7 @@ fn used(status: &str, slack: Option<u64>) -> Option<u64> {
         let value = status.lines().find_map(|line| line.strip_prefix(name))?;
         value.trim().trim_end_matches(" kB").parse::<u64>().ok()
     };
-    let stacks = number("Threads:")? * crate::limits::THREAD_STACK as u64;
+    let stacks = number("Threads:")? * crate::world::real::THREAD_STACK as u64;
     let anonymous = (number("RssAnon:")? + number("VmSwap:").unwrap_or(0)) * 1024;
     Some(anonymous + slack.map_or(0, |slack| stacks.saturating_sub(slack)))
 }
@@ -113,7 +113,7 @@ mod tests {
     #[test]
     fn stacks_count_only_where_a_resource_limit_has_no_room_for_them() {
         let status = "VmRSS:\t 9 kB\nRssAnon:\t 2 kB\nVmSwap:\t 1 kB\nThreads:\t2\n";
-        let stack = crate::limits::THREAD_STACK as u64;
+        let stack = crate::world::real::THREAD_STACK as u64;
         let uses = [None, Some(2 * stack), Some(stack), Some(0)].map(|slack| used(status, slack));
         assert_eq!(uses, [0, 0, stack, 2 * stack].map(|stacks| Some(3072 + stacks)));
     }
