@@ -66,7 +66,8 @@ async fn watchers_share(t: &Testbed) -> Checked {
         let (first, status) = visits(t, &tokens[0], &query).await;
         let (second, _) = visits(t, &tokens[1], &query).await;
         ensure!(!MORE.contains(&&*target) || (status == 200 && first >= ROWS), "{target} is no long list")?;
-        unshared.extend((second >= ROWS).then_some(target));
+        // Deciding whether a list is long can visit an index and a table.
+        unshared.extend((second >= ROWS && 5 * second > 3 * first).then_some(target));
     }
     unshared.sort();
     let expected = Vec::from_iter(NOT_SHARED.iter().map(|(target, _)| *target));
