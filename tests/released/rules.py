@@ -106,12 +106,15 @@ def items_for_users(api: Api) -> set[Item]:
 
 def new_names_are_for_users(api: Api, released: Released) -> Iterator[str]:
     allowed = items_for_users(api)
+    taken = {other for item in allowed for other in api.mentions(item)}
     for scope, name, path in new_names(api, released):
         # A variant and its fields cannot be private.
         is_of_enum = scope.kind == "variant" or (scope.kind == "enum" and name.namespace == "items")
+        # Nor can a method that the product calls on a program's own implementation of a released trait.
+        is_hook = scope.kind == "trait" and scope in released.items and scope in taken
         # The refusal of a new module or type covers its members.
         is_covered = scope.has_path() and scope not in released.items
-        if scope not in allowed and not is_of_enum and not is_covered:
+        if scope not in allowed and not is_of_enum and not is_hook and not is_covered:
             yield (
                 f"{path} is a new name outside the users' modules ({', '.join(USER_MODULES)}). Make it private. "
                 f"If another crate needs it, move it into `{scope.crate}::{INTERNAL}`, and a method into a trait there."
