@@ -131,6 +131,7 @@ impl State {
         let reply = self.dispatch_within_ceilings(command, step)?;
         let Some(occupancy) = self.occupancy().filter(|it| it.retained > it.base()) else { return Ok(reply) };
         let is_beyond = |(table, class): &(&dyn Declared, Class)| match class {
+            _ if table.id() == id::CHECKS && before.only_updates_results(command, self) => false,
             Class::Retained(rule) => {
                 has_grown(*table, &before, self, step) && !occupancy.admits(*rule, table.footprint(self))
             }
@@ -153,6 +154,26 @@ impl State {
             // The cure of a full cluster.
             Command::Cluster(_) => false,
             _ => !self.ignores_ceilings(command),
+        }
+    }
+
+    /// Whether the command has changed no more of any check than its status, and has made no output longer. Such a row
+    /// can still grow by a few bytes, but not again and again.
+    fn only_updates_results(&self, command: &Command, after: &State) -> bool {
+        let is_result = |node: &str, check: &Check| {
+            let rows = self.catalog.check(node, &check.id).zip(after.catalog.check(node, &check.id));
+            rows.is_some_and(|(old, new)| {
+                let undone = Check { status: old.check.status, output: old.check.output.clone(), ..new.check.clone() };
+                undone == old.check && new.check.output.len() <= old.check.output.len()
+            })
+        };
+        match command {
+            Command::Register(all) => all.checks.iter().all(|check| is_result(&all.node.name, check)),
+            Command::Txn(operations) => operations.iter().all(|operation| match operation {
+                Operation::Check { node, check, .. } => is_result(node, check),
+                _ => true,
+            }),
+            _ => false,
         }
     }
 
