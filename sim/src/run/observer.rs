@@ -36,13 +36,13 @@ const AGENT_WAITS: u64 = 2;
 const FOLLOWS_RIGHTS: usize = 1;
 /// Tasks that a server has when nobody asks it for anything; for gossip, for each other server, and for each client agent, which waits
 /// there for changes. A connection that has moved to the workers has two.
-const TASKS: usize = 42;
+const TASKS: usize = 44;
 const TASKS_FOR_GOSSIP: usize = 10;
 const TASKS_FOR_SERVER: usize = 9;
 const TASKS_FOR_AGENT: usize = 7;
 /// Tasks of a client agent, and for each server that it has asked: one for calls, one for the rpc stream, and two for
 /// HTTP/2.
-const TASKS_OF_AGENT: usize = 22;
+const TASKS_OF_AGENT: usize = 23;
 const TASKS_FOR_LINK: usize = 4;
 /// Tasks that keep one cached answer current, on the client agent or on its server.
 const TASKS_FOR_CACHED: usize = 2;
