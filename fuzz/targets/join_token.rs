@@ -1,10 +1,11 @@
-//! Join tokens: any text, and any content with the right checksum.
+//! Join tokens and init files: any text, and any content with the right checksum.
 
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use quorate::codec;
 use quorate::config::JoinToken;
+use quorate_agent::internal::InitFile;
 
 fuzz_target!(|bytes: &[u8]| {
     let _bound = quorate_fuzz::Bound::CODEC.enforce(bytes.len());
@@ -13,5 +14,11 @@ fuzz_target!(|bytes: &[u8]| {
         && let Some(text) = token.encode()
     {
         assert_eq!(text.parse(), Ok(token));
+    }
+    if let Ok(file) = codec::open::<InitFile>(&quorate_fuzz::sealed(1, bytes))
+        && let Some(text) = file.encode()
+    {
+        let _ = (file.window(), file.rows());
+        assert_eq!(text.parse(), Ok(file));
     }
 });

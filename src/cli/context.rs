@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 use quorate_api::text;
 use quorate_client::hidden::HiddenResults;
 
+use super::agent::JOIN_TOKEN;
 use crate::limits;
 use crate::world::World;
 use crate::world::real::Signals;
@@ -47,7 +48,7 @@ impl Context {
             input: Box::new(io::stdin()),
             watched: io::stderr().is_terminal(),
             colours: io::stdout().is_terminal() && io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none(),
-            var: Box::new(|name| std::env::var(name).ok().filter(|value| !value.is_empty())),
+            var: Box::new(|name| std::env::var(name).ok().filter(|value| !value.is_empty() || name == JOIN_TOKEN)),
             hidden: Some(Arc::default()),
             ended: Box::new(|| {
                 Box::pin(async {

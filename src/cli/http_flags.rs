@@ -136,7 +136,7 @@ impl HttpFlags {
     }
 
     fn token_text(&self, cx: &Context) -> Option<String> {
-        self.token.clone().or_else(|| (cx.var)("CONSUL_HTTP_TOKEN"))
+        self.token.clone().or_else(|| (cx.var)("CONSUL_HTTP_TOKEN")).map(|token| token.trim().into())
     }
 
     pub(super) fn token_file(&self, cx: &Context) -> Option<PathBuf> {

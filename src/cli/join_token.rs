@@ -1,5 +1,7 @@
 //! `quorate join-token`: the tokens that add hosts to a cluster of `quorate agent -init`.
 
+mod prepare;
+
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
@@ -27,6 +29,8 @@ pub enum JoinToken {
     /// Lists the valid join tokens, without their secrets
     #[command(after_help = "Examples:\n  quorate join-token list")]
     List(HttpFlags),
+    /// Writes the secrets and join tokens of a future cluster, so that all its hosts can start at once
+    Prepare(prepare::Prepare),
     /// Revokes a join token, or a host that has joined
     Revoke(Revoke),
 }
@@ -76,6 +80,7 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
             let created: JoinTokenInfo = send(cx, &http, Method::PUT, "join-token", body).await?;
             created.token.unwrap_or_default() + "\n"
         }
+        JoinToken::Prepare(prepare) => prepare::run(cx, prepare).await?,
         JoinToken::List(http) => {
             let tokens: Vec<JoinTokenInfo> = send(cx, &http, Method::GET, "join-tokens", Vec::new()).await?;
             let uses = |left: Option<u32>| left.map_or("unlimited".into(), |left| left.to_string());

@@ -29,6 +29,7 @@ const ROWS: &[(&str, &str, &str)] = &[
         "ready",
     ),
     ("join", "join $S2_GOSSIP", "Successfully joined"),
+    ("join-token prepare", "join-token prepare -address=127.0.0.1 secrets", "hosts can join until"),
     ("keygen", "keygen", "="),
     ("kv rule set", "kv rule set app/ && mkdir app && echo 1 >app/a", "Set the rule"),
     ("kv push -draft", "kv push -draft=d app app/", "Stored"),

@@ -2,5 +2,7 @@
 //!
 //! A method of a public type would be public too, so such methods are in traits here.
 
+pub use crate::config::init_file::InitFile;
+pub use crate::config::secrets::has_met_others;
 pub use crate::forward::cache::AnswerCacheExt;
 pub use crate::wan::found::find_instances;

@@ -9,6 +9,12 @@ pub use quorate_cluster::limits::*;
 
 /// Longest join token. The addresses of [`MAX_SERVERS`] servers fit.
 pub(crate) const MAX_JOIN_TOKEN: usize = 8 * KIB;
+/// Longest text of `init_file`, which has two join tokens and a CA.
+pub(crate) const MAX_INIT_FILE: usize = 3 * MAX_JOIN_TOKEN;
+/// How long after its preparation an init file creates a cluster. Later, a server with that file only joins one.
+pub(crate) const INIT_FILE_WINDOW: Duration = Duration::from_secs(24 * 60 * 60);
+/// The longest life of the join tokens of an init file, as that of any other.
+pub(crate) const MAX_PREPARED_TTL: Duration = Duration::from_secs(366 * 24 * 60 * 60);
 
 // --- Keys and transactions -------------------------------------------------------------------------------------------
 

@@ -51,6 +51,7 @@ static TABLE: &[Flag] = &[
     flag("-http-port", "ports.http", "The port for HTTP; -1 turns it off [default: 8500]"),
     flag("-https-port", "ports.https", "The port for HTTPS; -1 turns it off [default: -1]"),
     flag("-init", "init", "Bootstrap a secure cluster, unless this server has data; writes admin.env into -data-dir"),
+    flag("-init-file", "init_file", "Like -init, but take the secrets from this file, from quorate join-token prepare"),
     flag("-init-from", "init_from", "Like -init, but reuse the CA in this backup, to rebuild a cluster whose servers are lost"),
     flag("-join", "start_join", "The same as -retry-join; can be repeated"),
     flag("-join-token", "join_token", "Join a cluster with this token, from quorate join-token create [env: QUORATE_JOIN_TOKEN]"),

@@ -27,7 +27,8 @@ use quorate_agent::config::{Config, FlagValue, Flags};
 use quorate_agent::telemetry::log::{self, Logs};
 use quorate_node::node::{self, Ask, Event, Node};
 
-const JOIN_TOKEN: &str = "QUORATE_JOIN_TOKEN";
+/// Unlike other variables, it counts even if it is empty, so that the configuration can refuse it.
+pub(super) const JOIN_TOKEN: &str = "QUORATE_JOIN_TOKEN";
 
 /// Runs a server or a client agent
 ///

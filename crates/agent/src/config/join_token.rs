@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 
-use crate::codec::{self, stored};
+use crate::codec::{self, Stored, stored};
 use crate::limits;
 use crate::secret::Secret;
 use crate::tls::cluster_ca::Fingerprint;
@@ -30,8 +30,7 @@ stored!(JoinToken, "join token", version 1);
 impl JoinToken {
     /// One word that needs no quotes in a shell. `None` if it would be too long.
     pub fn encode(&self) -> Option<String> {
-        let text = format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(codec::seal(self).ok()?));
-        (text.len() <= limits::MAX_JOIN_TOKEN).then_some(text)
+        encode(PREFIX, self, limits::MAX_JOIN_TOKEN)
     }
 }
 
@@ -40,9 +39,19 @@ impl FromStr for JoinToken {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<JoinToken, &'static str> {
-        let encoded = text.trim().strip_prefix(PREFIX).filter(|_| text.trim().len() <= limits::MAX_JOIN_TOKEN);
-        let encoded = encoded.ok_or("is not a join token: quorate join-token create prints one")?;
-        let token = URL_SAFE_NO_PAD.decode(encoded).ok().and_then(|bytes| codec::open(&bytes).ok());
+        let token = decode(PREFIX, text, limits::MAX_JOIN_TOKEN);
+        let token = token.ok_or("is not a join token: quorate join-token create prints one")?;
         token.ok_or("the join token is incomplete or damaged: copy the whole line again")
     }
+}
+
+pub(super) fn encode(prefix: &str, value: &impl Stored, longest: usize) -> Option<String> {
+    let text = format!("{prefix}{}", URL_SAFE_NO_PAD.encode(codec::seal(value).ok()?));
+    (text.len() <= longest).then_some(text)
+}
+
+/// `None` if the text is something else, and `Some(None)` if it is damaged.
+pub(super) fn decode<T: Stored>(prefix: &str, text: &str, longest: usize) -> Option<Option<T>> {
+    let encoded = text.trim().strip_prefix(prefix).filter(|_| text.trim().len() <= longest)?;
+    Some(URL_SAFE_NO_PAD.decode(encoded).ok().and_then(|bytes| codec::open(&bytes).ok()))
 }

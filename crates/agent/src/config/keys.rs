@@ -1,7 +1,7 @@
 //! The table of all configuration keys, with their types and effects.
 //!
 //! A key that is not in the table is an error. To give a key an effect, change its fate to [`Fate::Used`] and read it
-//! in `rules.rs`.
+//! in `rules.rs`. If the key has a secret, `secrets.rs` must say what an empty one means.
 
 use serde_json::Value;
 
@@ -110,6 +110,14 @@ pub fn asks_for_nothing(value: &Value) -> bool {
 /// The key with this path. As in Consul, case does not matter: `Service` is the same as `service`.
 pub fn find(path: &str) -> Option<&'static Key> {
     TABLE.iter().find(|key| key.path.eq_ignore_ascii_case(path))
+}
+
+/// The key itself, or the one of which it is another name.
+pub(super) fn current(key: &'static Key) -> &'static Key {
+    match key.fate {
+        Fate::Old(path) | Fate::Also(path) => find(path).unwrap_or(key),
+        _ => key,
+    }
 }
 
 pub fn all() -> &'static [Key] {
@@ -317,6 +325,7 @@ static TABLE: &[Key] = &[
     key("http_config.response_headers", Labels, Used),
     key("http_config.use_cache", Bool, Used),
     key("init", Bool, Used),
+    key("init_file", Text, Used),
     key("init_from", Text, Used),
     key("join_token", Text, Used),
     key("join_token_file", Text, Used),

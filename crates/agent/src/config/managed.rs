@@ -4,11 +4,13 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::init_file::InitFile;
 use super::merge::Merged;
 use super::rules::Read;
 use super::{AutoEncrypt, JoinToken, address, certificates};
@@ -20,6 +22,7 @@ use crate::world::World;
 
 /// The source of the expanded keys, in messages.
 pub(super) const SOURCE: &str = "the defaults of init and join_token";
+const INIT_FILE: &str = "init_file";
 
 #[derive(Debug, Clone)]
 #[non_exhaustive]
@@ -34,6 +37,8 @@ pub struct Managed {
     pub extra_names: AutoEncrypt,
     /// How long a client agent stays enrolled while the catalog lacks it. `None` is forever.
     pub absent_host_ttl: Option<Duration>,
+    /// Until the host has joined. `join_token` is then this file's token for servers.
+    pub(super) init_file: Option<InitFile>,
 }
 
 impl Managed {
@@ -68,7 +73,10 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
     let read = Read { merged, net: &*world.net };
     let path = |key| read.text(key).filter(|text| !text.is_empty()).map(PathBuf::from);
     let init_from = path("init_from");
-    let init = read.flag("init", false) || init_from.is_some();
+    if init_from.is_some() && path(INIT_FILE).is_some() {
+        return Err(read.wrong(INIT_FILE, "cannot be set together with init_from"));
+    }
+    let init = read.flag("init", false) || init_from.is_some() || path(INIT_FILE).is_some();
     let token_keys = ["join_token", "join_token_file"].into_iter().filter(|key| path(key).is_some());
     let modes = Vec::from_iter(init.then_some("init").into_iter().chain(token_keys));
     match modes[..] {
@@ -89,37 +97,57 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
     }
     let stored = stored.and_then(|bytes| serde_json::from_slice::<Stored>(&bytes).ok());
     let joined = stored.and_then(|stored| stored.ca.and(Some(stored.identity)));
-    let join_token = join_token(world, &read, joined.is_some()).await?;
-    let managed =
-        Managed { dir, init, init_from, join_token, extra_names: certificates::extra_names(&read)?, absent_host_ttl };
+    let init_file: Option<InitFile> = match joined {
+        Some(_) => None,
+        None => secret_file(world, &read, INIT_FILE, false).await?,
+    };
+    let join_token = secret_file(world, &read, "join_token_file", joined.is_some()).await?;
+    let join_token = join_token.or(read.parsed("join_token", |text| text.parse().map_err(String::from))?);
+    let join_token = join_token.or_else(|| init_file.as_ref().map(|file| file.for_servers.clone()));
+    let extra_names = certificates::extra_names(&read)?;
+    let managed = Managed { dir, init, init_from, join_token, extra_names, absent_host_ttl, init_file };
 
     let identity = identity(&read, &managed, joined)?;
     let required = required(&managed.dir, &identity);
     for (key, value) in &required {
         if read.value(key).is_some_and(|own| own != "" && !own.to_string().eq_ignore_ascii_case(&value.to_string())) {
-            return Err(read.wrong(key, format!("init or the join token makes this {value}: remove the setting")));
+            // Under the stored name, a copy of a host would collide with its original.
+            let cure = match *key {
+                "node_name" => {
+                    "for a new or copied host, start with an empty directory and a join token, or else remove"
+                }
+                _ => "remove",
+            };
+            return Err(read.wrong(key, format!("init or the join token makes this {value}: {cure} the setting")));
         }
     }
     check_unsupported(&read, &identity)?;
     let defaults = defaults(&read, &managed.dir, identity.server)?;
-    let defaults = Vec::from_iter(defaults.into_iter().filter(|(key, _)| read.value(key).is_none()));
+    // An empty variable in a template must not turn a protection off. Only backups are turned off in that way.
+    let is_unset = |key: &str| read.value(key).is_none_or(|value| value == "" && key != "backup.dir");
+    let defaults = Vec::from_iter(defaults.into_iter().filter(|(key, _)| is_unset(key)));
     required.into_iter().chain(defaults).for_each(|(key, value)| merged.set(SOURCE, key, value));
     Ok(Some(managed))
 }
 
-async fn join_token(world: &World, read: &Read<'_>, has_joined: bool) -> Result<Option<JoinToken>> {
-    const FILE: &str = "join_token_file";
-    let Some(path) = read.text(FILE).filter(|path| !path.is_empty()) else {
-        return read.parsed("join_token", |text| text.parse().map_err(String::from));
+/// Reads the file that a key names. An optional one may have been deleted or emptied.
+async fn secret_file<T: FromStr<Err = &'static str>>(
+    world: &World,
+    read: &Read<'_>,
+    key: &str,
+    is_optional: bool,
+) -> Result<Option<T>> {
+    let Some(path) = read.text(key).filter(|path| !path.is_empty()) else { return Ok(None) };
+    let bytes = match world.disk.read_all(Path::new(path), limits::MIB).await {
+        Err(error) if is_optional && error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        bytes => bytes.map_err(|error| read.wrong(key, format!("cannot read {path}: {error}")))?,
     };
-    match world.disk.read_all(Path::new(path), limits::MIB).await {
-        Ok(bytes) => {
-            let token = quorate_api::text::decode(&bytes).and_then(|text| text.parse());
-            token.map(Some).map_err(|why| read.wrong(FILE, format!("{path}: {why}")))
-        }
-        Err(error) if has_joined && error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(read.wrong(FILE, format!("cannot read {path}: {error}"))),
-    }
+    let parse = |text: String| match text.trim() {
+        "" if is_optional => Ok(None),
+        "" => Err("is empty, and this host has not joined a cluster yet: write the secret into it"),
+        text => text.parse().map(Some),
+    };
+    quorate_api::text::decode(&bytes).and_then(parse).map_err(|why| read.wrong(key, format!("{path}: {why}")))
 }
 
 /// The fingerprint is zero before `init` has created the CA.

@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 
 use super::keys::{self, Fate, Key, Kind};
 use super::raw::{Layer, parts};
+use super::secrets;
 
 /// The combined layers.
 #[derive(Debug, Default)]
@@ -26,6 +27,8 @@ pub struct Setting {
     pub source: String,
     /// The key as it is written there. It can be an old name.
     pub written: String,
+    /// Whether an earlier source has had a text that is not empty.
+    pub has_replaced_text: bool,
 }
 
 /// A value of a layer, with the current path of its key.
@@ -45,7 +48,7 @@ impl Merged {
         for Leaf { path, written, value } in leaves {
             let source = layer.source.clone();
             match self.tree.entry(path) {
-                Entry::Vacant(free) => drop(free.insert(Setting { value, source, written })),
+                Entry::Vacant(free) => drop(free.insert(Setting { value, source, written, has_replaced_text: false })),
                 Entry::Occupied(mut taken) => {
                     let below = taken.get_mut();
                     let replaces = !value.is_array() && !value.is_object() && value != below.value;
@@ -53,6 +56,7 @@ impl Merged {
                         let old = &below.written;
                         self.replaced.push(format!("{source}: \"{old}\" has no effect: \"{written}\" replaces it"));
                     }
+                    below.has_replaced_text |= below.value.as_str().is_some_and(|text| !text.is_empty());
                     overlay(&mut below.value, value);
                     (below.source, below.written) = (source, written);
                 }
@@ -62,7 +66,8 @@ impl Merged {
 
     /// Replaces the value of one key.
     pub fn set(&mut self, source: &str, path: &str, value: Value) {
-        self.tree.insert(path.into(), Setting { value, source: source.into(), written: path.into() });
+        let setting = Setting { value, source: source.into(), written: path.into(), has_replaced_text: false };
+        self.tree.insert(path.into(), setting);
     }
 
     /// The value of a key, if a layer has one.
@@ -83,7 +88,7 @@ impl Merged {
 
     /// A warning for each key that has no effect or a new name.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let of_keys = self.settings().filter_map(|(key, Setting { value, source, written })| {
+        let of_keys = self.settings().filter_map(|(key, Setting { value, source, written, .. })| {
             let idle = match key.fate {
                 Fate::Idle(why) if !keys::asks_for_nothing(value) => Some(format!("has no effect: {why}")),
                 _ => None,
@@ -100,11 +105,8 @@ impl Merged {
 fn collect(prefix: &str, section: &Map<String, Value>, leaves: &mut Vec<Leaf>) {
     for (name, value) in section {
         let written = format!("{prefix}{name}");
-        let Some(mut key) = keys::find(&written) else { continue };
-        if let Fate::Old(path) | Fate::Also(path) = key.fate {
-            key = keys::find(path).unwrap_or(key);
-        }
-        let value = match key.kind {
+        let Some(key) = keys::find(&written).map(keys::current) else { continue };
+        let mut value = match key.kind {
             Kind::Section => {
                 parts(value).for_each(|part| collect(&format!("{written}."), part, leaves));
                 continue;
@@ -117,6 +119,7 @@ fn collect(prefix: &str, section: &Map<String, Value>, leaves: &mut Vec<Leaf>) {
             Kind::Any if key.path == "config_entries" && value.is_object() => Value::Array(vec![value.clone()]),
             _ => value.clone(),
         };
+        secrets::trim(key, &mut value);
         leaves.push(Leaf { path: key.path.into(), written, value });
     }
 }

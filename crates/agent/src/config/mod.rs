@@ -19,6 +19,7 @@ mod dns;
 mod etcd;
 mod files;
 mod gossip;
+pub(crate) mod init_file;
 mod join_token;
 pub mod keys;
 mod listeners;
@@ -31,6 +32,7 @@ mod protocol;
 pub mod raw;
 mod repeated;
 mod rules;
+pub(crate) mod secrets;
 mod server_only;
 #[doc(hidden)]
 pub mod sockaddr;
@@ -136,9 +138,11 @@ impl Config {
         }
         warnings.extend(merged.warnings());
         let managed = Box::pin(managed::expand(world, &mut merged, flags.dev)).await?;
+        let read = rules::Read { merged: &merged, net: &*world.net };
+        warnings.extend(secrets::check(&read, secrets::standing(world, &read, managed.is_some() || flags.dev).await)?);
         let mut config = rules::config(&merged, flags.dev, world.net.as_ref(), warnings)?;
         config.managed = managed.map(Box::new);
-        config.dns.recursors = dns::recursors(&rules::Read { merged: &merged, net: &*world.net }, world).await?;
+        config.dns.recursors = dns::recursors(&read, world).await?;
         Ok(config)
     }
 }

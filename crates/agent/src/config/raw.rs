@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use super::keys::{self, Kind};
-use super::{FlagValue, repeated};
+use super::{FlagValue, repeated, secrets};
 use crate::api::decode::{self, Unknown};
 use crate::api::definition::{CheckDefinition, WatchDefinition};
 use crate::api::sidecar::Registration;
@@ -109,8 +109,9 @@ impl Layer {
                 continue;
             };
             if !key.kind.fits(value) {
-                let (wanted, found) = (key.kind.wanted(), excerpt(value));
-                return Err(Error::Operator(format!("{}: {path}: must be {wanted}, not {found}", self.source)));
+                let is_secret = secrets::purpose(keys::current(key)).is_some();
+                let found = if is_secret { String::new() } else { format!(", not {}", excerpt(value)) };
+                return Err(Error::Operator(format!("{}: {path}: must be {}{found}", self.source, key.kind.wanted())));
             }
             let defined = |part: &Map<String, Value>| match key.kind {
                 Kind::Services => Registration::read_from_file(Value::Object(part.clone()), &mut Vec::new()).map(drop),

@@ -252,10 +252,14 @@ fn node_name(read: &Read, warnings: &mut Vec<String>) -> Result<String> {
 }
 
 fn datacenter(read: &Read) -> Result<String> {
-    let name = read.text("datacenter").unwrap_or("dc1").to_ascii_lowercase();
+    datacenter_name(read.text("datacenter").unwrap_or("dc1")).map_err(|why| read.wrong("datacenter", why))
+}
+
+pub(super) fn datacenter_name(text: &str) -> Result<String, String> {
+    let name = text.to_ascii_lowercase();
     let fine = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     if name.is_empty() || !name.chars().all(fine) {
-        return Err(read.wrong("datacenter", format!("\"{name}\": a datacenter has letters, digits, '-' and '_'")));
+        return Err(format!("\"{name}\": a datacenter has letters, digits, '-' and '_'"));
     }
     Ok(name)
 }

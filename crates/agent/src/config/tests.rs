@@ -41,7 +41,7 @@ fn cards(list: &[(&str, &str)]) -> Vec<Interface> {
 }
 
 /// Loads a configuration from files and flags.
-fn load(files: &[(&str, &str)], flags: &Flags) -> Result<Config> {
+pub(super) fn load(files: &[(&str, &str)], flags: &Flags) -> Result<Config> {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(async {
         let disk = MemoryDisk::default();
@@ -56,16 +56,16 @@ fn load(files: &[(&str, &str)], flags: &Flags) -> Result<Config> {
 }
 
 /// Loads files in this order. The data directory is `/d`, unless a file sets another one.
-fn load_files(files: &[(&str, &str)]) -> Result<Config> {
+pub(super) fn load_files(files: &[(&str, &str)]) -> Result<Config> {
     let paths = files.iter().map(|(path, _)| path.into()).collect();
     load(files, &Flags { paths, lists: vec![scalar("-data-dir", "data_dir", json!("/d"))], ..Flags::default() })
 }
 
-fn scalar(flag: &'static str, key: &'static str, value: Value) -> FlagValue {
+pub(super) fn scalar(flag: &'static str, key: &'static str, value: Value) -> FlagValue {
     FlagValue { flag, key, value }
 }
 
-fn message(outcome: Result<Config>) -> String {
+pub(super) fn message(outcome: Result<Config>) -> String {
     match outcome {
         Err(Error::Operator(message)) => message,
         other => panic!("expected an error for the operator, got {other:?}"),

@@ -45,7 +45,7 @@ impl Claim {
 fn conflict(first: &Card, second: &Card) -> Error {
     Error::Operator(format!(
         "node id conflict: {} at {} and {} at {} both have the id {}. The first keeps it, and the second cannot join: \
-         give it another node_id, or remove the file node-id from its data directory",
+         start it with an empty data directory, a node name of its own, and without node_id",
         first.name, first.address, second.name, second.address, first.id
     ))
 }

@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+pub(super) use quorate_agent::internal::has_met_others;
 use uuid::Uuid;
 
 use super::consul;
@@ -215,12 +216,6 @@ fn nameless(dir: &Path, wal: &Wal) -> Error {
         dir.display(),
         dir.join(ID).display()
     ))
-}
-
-/// Whether the node of this directory has ever known a cluster or another node.
-pub(super) async fn has_met_others(world: &World, dir: &Path) -> bool {
-    let signs = ["cluster-id", "last-cluster-id", "left-cluster-id", "gossip"];
-    world.disk.list(dir).await.map_or(true, |names| names.iter().any(|name| signs.contains(&&**name)))
 }
 
 /// Makes the directory unreadable for other users of the machine, because it has all data of the clients. Older

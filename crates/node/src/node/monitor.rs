@@ -1,5 +1,6 @@
 //! Looks for the problems that no failure announces: a limit that is near, a wrong clock, a missing server.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +14,8 @@ use crate::context::Context;
 use crate::gossip::Members;
 use crate::limits;
 use crate::seats::Seats;
+use crate::state::catalog::Status;
+use crate::state::session::SERF_HEALTH;
 use crate::state::{State, Subject};
 use crate::telemetry::problems;
 use crate::world::{ProblemKind, Usage};
@@ -77,6 +80,8 @@ impl Monitor {
             if let Some(store) = self.context.backend.store() {
                 rollouts.refresh(&store.here(State::clone));
                 world.problems().replace(ProblemKind::RolloutFailed, rollouts.causes.clone());
+                let missing = store.raft().leads_in().map(|_| store.here(|state| self.missing_hosts(state)));
+                world.problems().replace(ProblemKind::HostMissing, missing.unwrap_or_default());
             }
             if let Some((port, store)) = self.etcd.as_ref().zip(self.context.backend.store()) {
                 let outcome = port.check(store.here(|state| state.users().is_enabled()));
@@ -93,6 +98,21 @@ impl Monitor {
             .iter()
             .all(|one| one.server().is_none())
             .then(|| (self.context.identity.datacenter.clone(), cause.into()))
+    }
+
+    /// The enrolled hosts that the catalog has given up, and that gossip does not know, as after a rebuild at new
+    /// addresses. No other node can report them.
+    fn missing_hosts(&self, state: &State) -> Vec<(String, String)> {
+        let Some(members) = self.members.as_ref().filter(|_| state.cluster_ca().is_some()) else { return Vec::new() };
+        let failed = state.catalog().checks_with_status(Status::Critical).filter(|row| &*row.check.id == SERF_HEALTH);
+        let mut hosts = BTreeSet::from_iter(failed.filter_map(|row| Some(&state.enrolled_host(&row.node_name)?.name)));
+        if !hosts.is_empty() {
+            for member in members.borrow().iter() {
+                hosts.remove(&member.name);
+            }
+        }
+        let cause = "it is in the catalog, but these servers have not heard of it";
+        hosts.into_iter().map(|name| (name.clone(), cause.into())).collect()
     }
 
     fn near_limits(&self, usage: Option<&Usage>) -> Vec<(String, String)> {

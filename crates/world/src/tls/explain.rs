@@ -14,6 +14,9 @@ pub fn explain(error: &io::Error) -> String {
                 .into()
         }
         _ if let Some(advice) = advice(error) => advice,
+        Some(Error::InvalidCertificate(
+            why @ (CertificateError::NotValidYetContext { .. } | CertificateError::ExpiredContext { .. }),
+        )) => format!("its certificate is not accepted: {why}; check the clocks of both hosts"),
         Some(Error::InvalidCertificate(why)) => format!("its certificate is not accepted: {why}"),
         Some(Error::AlertReceived(alert)) if is_distrust(*alert) => {
             "it wants a certificate that it trusts; between agents, it may have another key (encrypt)".into()

@@ -97,10 +97,13 @@ kinds! {
         "give that node the key (encrypt) and the CA of this cluster, or correct the addresses that it joins";
     IdConflict, "id_conflict", Error, EVENT,
         "two hosts have one node id",
-        "stop the later host, and start it with an empty data directory and without node_id";
+        "stop the later host, and start it with an empty data directory, a node name of its own, and without node_id";
     MemberFailed, "member_failed", Warning, EVENT,
         "a member has failed",
         "start its agent and open its port for gossip, or remove it with quorate force-leave";
+    HostMissing, "host_missing", Warning, CONDITION,
+        "an enrolled host has not found the servers",
+        "restart its agent with -retry-join and the address of a server, or revoke the host if it is gone";
     MemberSilent, "member_silent", Warning, EVENT,
         "cannot get the problems of a member",
         "open its port for gossip for TCP, or upgrade it if it is older; meanwhile, read its log";
