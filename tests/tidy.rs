@@ -31,7 +31,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "internal",
         ],
     ),
-    ("crates/world", &["limits", "world", "tls"]),
+    ("crates/world", &["limits", "world", "tls", "internal"]),
     ("crates/api", &["limits", "text", "steps", "pattern", "hcl", "api", "filter", "validate", "internal", "compat"]),
     (
         "crates/state",

@@ -14,3 +14,11 @@ pub use crate::store::etcd::writer::EtcdWriter;
 pub use crate::store::ext::StoreExt;
 pub use crate::store::zookeeper::session::ZooKeeperSessionExt;
 pub use crate::turns::{Turn, Turns};
+
+/// Which peers are hosts of a cluster of `-init`.
+pub mod hosts {
+    pub use crate::gossip::roll::GossipExt;
+    pub use crate::rpc::enrollment::enroll_host;
+    pub use crate::rpc::guard::GuardExt;
+    pub use crate::rpc::hosts::{Endorsements, Hosts, Notice, Registrar, is_rebuilt_from, server_in};
+}

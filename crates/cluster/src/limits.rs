@@ -515,6 +515,10 @@ pub const RPC_LINGER: Duration = Duration::from_secs(2);
 pub const RPC_ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long a connection stays open after its encryption key is removed. Above a request's [`FORWARD_WAIT`].
 pub const OLD_KEY_GRACE: Duration = Duration::from_secs(20);
+/// The generations of servers that a host can miss while it is off. After more, it needs a new join token.
+pub(crate) const ENDORSEMENTS: usize = 32;
+/// How long a host has to enroll again after the leader's notice. Then the leader repeats the notice.
+pub(crate) const NOTICE_WAIT: Duration = Duration::from_secs(5);
 /// Unused: the register of problems limits the log.
 pub const KEYLESS_LOG_PAUSE: Duration = Duration::from_secs(10);
 /// Peers in a connection pool. The least recently used peer is evicted.

@@ -294,6 +294,16 @@ pub(crate) const HOST_CERTIFICATE_LIFE: Duration = Duration::from_secs(90 * 24 *
 pub(crate) const HOST_RENEWAL: Duration = Duration::from_secs(60 * 24 * 60 * 60);
 /// The longest time between two checks of a host's credentials.
 pub(crate) const RENEWAL_POLL: Duration = Duration::from_secs(5);
+/// The longest time after which a host enrolls again, in case it has missed a notice of the leader.
+pub(crate) const HOST_REFRESH: Duration = Duration::from_secs(10 * 60);
+/// How often the leader compares the servers and the members with the roll of hosts.
+pub(crate) const ROLL_POLL: Duration = Duration::from_millis(250);
+/// The hosts that the leader tells of a new roll at once.
+pub(crate) const NOTICES_AT_ONCE: usize = 64;
+/// The members without a row that the leader excludes with one entry.
+pub(crate) const STRANGERS_AT_ONCE: usize = 32;
+/// How long the revocation of a host waits until that host is out of Raft and the catalog.
+pub(crate) const REVOCATION_WAIT: Duration = Duration::from_secs(10);
 /// The local addresses in the certificate of a server, besides the advertised one.
 pub(crate) const CERTIFIED_INTERFACES: usize = 32;
 /// How often certificate files are reread. A change takes effect once two reads agree.

@@ -159,7 +159,7 @@ async fn launch(
     mut world: World,
     mut config: Config,
     open_checkpoint: OpenCheckpoint,
-    observers: Vec<Arc<dyn Observer>>,
+    mut observers: Vec<Arc<dyn Observer>>,
 ) -> Result<Node> {
     // Reports mistakes in watches before anything is started.
     watches::read(&config.watches)?;
@@ -204,6 +204,7 @@ async fn launch(
         let host = Host::open(&world, &mut config, id, advertise).await?;
         let (identity, known_as) = (own(&config, id, 0), rpc::Identity::new(id));
         let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, &known_as.guard).await?;
+        host.iter().try_for_each(|host| host.guard(&known_as.guard, &keyring))?;
         let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
         let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
         let carrier = Forwarder::new(&workers, &known_as, &identity.name, &gossip);
@@ -223,6 +224,8 @@ async fn launch(
     let cluster = cluster.expecting_restore(config.await_restore || consul::has_run_in(&world, &dir).await);
     let guard = &cluster.identity().guard;
     let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, guard).await?;
+    host.iter().try_for_each(|host| host.guard(guard, &keyring))?;
+    observers.extend(host.as_deref().map(Host::observer));
     let bound = server::bind(&world, &workers, &config, cluster).await?;
     let identity = own(&config, id, bound.port());
     let gossip = gossip(&world, &config, &identity, (bound.cluster.identity(), keyring.clone())).await?;
@@ -231,6 +234,8 @@ async fn launch(
     let nodes = gossip.as_ref().map(|gossip| Nodes { members: gossip.follow(), dismissals: gossip.dismissals() });
     let data = (&*dir, wal, copied);
     let server = Box::pin(bound.start(&world, &config, &identity, nodes, data, (open_checkpoint, observers))).await?;
+    // Raft publishes only the views after its first.
+    host.iter().for_each(|host| host.observer().published(&server.raft.view(), None));
     let data = Data::Here(server.store.clone());
     let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;
     let (server, wan) = (Some(server), Some(wan));

@@ -12,3 +12,10 @@ pub use crate::state::cursor::{
 };
 pub use crate::state::ext::StateExt;
 pub use crate::state::memory_plan::MemoryPlan;
+
+/// The keys by which hosts know each other.
+pub mod roll {
+    pub use crate::state::enrollment::roll::{
+        HostKeyRow, HostKeys, PublicKey, RebuildKey, Revoked, Roll, RollChange, RollExt, RollRow,
+    };
+}

@@ -319,6 +319,10 @@ pub const MAX_CHECKPOINT_KEY: usize = 32 * KIB;
 
 /// Join tokens that have neither expired nor been used up.
 pub(crate) const MAX_JOIN_TOKENS: usize = 2_000;
+/// The revoked hosts that all hosts know by their ids, and keep out of gossip. An older one is listed again if it returns.
+pub(crate) const MAX_REVOKED_HOSTS: usize = 256;
+/// The present and former tokens of `admin.env` that a cluster remembers, so that no restore changes them.
+pub(crate) const MAX_ADMIN_TOKENS: usize = 256;
 
 // --- Recovery from a lost quorum -------------------------------------------------------------------------------------
 

@@ -5,6 +5,8 @@
 #[cfg(not(any(target_os = "linux", target_os = "macos", windows)))]
 compile_error!("quorate runs on Linux, macOS and Windows. A port provides what src/world/real/platform/mod.rs lists.");
 
+#[doc(hidden)]
+pub mod internal;
 pub mod limits;
 pub mod tls;
 pub mod world;

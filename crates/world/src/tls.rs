@@ -18,6 +18,7 @@ mod distinguished;
 pub mod expiry;
 mod explain;
 mod files;
+pub(crate) mod host;
 pub mod issue;
 pub mod mesh;
 pub mod mutual;

@@ -146,6 +146,9 @@ impl Core {
             }
             return None;
         }
+        if self.revoked.contains(&card.id) {
+            return None;
+        }
         let held = self.held(card.id).cloned();
         if held.as_ref().is_some_and(|held| held.id().win_addr_conflict(card)) {
             // foca ignores an outdated card, and tells its sender to issue a new one.

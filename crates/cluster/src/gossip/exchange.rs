@@ -34,6 +34,8 @@ pub(super) const PROBE: u8 = 3;
 pub(super) const DESCRIBE: u8 = 4;
 /// Asks for the content of a member's register of problems.
 pub(super) const PROBLEMS: u8 = 5;
+/// Asks a host to enroll again.
+pub(super) const NOTICE: u8 = 6;
 
 /// Everything that a node knows.
 #[derive(Debug, Serialize, Deserialize)]
@@ -84,7 +86,7 @@ impl Inner {
             cluster: self.identity.cluster(),
             members,
             events: self.heard.written(),
-            keys: self.keyring.told(),
+            keys: self.keyring.told().filter(|_| !self.has_roll()),
             departed: core.departed(self.world.clock.now()),
         }
     }
@@ -141,7 +143,7 @@ impl Inner {
         self.adopt(cluster)?;
         self.check_cluster(cluster)?;
         self.admit(&peer).await?;
-        if let Some(keys) = keys {
+        if let Some(keys) = keys.filter(|_| !self.has_roll()) {
             self.keyring.hear(&keys).await?;
         }
         self.heard.catch_up(events.iter().take(limits::EVENTS).filter_map(|event| events::read(event)).collect());
@@ -296,6 +298,8 @@ impl rpc::Service for Service {
             PROBE => Ok(write(&inner.answer_probe(read(&body)?).await)),
             PROBLEMS => inner.problems_response(&peer),
             LOCATE => locate_response(Some(inner.core().swim.identity().address.port())),
+            NOTICE => inner.notice_response(&peer, &body).await,
+            KEYS if !peer.server && inner.has_roll() => Err(Error::Request("only a server can change the keys".into())),
             KEYS => {
                 inner.keyring.hear(&read(&body)?).await?;
                 Ok(write(&inner.keyring.told().ok_or_else(|| Error::Request(OPEN.into()))?))

@@ -31,6 +31,7 @@ mod known;
 mod operate;
 mod probe;
 mod ring;
+pub(crate) mod roll;
 mod run;
 mod seal;
 mod settings;
@@ -40,7 +41,7 @@ mod swim;
 mod tests;
 mod vivaldi;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -254,6 +255,8 @@ struct Core {
     /// The host to which this node has left its id.
     withdrawn_for: Option<Card>,
     servers: Servers,
+    /// The ids that this node hears nothing from, and nothing about.
+    revoked: BTreeSet<Uuid>,
 }
 
 impl Core {
@@ -268,6 +271,7 @@ impl Core {
             standing: Standing::Joining,
             withdrawn_for: None,
             servers: Servers::default(),
+            revoked: BTreeSet::new(),
         }
     }
 }

@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 
 use futures_util::future::join_all;
 use quorate_state::internal::instances_after;
+use quorate_state::internal::roll::RollExt;
 use uuid::Uuid;
 
 use super::changed_nodes::ChangedNodes;
@@ -156,6 +157,11 @@ fn registers_host(command: &Command, own: &Identity, members: &Members) -> bool 
     members.iter().any(|one| Some(one.id) == registration.node.id && one.id != own.id && one.server_port.is_none())
 }
 
+/// Whether a member is a host of the cluster. Without a roll, each one is.
+fn is_enrolled(state: &State, id: Uuid, name: &str) -> bool {
+    state.roll().is_none() || state.host_key(id).is_some_and(|row| row.name.eq_ignore_ascii_case(name))
+}
+
 /// An index that rises with every change that can make a refused registration possible.
 fn index(state: &State) -> u64 {
     let subjects = [Subject::Node, Subject::NodeServices, Subject::Check];
@@ -288,8 +294,8 @@ impl Registrar {
         if let Some(members) = members {
             commands.retain(|command| !registers_host(command, own, &members));
             commands.iter_mut().for_each(|command| spare_host(command, &members));
-            let confirmed = |&gossip::Member { id, life, .. }: &gossip::Member| match life {
-                Life::Alive => !unconfirmed.contains(&id),
+            let confirmed = |&gossip::Member { id, life, ref name, .. }: &gossip::Member| match life {
+                Life::Alive => !unconfirmed.contains(&id) && is_enrolled(&view.state, id, name),
                 Life::Left => left.contains(&id),
                 // While this server was cut off, also before its election, all hosts seemed to fail.
                 _ => connected && self.gossip.as_ref().is_none_or(|gossip| gossip.confirm_failure(id, gaps.last)),

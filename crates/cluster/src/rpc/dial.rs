@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::error::RpcError;
+use super::error::{Lost, RpcError};
 use super::handshake::{Hello, Lane, greet};
-use super::{Identity, hold};
+use super::{Guard, Identity, hold};
 use crate::backoff::Backoff;
 use crate::limits;
 use crate::world::{BoxStream, Instant, ProblemKind, World};
@@ -70,9 +70,13 @@ impl Dialer {
             is_refused = stream.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused);
             let stream = stream.map_err(|e| self.not_sent(e.to_string()))?;
             let known = self.identity.guard.connect(&self.world, stream).await;
-            let mut stream = known.map_err(|lost| self.not_sent(lost.to_string()))?;
-            greet(&mut stream, hello, self.peer, self.identity.admission()).await?;
-            Ok(stream)
+            let (stream, unjudged) = known.map_err(|lost| self.not_sent(lost.to_string()))?;
+            let admit = |stream, node| match Guard::admit(stream, unjudged, node, true) {
+                Ok((_, false)) if self.identity.guard.expects_servers() => Err(Lost::Protocol("it is no server")),
+                Ok((stream, _)) => Ok(stream),
+                Err(exclusion) => Err(Lost::Io(exclusion.to_string())),
+            };
+            greet(stream, hello, (self.peer, self.identity.admission()), admit).await
         });
         let late = || Err(self.not_sent(format!("no connection within {:?}", limits::RPC_CONNECT)));
         let connected = connected.await;

@@ -3,11 +3,15 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use quorate_world::internal::host::{self, HostCertificate, Proof};
+use rustls::pki_types::ServerName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio_rustls::TlsConnector;
 
-use super::guard::ENROLLMENT;
+use super::guard::{ENROLLMENT, Unjudged};
 use super::{Guard, Service};
 use crate::limits;
 use crate::tls::cluster_ca::{self, Fingerprint};
@@ -37,6 +41,27 @@ pub async fn enroll_pinned(
     exchange(world, Box::pin(connect), request).await
 }
 
+/// [`enroll_pinned`] for a host that proves its key. Only a server whose proof passes `check` gets the request.
+///
+/// # Errors
+/// The same.
+pub async fn enroll_host(
+    world: &World,
+    (own, pin): (&HostCertificate, (Fingerprint, &str)),
+    (server, check): (SocketAddr, &(dyn Fn(&Proof) -> Result<(), String> + Sync)),
+    request: &[u8],
+) -> Result<Vec<u8>, String> {
+    let (mut config, verifier) = host::enrolling(world, own, pin).map_err(|error| error.to_string())?;
+    config.alpn_protocols.push(ENROLLMENT.into());
+    let connect = async {
+        let name = ServerName::try_from("quorate").map_err(io::Error::other)?;
+        let stream = TlsConnector::from(Arc::new(config)).connect(name, world.net.connect(server).await?).await?;
+        check(&verifier.proof(stream.get_ref().1.peer_certificates())).map_err(io::Error::other)?;
+        Ok(Box::new(stream) as BoxStream)
+    };
+    exchange(world, Box::pin(connect), request).await
+}
+
 async fn exchange(
     world: &World,
     connect: BoxFuture<'_, io::Result<BoxStream>>,
@@ -51,9 +76,20 @@ async fn exchange(
 }
 
 /// The caller limits the time.
-pub(super) async fn serve(service: &dyn Service, source: SocketAddr, mut stream: BoxStream) -> io::Result<()> {
+pub(super) async fn serve(
+    service: &dyn Service,
+    source: SocketAddr,
+    unjudged: Unjudged,
+    mut stream: BoxStream,
+) -> io::Result<()> {
     let request = receive(&mut stream).await?;
-    send(&mut stream, &service.enroll_from(source, &request).await).await?;
+    let of_host = unjudged.filter(|(_, proof)| proof.attachment.is_some());
+    let registrar = of_host.and_then(|(hosts, proof)| Some((hosts.shared().registrar.get()?.upgrade()?, proof.key)));
+    let response = match registrar {
+        Some((registrar, key)) => registrar.enroll(source.ip(), key, &request).await,
+        None => service.enroll_from(source, &request).await,
+    };
+    send(&mut stream, &response).await?;
     stream.shutdown().await
 }
 

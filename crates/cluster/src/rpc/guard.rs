@@ -7,6 +7,8 @@
 //! While a running cluster gets its first key, some nodes do not have it yet. So a node can be told to accept
 //! unencrypted connections, or to open them ([`Rules`]). An operator's own certificates are introduced in the same way
 //! ([`Own`]): first they are accepted besides the key, and when verification is on, they replace it.
+//!
+//! The guard of an enrolled host ends the handshake with a [`Proof`], which [`Guard::admit`] judges.
 
 use std::fmt;
 use std::io;
@@ -16,14 +18,17 @@ use std::task::{Context, Poll};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use quorate_world::internal::host::{self, HostCertificate, Proof, Verifier};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
+use uuid::Uuid;
 
 use super::error::Lost;
 use super::hold;
+use super::hosts::{Exclusion, Hosts, Role};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::tls::mesh::Holder;
@@ -72,7 +77,7 @@ pub struct Guard(Arc<Inner>, pub(super) Arc<Mutex<Followed>>, pub(super) super::
 /// The cluster that has replaced the first one of a client agent, and the number of such changes.
 #[derive(Default)]
 pub(super) struct Followed {
-    pub(super) cluster: Option<uuid::Uuid>,
+    pub(super) cluster: Option<Uuid>,
     pub(super) changes: u64,
 }
 
@@ -81,6 +86,8 @@ struct Inner {
     rules: Mutex<Rules>,
     /// See [`Guard::admit_agents`].
     agents: Mutex<Vec<CertificateDer<'static>>>,
+    /// See [`GuardExt::set_host`].
+    host: Mutex<Option<(Hosts, HostCertificate)>>,
     /// `None` if connections are not encrypted.
     made: watch::Sender<Option<Arc<Made>>>,
 }
@@ -97,9 +104,37 @@ struct Made {
     server_name: Option<Name>,
     /// The first certificate that this node shows.
     certificate: Option<CertificateDer<'static>>,
+    /// `None` unless this node is an enrolled host.
+    host: Option<AsHost>,
     policy: Policy,
     /// The number of changes of the certificate or the policy.
     shown: u64,
+}
+
+struct AsHost {
+    hosts: Hosts,
+    certificate: HostCertificate,
+    of_clients: Arc<Verifier>,
+    of_servers: Arc<Verifier>,
+}
+
+/// A peer that [`Guard::admit`] has yet to judge. `None` if the handshake has decided.
+pub(super) type Unjudged = Option<(Hosts, Proof)>;
+
+/// The methods of [`Guard`] that only quorate's own crates call.
+pub trait GuardExt {
+    /// Makes new connections show this certificate to enrolled hosts, and lets `hosts` judge their peers.
+    ///
+    /// # Errors
+    /// As [`Guard::change`].
+    fn set_host(&self, world: &World, hosts: &Hosts, certificate: &HostCertificate) -> Result<()>;
+}
+
+impl GuardExt for Guard {
+    fn set_host(&self, world: &World, hosts: &Hosts, certificate: &HostCertificate) -> Result<()> {
+        let old = hold(&self.0.host).replace((hosts.clone(), certificate.clone()));
+        if old.is_some_and(|(_, old)| old.is_same(certificate)) { Ok(()) } else { self.change(world, |_| {}) }
+    }
 }
 
 /// What a handshake demands, apart from the keys and the authorities. The default is that of a node without either.
@@ -127,6 +162,7 @@ pub(super) struct Entrance {
     pub(super) server: bool,
     /// Whether it only asks for a certificate, and may have none.
     pub(super) enrolls: bool,
+    pub(super) unjudged: Unjudged,
 }
 
 impl Guard {
@@ -142,10 +178,15 @@ impl Guard {
         let made = match rules.keys.is_empty() && rules.own.is_none() {
             true => None,
             false => {
-                let mut made = Made::new(world, &rules, hold(&self.0.agents).clone())?;
+                let mut made = Made::new(world, &rules, hold(&self.0.agents).clone(), hold(&self.0.host).clone())?;
                 made.shown = match &*self.0.made.borrow() {
                     Some(old) => {
-                        old.shown + u64::from(old.certificate != made.certificate || old.policy != made.policy)
+                        let is_same_host = match (&old.host, &made.host) {
+                            (Some(old), Some(new)) => old.certificate.is_same(&new.certificate),
+                            (old, new) => old.is_some() == new.is_some(),
+                        };
+                        let is_same = is_same_host && old.certificate == made.certificate && old.policy == made.policy;
+                        old.shown + u64::from(!is_same)
                     }
                     None => 1,
                 };
@@ -177,6 +218,30 @@ impl Guard {
         Ok(Box::new(stream))
     }
 
+    pub(crate) fn hosts(&self) -> Option<Hosts> {
+        hold(&self.0.host).as_ref().map(|(hosts, _)| hosts.clone())
+    }
+
+    /// Judges a peer by the node id of its greeting, and by whether its certificate is a server's. Returns its stream, which
+    /// ends when the peer is revoked, and whether it is a server.
+    pub(super) fn admit(
+        stream: BoxStream,
+        unjudged: Unjudged,
+        node: Uuid,
+        has_server_certificate: bool,
+    ) -> Result<(BoxStream, bool), Exclusion> {
+        let Some((hosts, proof)) = unjudged else { return Ok((stream, has_server_certificate)) };
+        let role = hosts.judge(node, &proof)?;
+        let is_server = role == Role::Server || (role == Role::Certified && has_server_certificate);
+        let ended = async move { hosts.demoted(node, &proof, is_server).await };
+        Ok((Box::new(Kept { first: None, ended: Some(ended.boxed()), stream }), is_server))
+    }
+
+    /// Whether this guard connects only to servers.
+    pub(super) fn expects_servers(&self) -> bool {
+        self.0.made.borrow().as_ref().is_some_and(|made| made.server_name.is_some())
+    }
+
     /// Whether all connections need a key or a certificate.
     pub fn is_closed(&self) -> bool {
         self.0.made.borrow().as_ref().is_some_and(|made| made.policy.refuses_plain)
@@ -194,7 +259,8 @@ impl Guard {
         let plain = |stream| {
             let (stream, welcome) =
                 (self.keep(world, made.as_deref(), stream, None), !Policy::of(made.as_deref()).refuses_plain);
-            Entrance { stream, welcome, server: true, enrolls: false }
+            let unjudged = made.as_ref().and_then(|made| made.unjudged(None, |host| &host.of_clients));
+            Entrance { stream, welcome, server: true, enrolls: false, unjudged }
         };
         let Some(made) = &made else { return Ok(plain(stream)) };
         let mut first = [0];
@@ -220,21 +286,25 @@ impl Guard {
             (Some(name), Some(shown)) => name.verify(shown).is_ok(),
             (Some(_), None) => false,
         };
-        Ok(Entrance { stream: self.keep(world, Some(made), Box::new(stream), shown), welcome, server, enrolls })
+        let unjudged = made.unjudged(stream.get_ref().1.peer_certificates(), |host| &host.of_clients);
+        let stream = self.keep(world, Some(made), Box::new(stream), shown);
+        Ok(Entrance { stream, welcome, server, enrolls, unjudged })
     }
 
     /// Does the client's side of the TLS handshake, if there is one. The caller limits the time.
-    pub(super) async fn connect(&self, world: &World, stream: BoxStream) -> Result<BoxStream, Lost> {
+    pub(super) async fn connect(&self, world: &World, stream: BoxStream) -> Result<(BoxStream, Unjudged), Lost> {
         let made = self.0.made.borrow().clone();
         let Some(made) = made.as_deref().filter(|made| made.policy.encrypts) else {
-            return Ok(self.keep(world, made.as_deref(), stream, None));
+            let unjudged = made.as_ref().and_then(|made| made.unjudged(None, |host| &host.of_servers));
+            return Ok((self.keep(world, made.as_deref(), stream, None), unjudged));
         };
         // TLS needs a name, but it is neither sent nor checked.
         let name = ServerName::try_from("quorate").map_err(|error| Lost::Io(error.to_string()))?;
         let connected = TlsConnector::from(made.client.clone()).connect(name, stream).await;
         let stream = connected.map_err(handshake_error)?;
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
-        Ok(self.keep(world, Some(made), Box::new(stream), shown))
+        let unjudged = made.unjudged(stream.get_ref().1.peer_certificates(), |host| &host.of_servers);
+        Ok((self.keep(world, Some(made), Box::new(stream), shown), unjudged))
     }
 
     /// Wraps the stream so that it ends when the peer's key is removed, or when a new policy may refuse it.
@@ -292,7 +362,12 @@ impl fmt::Debug for Guard {
 }
 
 impl Made {
-    fn new(world: &World, rules: &Rules, agents: Vec<CertificateDer<'static>>) -> Result<Made> {
+    fn new(
+        world: &World,
+        rules: &Rules,
+        agents: Vec<CertificateDer<'static>>,
+        as_host: Option<(Hosts, HostCertificate)>,
+    ) -> Result<Made> {
         let failed =
             |error: &dyn fmt::Display| Error::Operator(format!("cannot encrypt connections between nodes: {error}"));
         let Rules { keys, accepts_plain, connects_plain, own } = rules;
@@ -316,18 +391,24 @@ impl Made {
         let agents = Vec::from_iter(agents.into_iter().filter(|root| keyed_clients && !is_own(root)));
         clients.add_parsable_certificates(agents.clone());
         // A certificate is optional if unencrypted connections are allowed, and for an enrollment.
-        let server = mutual::server(
-            world,
-            Side { shows: shows.clone(), believes: clients.into() },
-            accepts_plain || keyed_clients,
-        );
-        let mut server = Arc::unwrap_or_clone(server.map_err(|error| failed(&error))?);
+        let anybody = accepts_plain || keyed_clients;
+        let incoming = Side { shows: shows.clone(), believes: clients.into() };
+        let outgoing = Side { shows: shows.clone(), believes: believes(only_out)? };
+        let configure = || -> Result<_, rustls::Error> {
+            let Some((hosts, certificate)) = as_host else {
+                let server = Arc::unwrap_or_clone(mutual::server(world, incoming, anybody)?);
+                return Ok((server, mutual::client_of(world, outgoing, name.clone())?, None));
+            };
+            let (server, of_clients) = host::server(world, &certificate, incoming, anybody)?;
+            let (client, of_servers) = host::client(world, &certificate, outgoing, name.clone())?;
+            Ok((server, client.into(), Some(AsHost { hosts, certificate, of_clients, of_servers })))
+        };
+        let (mut server, client, host) = configure().map_err(|error| failed(&error))?;
         server.alpn_protocols.extend(keyed_clients.then(|| ENROLLMENT.to_vec()));
         let enrolling =
             mutual::client_of(world, Side { shows: keys.clone(), believes: believes(only_out)? }, name.clone());
         let mut enrolling = Arc::unwrap_or_clone(enrolling.map_err(|error| failed(&error))?);
         enrolling.alpn_protocols.push(ENROLLMENT.to_vec());
-        let client = Side { shows: shows.clone(), believes: believes(only_out)? };
         Ok(Made {
             keys: keys.clone(),
             policy: Policy {
@@ -340,11 +421,16 @@ impl Made {
             server: server.into(),
             enrolling: enrolling.into(),
             agents,
-            client: mutual::client_of(world, client, name.clone()).map_err(|error| failed(&error))?,
+            client,
+            host,
             server_name: name,
             certificate: shows.first().map(|first| first.certificate().clone()),
             shown: 0,
         })
+    }
+
+    fn unjudged(&self, chain: Option<&[CertificateDer<'_>]>, verifier: fn(&AsHost) -> &Verifier) -> Unjudged {
+        self.host.as_ref().map(|host| (host.hosts.clone(), verifier(host).proof(chain)))
     }
 
     /// Whether this certificate is derived from one of the keys.
@@ -353,7 +439,7 @@ impl Made {
     }
 }
 
-/// A stream whose first byte has already been read, or that ends when its key is removed.
+/// A stream whose first byte has already been read, or that ends when its peer is no longer trusted.
 struct Kept {
     first: Option<u8>,
     ended: Option<BoxFuture<'static, ()>>,
@@ -367,7 +453,7 @@ impl AsyncRead for Kept {
         {
             *ended = std::future::ready(()).boxed();
             return Poll::Ready(Err(io::Error::other(
-                "the key of this connection was removed, or the tls settings have changed",
+                "the peer was revoked, the key of this connection was removed, or the tls settings have changed",
             )));
         }
         if buffer.remaining() > 0

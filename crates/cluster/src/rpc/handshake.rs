@@ -212,19 +212,21 @@ impl Reply {
 }
 
 /// The client's side of the handshake. The caller limits the time. Errors other than refusals are
-/// [`RpcError::NotSent`].
+/// [`RpcError::NotSent`]. `admit` gets the stream and the server's node id before anything else in its answer counts.
 pub(super) async fn greet(
-    stream: &mut BoxStream,
+    mut stream: BoxStream,
     hello: &Hello,
-    peer: SocketAddr,
-    admission: Admission,
-) -> Result<(), RpcError> {
+    (peer, admission): (SocketAddr, Admission),
+    admit: impl FnOnce(BoxStream, Uuid) -> Result<BoxStream, Lost>,
+) -> Result<BoxStream, RpcError> {
     let said = async {
         stream.write_all(&hello.encode()).await?;
         stream.flush().await?;
         let mut reply = [0; REPLY];
         stream.read_exact(&mut reply).await?;
-        Reply::decode(&reply)?.verdict(hello, admission)
+        let reply = Reply::decode(&reply)?;
+        let stream = admit(stream, reply.node)?;
+        Ok::<_, Lost>(reply.verdict(hello, admission)?.map(|()| stream))
     };
     match said.await {
         Ok(verdict) => verdict.map_err(|reason| RpcError::Refused { peer, reason }),

@@ -28,7 +28,8 @@
 //! can be repeated elsewhere. If a call is cancelled or lost, its handler is aborted. So a handler must tolerate being
 //! dropped at any await.
 //!
-//! **Strangers** learn nothing and cannot connect if the nodes share a key: see `guard`.
+//! **Strangers** learn nothing and cannot connect if the nodes share a key: see `guard`. In a cluster of `-init`, each
+//! peer must be an enrolled host: see `hosts`.
 //!
 //! **Cluster ids.** A node that has not joined a cluster does not know its id, and talks to any node. When it learns
 //! the id, its client connections do the handshake again, and its server ends connections from other clusters.
@@ -43,11 +44,12 @@ mod call;
 mod client;
 mod connection;
 mod dial;
-mod enrollment;
+pub(crate) mod enrollment;
 mod error;
 mod frame;
-mod guard;
+pub(crate) mod guard;
 mod handshake;
+pub(crate) mod hosts;
 mod lineage;
 mod pool;
 mod queue;
@@ -136,7 +138,7 @@ pub struct Peer {
     pub cluster: Option<Uuid>,
     /// The address of the connection, not of its listener.
     pub address: SocketAddr,
-    /// Whether its certificate allows it to be a server.
+    /// Whether its certificate, or its row among the enrolled hosts, allows it to be a server.
     pub server: bool,
 }
 

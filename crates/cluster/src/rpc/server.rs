@@ -17,11 +17,12 @@ use super::error::{Lost, Refusal, encode};
 use super::frame::{Frame, What};
 use super::guard::Entrance;
 use super::handshake::{Lane, answer, hear};
+use super::hosts::Exclusion;
 use super::queue::{Push, Queued, queue};
 use super::share::{Seat, Shares};
 use super::stream::{Receiver, Sender, pair};
 use super::tasks::{StopOnDrop, Tasks};
-use super::{Identity, Peer, hold, supersedes};
+use super::{Guard, Identity, Peer, hold, supersedes};
 use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -201,9 +202,10 @@ impl Node {
         stream: BoxStream,
         address: SocketAddr,
     ) -> Result<Option<(Lane, Arc<Seat>, BoxStream)>, Lost> {
-        let Entrance { mut stream, welcome, server, enrolls } = self.identity.guard.accept(&self.world, stream).await?;
+        let entrance = self.identity.guard.accept(&self.world, stream).await?;
+        let Entrance { mut stream, welcome, server, enrolls, unjudged } = entrance;
         if enrolls {
-            Box::pin(super::enrollment::serve(&*self.service, address, stream)).await?;
+            Box::pin(super::enrollment::serve(&*self.service, address, unjudged, stream)).await?;
             return Ok(None);
         }
         let hello = hear(&mut stream).await?;
@@ -212,6 +214,18 @@ impl Node {
             answer(&mut stream, &hello, &Identity::new(Uuid::nil()), &Err(Refusal::Open)).await?;
             return Err(Lost::Protocol("it does not encrypt"));
         }
+        let (mut stream, server) = match Guard::admit(stream, unjudged, hello.node, server) {
+            Ok(admitted) => admitted,
+            // This server may only be behind a host that has just joined.
+            Err(exclusion @ Exclusion::Unknown) => {
+                tracing::debug!(%address, node = %hello.node, %exclusion, "refused a connection");
+                return Ok(None);
+            }
+            Err(exclusion) => {
+                self.world.problems().report(ProblemKind::PeerRefused, self.subject(address), exclusion);
+                return Ok(None);
+            }
+        };
         let peer = Peer { node: hello.node, cluster: hello.cluster, address, server };
         if peer.cluster.zip(self.identity.cluster()).is_some_and(|(theirs, ours)| supersedes(theirs, ours)) {
             self.service.superseded(&peer);

@@ -158,7 +158,8 @@ async fn echo_again(world: &World, client: &Client) -> Result<Bytes, RpcError> {
 /// A client connection after the handshake, without a [`Client`].
 async fn raw(world: &World, server: &Server, lane: Lane) -> BoxStream {
     let mut stream = world.net.connect(server.addr).await.unwrap();
-    greet(&mut stream, &Hello::new(&me(9), None, lane), server.addr, Admission::default()).await.unwrap();
+    let to = (server.addr, Admission::default());
+    stream = greet(stream, &Hello::new(&me(9), None, lane), to, |stream, _| Ok(stream)).await.unwrap();
     stream
 }
 
@@ -521,7 +522,8 @@ fn a_version_in_common_is_needed_and_the_reason_reaches_both() {
         let mut stream = world.net.connect(server.addr).await.unwrap();
         let hello = Hello { versions: (8, 9), ..Hello::new(&me(2), None, Lane::Calls) };
         let reason = Refusal::Version { server: (1, 1), client: (8, 9) };
-        let refused = greet(&mut stream, &hello, server.addr, Admission::default()).await;
+        let refused =
+            greet(stream, &hello, (server.addr, Admission::default()), |stream, _| Ok(stream)).await.map(drop);
         assert_eq!(refused, Err(RpcError::Refused { peer: server.addr, reason }));
     });
 }

@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::certificate_files::CertificateFiles;
 use super::enrollment::{self, Enrollment};
-use super::managed::{Host, Issuer};
+use super::managed::Host;
 use super::monitor::Monitor;
 use super::protection::Protection;
 use super::server::{self, Server};
@@ -58,11 +58,11 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let spawn = |task: BoxFuture<'static, ()>| Stopping(world.spawn(task));
     let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(TOKENS));
     let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
-    if let Some(host) = &host {
+    if let Some(host) = &mut host {
         tokens.set_issued(&host.agent_token());
         if let Some((server, gossip)) = server.as_ref().zip(gossip.as_ref()) {
             Box::pin(host.commit_init(&server.store)).await?;
-            server.service.issuer.get_or_init(|| Issuer::new(host, &server.store, gossip, &protection.keyring));
+            server.service.issuer.get_or_init(|| host.start_issuer(&server.store, gossip, &protection.keyring));
         }
     }
     let access = Arc::new(access_control(config));

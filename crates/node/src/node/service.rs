@@ -38,7 +38,7 @@ pub(super) struct Service {
     /// Set if this server issues certificates.
     pub(super) guard: Arc<OnceLock<rpc::Guard>>,
     /// Set if this server enrolls managed hosts.
-    pub(super) issuer: Arc<OnceLock<Option<Issuer>>>,
+    pub(super) issuer: Arc<OnceLock<Option<Arc<Issuer>>>>,
 }
 
 /// What answers client agents.
@@ -105,7 +105,7 @@ impl rpc::Service for Service {
 
     async fn enroll_from(&self, source: SocketAddr, request: &[u8]) -> Vec<u8> {
         if let Some(Some(issuer)) = self.issuer.get()
-            && let Some(response) = issuer.respond(source.ip(), request).await
+            && let Some(response) = issuer.respond(source.ip(), None, request).await
         {
             return response;
         }

@@ -292,7 +292,7 @@ impl Command {
             | Command::AutopilotSet { .. }
             | Command::Places { .. }
             | Command::SessionCreateWithin { .. } => BASE_VERSION,
-            Command::Enrollment(_) => super::enrollment::VERSION,
+            Command::Enrollment(change) => change.first_version(),
             Command::Users(_) => super::ISOLATION_VERSION,
             Command::Acl(change) => change.first_version(),
             Command::Cluster(change) => change.first_version(),

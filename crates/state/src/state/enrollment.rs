@@ -1,8 +1,9 @@
 //! The cluster CA, the join tokens and the enrolled hosts of a cluster that `-init` has created.
 //!
 //! The state has only hashes of the secrets of join tokens and hosts. One entry uses a join token, records the host and
-//! creates its ACL token, so no crash leaves half a host. Start with [`Change`].
+//! creates its ACL token, so no crash leaves half a host. Start with [`Change`]. `roll.rs` has the hosts' public keys.
 
+pub(crate) mod roll;
 #[cfg(test)]
 pub(super) mod tests;
 
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
+use self::roll::{HostKeyRow, PublicKey, RollExt, RollRow};
 use super::acl::{self, Extension, Grants, NodeIdentity, TemplatedPolicy, Token};
 use super::catalog::node_key;
 use super::declared::Rows;
@@ -47,7 +49,7 @@ pub struct CaRow {
     /// In PEM, like the key.
     pub certificate: String,
     pub key: Secret,
-    /// The accessor id of the token in `admin.env`.
+    /// The accessor id of the first token of `admin.env`.
     pub admin: Uuid,
 }
 
@@ -68,7 +70,7 @@ pub struct HostRow {
     pub id: Uuid,
     pub server: bool,
     pub hash: SecretHash,
-    /// That of its ACL token. Without that token, the host is no longer enrolled.
+    /// That of its ACL token. A host without a key is no longer enrolled if that token is deleted.
     pub accessor: Uuid,
     pub joined: u64,
 }
@@ -101,6 +103,14 @@ pub enum Change {
     },
     /// Revokes a host, unless it has returned to the catalog or its name has a new owner.
     ExpireHost { name: String, accessor: Uuid },
+    #[doc(hidden)]
+    Roll(roll::Sealed),
+}
+
+impl Change {
+    pub(super) fn first_version(&self) -> u8 {
+        if matches!(self, Change::Roll(_)) { super::cluster::SHARES_VERSION } else { VERSION }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -111,6 +121,10 @@ pub(super) struct Tables {
     tokens: Table<JoinTokenRow>,
     /// By name in lower case.
     hosts: Table<HostRow>,
+    /// By node id.
+    keys: Table<HostKeyRow>,
+    /// At most one row, with the empty key.
+    roll: Table<RollRow>,
 }
 
 impl State {
@@ -124,15 +138,16 @@ impl State {
     }
 
     pub fn enrolled_hosts(&self) -> impl Iterator<Item = &HostRow> {
-        self.enrollment.hosts.prefix(b"", None).map(|(_, row)| &**row).filter(|row| self.has_agent_token(row))
+        self.enrollment.hosts.prefix(b"", None).map(|(_, row)| &**row).filter(|row| self.is_valid(row))
     }
 
     pub fn enrolled_host(&self, name: &str) -> Option<&HostRow> {
-        self.enrollment.hosts.get(node_key(name).as_bytes()).map(|row| &**row).filter(|row| self.has_agent_token(row))
+        self.enrollment.hosts.get(node_key(name).as_bytes()).map(|row| &**row).filter(|row| self.is_valid(row))
     }
 
-    fn has_agent_token(&self, host: &HostRow) -> bool {
-        self.acl.token(host.accessor).is_some()
+    /// A host that can prove its key gets a new ACL token.
+    fn is_valid(&self, host: &HostRow) -> bool {
+        self.acl.token(host.accessor).is_some() || self.key_of(host).is_some()
     }
 
     /// Whether a host has joined with this name, this secret and this role.
@@ -158,27 +173,39 @@ impl State {
             Change::Init(..) if self.cluster_ca().is_some() => false,
             Change::Init(ca, host) => {
                 tables(self).ca.insert(Key::from(""), ca.clone());
-                self.add_host(host, step)?
+                self.add_host(host, None, step)?
             }
             Change::CreateToken { token, now } => self.create_join_token(token, *now)?,
             Change::RevokeToken(id) => tables(self).tokens.remove(id.as_bytes()).is_some(),
-            Change::RevokeHost(name) => self.remove_host(name, step)?,
+            Change::RevokeHost(name) => self.remove_host(name, true, step)?,
             Change::ExpireHost { name, accessor } => {
                 let is_due = self.enrolled_host(name).is_some_and(|host| host.accessor == *accessor);
-                is_due && self.catalog().node(name).is_none() && self.remove_host(name, step)?
+                is_due && self.catalog().node(name).is_none() && self.remove_host(name, false, step)?
             }
-            Change::Join { host, .. } if self.is_enrolled(&host.row) => false,
-            Change::Join { token, host, replaces } => {
-                self.use_join_token(token, &host.row)?;
-                if self.enrolled_host(&host.row.name).is_some_and(|old| Some(old.accessor) != *replaces) {
-                    return Err(Refusal::HostNameTaken { name: host.row.name.clone() });
-                }
-                self.add_host(host, step)?
-            }
+            Change::Join { token, host, replaces } => self.join_host(token, host, *replaces, None, step)?,
+            Change::Roll(change) => self.change_roll(&change.0, step)?,
         };
         // No read waits for these tables.
         step.changed |= has_changed;
         Ok(Reply::Done(has_changed))
+    }
+
+    fn join_host(
+        &mut self,
+        token: &SecretHash,
+        host: &NewHost,
+        replaces: Option<Uuid>,
+        key: Option<&PublicKey>,
+        step: &mut Step<'_>,
+    ) -> Result<bool> {
+        if self.is_enrolled(&host.row) {
+            return Ok(false);
+        }
+        self.use_join_token(token, &host.row)?;
+        if self.enrolled_host(&host.row.name).is_some_and(|old| Some(old.accessor) != replaces) {
+            return Err(Refusal::HostNameTaken { name: host.row.name.clone() });
+        }
+        self.add_host(host, key, step)
     }
 
     fn create_join_token(&mut self, token: &JoinTokenRow, now: u64) -> Result<bool> {
@@ -206,9 +233,16 @@ impl State {
         Ok(())
     }
 
-    /// Its ACL token may write its own node, and read what DNS serves.
-    fn add_host(&mut self, NewHost { row, datacenter, agent_token }: &NewHost, step: &mut Step<'_>) -> Result<bool> {
-        self.remove_host(&row.name, step)?;
+    fn add_host(&mut self, host: &NewHost, key: Option<&PublicKey>, step: &mut Step<'_>) -> Result<bool> {
+        self.remove_host(&host.row.name, false, step)?;
+        tables(self).hosts.insert(node_key(&host.row.name), host.row.clone());
+        self.add_key(&host.row, key)?;
+        self.create_agent_token(host, step)
+    }
+
+    /// It may write its own node, and read what DNS serves.
+    fn create_agent_token(&mut self, host: &NewHost, step: &mut Step<'_>) -> Result<bool> {
+        let NewHost { row, datacenter, agent_token } = host;
         let nodes = vec![NodeIdentity { name: row.name.clone(), datacenter: datacenter.clone() }];
         let token = Token {
             secret: agent_token.clone(),
@@ -220,13 +254,14 @@ impl State {
         };
         let templates = vec![TemplatedPolicy { template: "builtin/dns".into(), ..TemplatedPolicy::default() }];
         let create = acl::Change::SetToken { accessor: row.accessor, new: true, token, life: None };
-        tables(self).hosts.insert(node_key(&row.name), row.clone());
         self.change_acl(&create.extended(Extension { templates, ..Extension::default() }), step)
     }
 
-    fn remove_host(&mut self, name: &str, step: &mut Step<'_>) -> Result<bool> {
+    fn remove_host(&mut self, name: &str, by_operator: bool, step: &mut Step<'_>) -> Result<bool> {
         let Some(old) = tables(self).hosts.remove(node_key(name).as_bytes()) else { return Ok(false) };
-        self.change_acl(&acl::Change::DropToken(old.accessor), step)?;
+        for accessor in self.remove_key(&old, by_operator).into_iter().chain([old.accessor]) {
+            self.change_acl(&acl::Change::DropToken(accessor), step)?;
+        }
         Ok(true)
     }
 
@@ -239,6 +274,15 @@ impl State {
             |(own, saved): (&CaRow, &CaRow)| own.certificate == saved.certificate && own.admin != saved.admin;
         if own_ca.zip(at.backup.cluster_ca()).is_none_or(is_rebuilt) {
             tables(self).hosts = at.backup.enrollment.hosts.clone();
+            let is_decided = |host: &&HostRow| {
+                let revocation = at.own.roll().and_then(|row| row.roll.revocation(host.id));
+                revocation.is_some_and(|it| it.by_operator) || at.own.host_key(host.id).is_some()
+            };
+            // A host that has joined this cluster is added again below.
+            for host in at.backup.enrolled_hosts().filter(is_decided) {
+                tables(self).hosts.remove(node_key(&host.name).as_bytes());
+                self.acl.drop_token(host.accessor);
+            }
         } else {
             for host in at.backup.enrolled_hosts() {
                 self.acl.drop_token(host.accessor);

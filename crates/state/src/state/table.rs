@@ -118,6 +118,8 @@ pub(super) mod id {
     pub const AUTHENTICATION: u8 = 81;
     /// The hashes of request ids that were evicted early.
     pub const EVICTED_IDS: u8 = 90;
+    pub const HOST_KEYS: u8 = 91;
+    pub const ROLL: u8 = 92;
 }
 
 pub(super) trait Row: Stored + Eq {

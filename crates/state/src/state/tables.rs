@@ -635,6 +635,8 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &users::ROLES,
     &users::AUTHENTICATION,
     &super::requests::EVICTED_IDS,
+    &enrollment::roll::HOST_KEYS,
+    &enrollment::roll::ROLL,
 ];
 
 /// The tables of the catalog share their indexes.

@@ -89,6 +89,13 @@ impl RootKey {
         Ok(issue::pem(&PrivatePkcs8KeyDer::from(document.as_bytes()).into()))
     }
 
+    pub(super) fn into_p256(self) -> Option<p256::ecdsa::SigningKey> {
+        match self.secret {
+            Curve::P256(key) => Some(key),
+            Curve::P384(_) => None,
+        }
+    }
+
     /// Whether a certificate is for this key.
     pub fn fits(&self, certificate: &CertificateDer<'_>) -> bool {
         subject::public_key(certificate) == Some(&self.public[..])

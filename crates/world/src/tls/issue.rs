@@ -244,7 +244,7 @@ pub(super) fn new_key(world: &World) -> PrivateKeyDer<'static> {
 }
 
 /// The format of RFC 5915: version 1, the secret, the curve, and the public key.
-fn sec1(key: &Secret) -> PrivateKeyDer<'static> {
+pub(super) fn sec1(key: &Secret) -> PrivateKeyDer<'static> {
     let head = [&[0x30, 0x77, 2, 1, 1, 4, 32][..], &key.to_bytes()].concat();
     let curve = [0xa0, 10, 6, 8, 0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7, 0xa1, 0x44, 3, 0x42, 0];
     PrivateSec1KeyDer::from([&head[..], &curve, key.verifying_key().to_sec1_point(false).as_bytes()].concat()).into()

@@ -126,7 +126,7 @@ impl Name {
 
 /// Chooses the certificate to show.
 #[derive(Debug)]
-struct Shown(Vec<Credential>);
+pub(super) struct Shown(pub Vec<Credential>);
 
 impl Shown {
     fn to(&self, believes: impl Fn(&[u8]) -> bool) -> Option<Arc<CertifiedKey>> {

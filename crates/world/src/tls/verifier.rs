@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
@@ -25,7 +24,7 @@ macro_rules! handshake_signatures {
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
             let algorithms = &provider().signature_verification_algorithms;
-            verify_tls12_signature(message, &normalized(peer, Place::Leaf), signature, algorithms)
+            rustls::crypto::verify_tls12_signature(message, &normalized(peer, Place::Leaf), signature, algorithms)
         }
 
         fn verify_tls13_signature(
@@ -35,7 +34,7 @@ macro_rules! handshake_signatures {
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
             let algorithms = &provider().signature_verification_algorithms;
-            verify_tls13_signature(message, &normalized(peer, Place::Leaf), signature, algorithms)
+            rustls::crypto::verify_tls13_signature(message, &normalized(peer, Place::Leaf), signature, algorithms)
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -43,6 +42,7 @@ macro_rules! handshake_signatures {
         }
     };
 }
+pub(super) use handshake_signatures;
 
 #[derive(Debug)]
 pub struct OfServers {

@@ -1,8 +1,10 @@
 //! `/v1/operator/join-token` and `/v1/operator/host`: the tokens that add hosts, and the hosts that they have added.
 
 use axum::body::Body;
-use http::{HeaderMap, Method, StatusCode};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use quorate_cluster::internal::AuthorizedStoreExt;
+use quorate_state::internal::roll::{RollExt, RollRow};
+use uuid::Uuid;
 
 use crate::acl::Authorizer;
 use crate::api::decode::Unknown;
@@ -12,6 +14,7 @@ use crate::api::json;
 use crate::api::time::date;
 use crate::budget::Account;
 use crate::config::JoinToken;
+use crate::error::Error;
 use crate::http::parameters::FRESH;
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
@@ -20,11 +23,15 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, seen};
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
+use crate::raft::Server;
 use crate::secret::Secret;
 use crate::state::enrollment::{Change, HostRow, JoinTokenRow, SecretHash};
 use crate::state::{Command, Reply, State};
-use crate::store::ReadOptions;
+use crate::store::{ReadOptions, Store};
 use crate::tls::cluster_ca;
+
+/// Says that the host can still connect, because not all servers are upgraded.
+const PENDING: HeaderName = HeaderName::from_static("x-quorate-revocation-pending");
 
 const READ: &[Right] = &[Right::Acl(Access::Read)];
 const WRITE: &[Right] = &[Right::Acl(Access::Write)];
@@ -51,7 +58,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: WRITE,
         by: By::Server,
-        handler: Handler::Server(|call, _| boxed(revoke(call, "join-token", Change::RevokeToken))),
+        handler: Handler::Server(|call, _| boxed(revoke_token(call))),
     },
     Route::summary(
         "/v1/operator/hosts",
@@ -63,12 +70,12 @@ pub static ROUTES: &[Route] = &[
     Route {
         method: Method::DELETE,
         path: "/v1/operator/host/{*node}",
-        docs: "Revokes an enrolled host: deletes its ACL token, and stops renewing its certificate.",
+        docs: "Revokes an enrolled host: ends its connections, its vote, its membership and its services.",
         parameters: &[],
         body: Content::Nothing,
         needs: WRITE,
         by: By::Server,
-        handler: Handler::Server(|call, _| boxed(revoke(call, "host", Change::RevokeHost))),
+        handler: Handler::Server(|call, _| boxed(revoke_host(call))),
     },
 ];
 
@@ -148,10 +155,68 @@ async fn list(
     call.show((answer, HeaderMap::new()), true, Reuse::Never, move |state, _| rows(state, &account)).await
 }
 
-async fn revoke(call: ServerCall, kind: &'static str, change: fn(String) -> Change) -> Outcome {
-    let name = extract::rest(&call.head.uri, &format!("/v1/operator/{kind}/"))?;
-    match call.write(Command::Enrollment(change(name).into())).await? {
+async fn revoke_token(call: ServerCall) -> Outcome {
+    let id = extract::rest(&call.head.uri, "/v1/operator/join-token/")?;
+    match call.write(Command::Enrollment(Change::RevokeToken(id).into())).await? {
         Reply::Done(true) => Ok(reply::done(true)),
-        _ => Err(Failure::new(StatusCode::NOT_FOUND, format!("There is no such {kind}"))),
+        _ => Err(Failure::new(StatusCode::NOT_FOUND, "There is no such join-token")),
+    }
+}
+
+/// Responds when the host is out. The leader finishes a revocation also if this request does not wait for it.
+async fn revoke_host(call: ServerCall) -> Outcome {
+    let name = extract::rest(&call.head.uri, "/v1/operator/host/")?;
+    let look = |state: &State, _: &Authorizer| Ok((state.host_row(&name).map(|row| row.id), state.roll().cloned()));
+    let (id, roll) = call.glance(&ReadOptions::default(), look).await?.value.unwrap_or_default();
+    let store = call.store.unchecked();
+    if let Some((id, roll)) = id.zip(roll.as_ref()).filter(|(id, roll)| roll.roll.servers.contains_key(id)) {
+        check_quorum_without(store, id, roll).await?;
+    }
+    let reply = call.write(Command::Enrollment(Change::RevokeHost(name).into())).await?;
+    let Some(id) = id.filter(|_| reply == Reply::Done(true)) else {
+        return Err(Failure::new(StatusCode::NOT_FOUND, "There is no such host"));
+    };
+    let mut response = reply::done(true);
+    if roll.is_none() {
+        response.headers_mut().insert(PENDING, HeaderValue::from_static("true"));
+        return Ok(response);
+    }
+    let is_out = |state: &State| {
+        let has_returned = state.host_key(id).is_some();
+        let is_listed = state.roll().is_some_and(|row| row.roll.servers.contains_key(&id));
+        has_returned || (!is_listed && state.catalog().node_by_id(id).is_none())
+    };
+    let finished = async {
+        while !store.glance(&ReadOptions::default(), is_out).await.is_ok_and(|answer| answer.value == Some(true)) {
+            store.world().sleep(limits::ROLL_POLL / 4).await;
+        }
+    };
+    let late = "the revocation is stored, but not finished yet. The leader finishes it as soon as a quorum answers";
+    store.world().timeout(limits::REVOCATION_WAIT, finished).await.ok_or_else(|| Error::Unknown(late.into()))?;
+    Ok(response)
+}
+
+async fn check_quorum_without(store: &Store, id: Uuid, roll: &RollRow) -> Result<(), Failure> {
+    let servers = store.servers(false).await?;
+    let stays = |server: &&Server| server.voter && server.id != id && !roll.leaving.contains_key(&server.id);
+    let staying = Vec::from_iter(servers.iter().filter(stays));
+    if staying.is_empty() {
+        return Err(Failure::bad_request("This is the last voting server: add another one before you revoke it"));
+    }
+    let own = store.identity().id;
+    let others = Vec::from_iter(staying.iter().copied().filter(|server| server.id != own));
+    let answers = store.raft().versions(&others).await;
+    let silent = others.iter().zip(answers).filter(|(_, (_, version))| version.is_none());
+    let silent = Vec::from_iter(silent.map(|(server, _)| &*server.member.name));
+    if silent.len() * 2 >= staying.len() {
+        let names = silent.join(", ");
+        return Err(Failure::bad_request(format!(
+            "Without this server the others would have no quorum: first start or revoke those that do not answer ({names})"
+        )));
+    }
+    match id == own {
+        // It would be cut off before it could see the result. A client agent tries the next server.
+        true => Err(Error::Retry("a server cannot revoke itself: send this request to another host".into()).into()),
+        false => Ok(()),
     }
 }

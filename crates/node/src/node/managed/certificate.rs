@@ -2,7 +2,12 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::Range;
+use std::path::Path;
 
+use quorate_world::internal::host::HostCertificate;
+
+use super::credentials::Credentials;
+use super::guards::Passport;
 use super::{Host, write};
 use crate::config::{HostIdentity, Managed};
 use crate::error::Result;
@@ -10,7 +15,8 @@ use crate::limits;
 use crate::storage::small;
 use crate::tls::ca::Description;
 use crate::tls::cluster_ca;
-use crate::tls::issue::{KeyPair, Wanted};
+use crate::tls::issue::Wanted;
+use crate::world::World;
 
 /// The name that only servers have. It ignores `domain`, which hosts need not share.
 pub(in crate::node) fn server_name(datacenter: &str) -> String {
@@ -32,6 +38,19 @@ pub(super) fn common_names(identity: &HostIdentity, domain: &str, address: Optio
     }
 }
 
+/// The file with the certificate and its key. Empty if it cannot be read.
+pub(super) async fn read(world: &World, dir: &Path) -> String {
+    let bytes = small::read(world, &dir.join(Managed::CERTIFICATE)).await.ok().flatten();
+    bytes.and_then(|bytes| String::from_utf8(bytes.into()).ok()).unwrap_or_default()
+}
+
+pub(super) fn passport(credentials: &Credentials, chain: &str) -> Result<Passport> {
+    let key = credentials.host_key()?;
+    let endorsements = credentials.endorsements.clone().map(|it| it.0).unwrap_or_default();
+    let certificate = HostCertificate::new(&key, chain, &endorsements.encode(), credentials.identity.server)?;
+    Ok(Passport { key, endorsements, certificate })
+}
+
 impl Host {
     /// Does nothing on a client agent.
     pub(super) async fn sign_own_certificate(&self) -> Result<()> {
@@ -48,9 +67,14 @@ impl Host {
         wanted.addresses.extend(&self.settings.extra_names.addresses);
         wanted.addresses.sort_unstable();
         wanted.addresses.dedup();
-        let KeyPair { public, private } = KeyPair::new(&self.world)?;
-        let certificate = cluster_ca::sign(&self.world, signer, &wanted, public)?;
-        self.save_certificate(&certificate, signer.0, &private).await
+        let key = self.credentials.host_key()?;
+        let certificate = cluster_ca::sign(&self.world, signer, &wanted, key.public())?;
+        self.save_certificate(&certificate, signer.0, &key.pem()).await
+    }
+
+    /// Makes new connections show the stored key, certificate and endorsements.
+    pub(super) async fn renew_passport(&self) -> Result<()> {
+        self.guards.set_passport(passport(&self.credentials, &read(&self.world, &self.settings.dir).await)?)
     }
 
     /// The chain has the CA, because a joining host knows only its fingerprint.
@@ -60,10 +84,10 @@ impl Host {
         write(&self.world, &self.path(Managed::CERTIFICATE), [certificate, ca, key].concat()).await
     }
 
-    /// In seconds since 1970. `None` if there is no readable certificate.
+    /// In seconds since 1970. `None` if there is no readable certificate for the host key.
     pub(super) async fn validity(&self) -> Option<Range<u64>> {
-        let bytes = small::read(&self.world, &self.path(Managed::CERTIFICATE)).await.ok()??;
-        let description = Description::of(str::from_utf8(&bytes).ok()?).ok()?;
+        let pem = read(&self.world, &self.settings.dir).await;
+        let description = Description::of(&pem).ok().filter(|_| self.guards.passport().key.fits(&pem))?;
         Some(description.not_before..description.not_after)
     }
 

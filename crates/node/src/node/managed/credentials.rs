@@ -3,13 +3,19 @@
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
+use std::sync::Arc;
 
+use quorate_cluster::internal::hosts::Endorsements;
+use quorate_state::internal::roll::Roll;
+use quorate_world::internal::host::HostKey;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::messages::Compact;
 use crate::config::{HostIdentity, Managed};
 use crate::error::{Error, Result};
 use crate::secret::Secret;
+use crate::state::enrollment::SecretHash;
 use crate::storage::small;
 use crate::world::World;
 
@@ -17,7 +23,7 @@ use crate::world::World;
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Credentials {
     pub identity: HostIdentity,
-    /// Authenticates this host. It never expires, and the servers store only its hash.
+    /// Authenticates this host until the servers have its key. It never expires, and they store only its hash.
     pub secret: Secret,
     /// Replaces `secret` when a revoked host has joined again. Until then, a restore can make `secret` valid.
     pub next_secret: Option<Secret>,
@@ -31,6 +37,19 @@ pub(super) struct Credentials {
     pub servers: Vec<SocketAddr>,
     /// The address for which a client agent has requested its certificate.
     pub address: Option<IpAddr>,
+    /// The host key in PEM. It is also the key of the host's certificate. Earlier releases had none.
+    pub key: Option<Secret>,
+    /// Replaces `key` together with `next_secret`.
+    pub next_key: Option<Secret>,
+    /// From the last enrollment.
+    pub roll: Option<Compact<Arc<Roll>>>,
+    pub endorsements: Option<Compact<Endorsements>>,
+    /// `None` while it is the one that follows from `secret`.
+    pub agent_token: Option<Secret>,
+    /// The join token that this host had at its last enrollment.
+    pub used_join_token: Option<SecretHash>,
+    /// The rebuild key in PEM, until `-init` has finished.
+    pub rebuild_secret: Option<Secret>,
 }
 
 impl Credentials {
@@ -45,6 +64,13 @@ impl Credentials {
             admin: None,
             servers: Vec::new(),
             address: None,
+            key: Some(Secret(HostKey::generate(world).pem())),
+            next_key: None,
+            roll: None,
+            endorsements: None,
+            agent_token: None,
+            used_join_token: None,
+            rebuild_secret: None,
         }
     }
 
@@ -62,6 +88,12 @@ impl Credentials {
     pub async fn save(&self, world: &World, dir: &Path) -> Result<()> {
         let text = serde_json::to_string(self).map_err(|error| Error::Bug(error.to_string()))?;
         super::write(world, &dir.join(Managed::CREDENTIALS), text).await
+    }
+
+    pub fn host_key(&self) -> Result<HostKey> {
+        self.key.as_ref().and_then(|key| HostKey::from_pem(&key.0)).ok_or_else(|| {
+            Error::Operator("the key in the file credentials is damaged: join again with an empty directory".into())
+        })
     }
 
     /// The CA with its key. `None` on a client agent.

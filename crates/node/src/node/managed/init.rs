@@ -7,9 +7,14 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use quorate_cluster::internal::StoreExt;
+use quorate_cluster::internal::hosts::Endorsements;
+use quorate_state::internal::SHARES_VERSION;
+use quorate_state::internal::roll::{RollChange, RollExt};
+use quorate_world::internal::host::HostKey;
 
 use super::credentials::Credentials;
-use super::{Host, messages, write};
+use super::messages::Compact;
+use super::{Host, messages, roll, write};
 use crate::archive::Purpose;
 use crate::backup::{Decoder, Reader};
 use crate::config::{Config, HostIdentity, Managed};
@@ -59,8 +64,8 @@ pub(super) async fn create_credentials(
     settings: &Managed,
     identity: impl Fn(Fingerprint) -> HostIdentity,
 ) -> Result<Credentials> {
-    let Issued { certificate, key } = match &settings.init_from {
-        None => cluster_ca::create(world)?,
+    let (Issued { certificate, key }, rebuild_key) = match &settings.init_from {
+        None => (cluster_ca::create(world)?, None),
         Some(backup) => Box::pin(read_ca(world, backup))
             .await
             .map_err(|error| Error::Operator(format!("init_from: {}: {error}", backup.display())))?,
@@ -70,32 +75,47 @@ pub(super) async fn create_credentials(
         ca: Some(certificate),
         ca_key: Some(Secret(key)),
         admin: Some((world.entropy.uuid(), Secret(world.entropy.uuid().to_string()))),
+        rebuild_secret: Some(Secret(rebuild_key.unwrap_or_else(|| HostKey::generate(world)).pem())),
         ..Credentials::new(world, identity)
     })
 }
 
-async fn read_ca(world: &World, backup: &Path) -> anyhow::Result<Issued> {
+/// With the key by which the backup's client agents recognize a rebuilt cluster.
+async fn read_ca(world: &World, backup: &Path) -> anyhow::Result<(Issued, Option<HostKey>)> {
     let mut reader = Reader::open(world, backup).await?;
     let mut decoder = Decoder::new(world, Purpose::Load);
     while let Some(piece) = reader.next().await? {
         decoder.feed(piece).await?;
     }
-    match decoder.finish().await?.archive.state.cluster_ca() {
-        Some(ca) => Ok(Issued { certificate: ca.certificate.clone(), key: ca.key.0.clone() }),
+    let state = decoder.finish().await?.archive.state;
+    let rebuild_key = |ca: &CaRow| match state.roll() {
+        Some(row) => HostKey::from_pem(&row.rebuild_secret.as_ref()?.0),
+        None => Some(roll::rebuild_key_of_ca(&ca.key)),
+    };
+    match state.cluster_ca() {
+        Some(ca) => Ok((Issued { certificate: ca.certificate.clone(), key: ca.key.0.clone() }, rebuild_key(ca))),
         None => anyhow::bail!("its cluster was not created with -init: use -init instead, and then restore it"),
     }
 }
 
 impl Host {
     /// No other host can have a gossip key of an earlier attempt, because no client was served.
-    pub(super) async fn prepare_init(&self, config: &mut Config) -> Result<()> {
+    pub(super) async fn prepare_init(&mut self, config: &mut Config) -> Result<()> {
         config.bootstrap = true;
+        if let Some(signer) = self.rebuild_key().filter(|_| self.settings.init_from.is_some()) {
+            let own = Endorsements::default().extended(&signer, self.id, self.guards.passport().key.public(), 0);
+            self.update(|credentials| credentials.endorsements = Some(Compact(own))).await?;
+        }
         let mut key = vec![0; 32];
         self.world.entropy.fill(&mut key);
         Keyring::import(&self.world, &[key], &config.encrypt, &self.path(KEYRING)).await
     }
 
-    /// Writes the admin token, the CA and this host to the log. It comes before any client is served, who could
+    fn rebuild_key(&self) -> Option<HostKey> {
+        HostKey::from_pem(&self.credentials.rebuild_secret.as_ref()?.0)
+    }
+
+    /// Writes the admin token, the CA, this host and the roll to the log. It comes before any client is served, who could
     /// otherwise take the first token with `acl bootstrap`.
     pub async fn commit_init(&self, store: &Store) -> Result<()> {
         let Credentials { identity, secret, ca: Some(ca), ca_key: Some(key), admin: Some(admin), .. } =
@@ -107,7 +127,12 @@ impl Host {
         let ca = CaRow { certificate: ca.clone(), key: key.clone(), admin: admin.0 };
         let host = messages::new_host(world, identity, self.id, secret);
         // The first write waits for the cluster version. A state with tokens and no version exempts all agents.
+        let (name, hash, key) = (host.row.name.clone(), host.row.hash, Some(self.guards.passport().key.public()));
         commit(store, Command::Enrollment(Change::Init(ca, host).into())).await?;
+        if let Some(rebuild_key) = self.rebuild_key().filter(|_| store.here(State::cluster_version) >= SHARES_VERSION) {
+            commit(store, RollChange::Identify { name, hash, id: self.id, key }.into()).await?;
+            commit(store, RollChange::Start(roll::rebuild_key(&rebuild_key)).into()).await?;
+        }
         commit(store, Command::Acl(acl::founded(Some(admin.clone()), world.clock.wall().0).into())).await
     }
 
@@ -130,7 +155,7 @@ impl Host {
         let comment =
             "# This token has all permissions, and no other host has this file. Keep a copy in a safe place.\n";
         write(&self.world, &path, comment.to_owned() + &exports.concat()).await?;
-        self.update(|credentials| credentials.admin = None).await?;
+        self.update(|credentials| (credentials.admin, credentials.rebuild_secret) = (None, None)).await?;
         tracing::info!("created the cluster. To add hosts, run: . {} && quorate join-token create", path.display());
         Ok(())
     }

@@ -1,19 +1,27 @@
 //! A server's side of an enrollment: authenticates the host, or admits it by a join token, and issues its credentials.
 //!
 //! Anybody can send a request. Without a valid secret it writes nothing to the log, and learns nothing of the cluster.
+//! Once the cluster has a host's key, that host must also have proven the key in the handshake.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
+use async_trait::async_trait;
 use quorate_cluster::internal::StoreExt;
+use quorate_cluster::internal::hosts::Registrar;
+use quorate_state::internal::SHARES_VERSION;
+use quorate_state::internal::roll::{HostKeyRow, PublicKey, Roll, RollChange, RollExt, RollRow};
 use tokio::sync::watch;
+use uuid::Uuid;
 
-use super::messages::{self, EnrollError, EnrollRequest, EnrollResponse, Grant};
+use super::guards::Guards;
+use super::messages::{self, Compact, EnrollError, EnrollRequest, EnrollResponse, Grant};
 use super::{Host, certificate, renewal};
 use crate::gossip::{Gossip, Keyring, Life, Member, Members};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::catalog::Status;
-use crate::state::enrollment::{Change, HostRow, SecretHash};
+use crate::state::enrollment::{Change, HostRow, NewHost, SecretHash};
 use crate::state::refusal::Refusal;
 use crate::state::session::SERF_HEALTH;
 use crate::state::{Command, State};
@@ -27,6 +35,29 @@ pub(in crate::node) struct Issuer {
     ca: String,
     ca_key: Secret,
     domain: String,
+    guards: Arc<Guards>,
+}
+
+enum Decision {
+    Join(Command),
+    Write(Command),
+    Issue(Record),
+}
+
+/// What the state has for a host with a key. Empty for any other.
+#[derive(Default)]
+struct Record {
+    roll: Option<Arc<Roll>>,
+    agent_token: Option<Secret>,
+    /// See [`HostKeyRow::since`].
+    since: u64,
+}
+
+#[async_trait]
+impl Registrar for Issuer {
+    async fn enroll(&self, source: IpAddr, key: PublicKey, request: &[u8]) -> Vec<u8> {
+        self.respond(source, Some(key), request).await.unwrap_or_default()
+    }
 }
 
 impl From<Refusal> for EnrollError {
@@ -37,7 +68,7 @@ impl From<Refusal> for EnrollError {
 
 impl Issuer {
     /// `None` unless the host has the CA's key.
-    pub fn new(host: &Host, store: &Store, gossip: &Gossip, keyring: &Keyring) -> Option<Issuer> {
+    pub(super) fn new(host: &Host, store: &Store, gossip: &Gossip, keyring: &Keyring) -> Option<Issuer> {
         Some(Issuer {
             store: store.clone(),
             members: gossip.follow(),
@@ -45,17 +76,35 @@ impl Issuer {
             ca: host.credentials.ca.clone()?,
             ca_key: host.credentials.ca_key.clone()?,
             domain: host.domain.clone(),
+            guards: host.guards.clone(),
         })
     }
 
-    /// `None` for another kind of request, such as that of `auto_encrypt`.
-    pub async fn respond(&self, source: IpAddr, request: &[u8]) -> Option<Vec<u8>> {
+    /// `None` for another kind of request, such as that of `auto_encrypt`. `key` is the one that the host has proven.
+    pub async fn respond(&self, source: IpAddr, key: Option<PublicKey>, request: &[u8]) -> Option<Vec<u8>> {
         let request = serde_json::from_slice(request).ok()?;
-        serde_json::to_vec(&self.issue(source.to_canonical(), request).await).ok()
+        serde_json::to_vec(&self.issue(source.to_canonical(), key, request).await).ok()
     }
 
-    async fn issue(&self, source: IpAddr, request: EnrollRequest) -> Result<EnrollResponse, EnrollError> {
-        self.authenticate(source, &request).await?;
+    /// Whether the state lacks the key or the ACL token of this server.
+    pub(super) fn is_incomplete(&self, id: Uuid) -> bool {
+        self.store.here(|state| {
+            let row = state.host_key(id).filter(|row| row.key.is_some()).and_then(|row| state.host_row(&row.name));
+            let is_complete = row.is_some_and(|row| state.acl().token(row.accessor).is_some());
+            state.cluster_version() >= SHARES_VERSION && !is_complete
+        })
+    }
+
+    pub(super) async fn issue(
+        &self,
+        source: IpAddr,
+        key: Option<PublicKey>,
+        request: EnrollRequest,
+    ) -> Result<EnrollResponse, EnrollError> {
+        let Record { roll, agent_token, since } = Box::pin(self.authenticate(source, key.as_ref(), &request)).await?;
+        let own = self.guards.passport();
+        let endorsed = key.filter(|key| since > 0 && *key != own.key.public());
+        let endorsements = endorsed.map(|key| Compact(own.endorsements.extended(&own.key, request.id, key, since)));
         let servers = renewal::other_servers(&self.members.borrow(), request.id);
         let grant = if request.identity.server {
             Grant::Server { ca_key: self.ca_key.clone() }
@@ -68,11 +117,17 @@ impl Issuer {
             let certificate = cluster_ca::sign(&world, (&self.ca, &self.ca_key.0), &wanted, request.public_key)?;
             Grant::Client { certificate }
         };
-        Ok(EnrollResponse { ca: self.ca.clone(), grant, keyring: self.keyring.export()?, servers })
+        let (ca, keyring, roll) = (self.ca.clone(), self.keyring.export()?, roll.map(Compact));
+        Ok(EnrollResponse { ca, grant, keyring, servers, roll, agent_token, endorsements })
     }
 
     /// Succeeds if the host is enrolled in the role that it claims, or has been enrolled now.
-    async fn authenticate(&self, source: IpAddr, request: &EnrollRequest) -> Result<(), EnrollError> {
+    async fn authenticate(
+        &self,
+        source: IpAddr,
+        key: Option<&PublicKey>,
+        request: &EnrollRequest,
+    ) -> Result<Record, EnrollError> {
         if request.identity.datacenter != self.store.identity().datacenter {
             return Err(EnrollError::Rejected("the servers are in another datacenter".into()));
         }
@@ -81,24 +136,87 @@ impl Issuer {
         }
         let world = self.store.raft().world_with_cluster_time();
         let host = messages::new_host(&world, &request.identity, request.id, &request.host_secret);
-        let decide = |state: &State| -> Result<Option<Change>, EnrollError> {
-            if state.is_enrolled(&host.row) {
-                return Ok(None);
+        // A host can need a join, then its key, then a token, and the last look finds all done.
+        for _ in 0..4 {
+            let decide = |state: &State| self.decide(state, &host, key, (source, request.join_secret.as_ref()));
+            let decision = self.store.glance(&ReadOptions::default(), decide).await?.value;
+            match decision.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))?? {
+                Decision::Issue(record) => return Ok(record),
+                Decision::Write(command) => drop(self.store.submit(None, command).await?.reply?),
+                Decision::Join(command) => {
+                    self.store.submit(None, command).await?.reply?;
+                    tracing::info!(node = %host.row.name, server = host.row.server, %source, "enrolled a host");
+                }
             }
-            let token = SecretHash::of(request.join_secret.as_ref().ok_or(EnrollError::NotEnrolled)?);
+        }
+        Err(EnrollError::Unavailable(
+            "the row of this host keeps changing: another host may use its credentials".into(),
+        ))
+    }
+
+    /// The next step for a host that claims this row, and has proven this key.
+    fn decide(
+        &self,
+        state: &State,
+        host: &NewHost,
+        proven: Option<&PublicKey>,
+        (source, join_secret): (IpAddr, Option<&Secret>),
+    ) -> Result<Decision, EnrollError> {
+        let HostRow { ref name, id, server, hash, .. } = host.row;
+        let roll = state.roll();
+        // The roll begins when the servers have their keys. A client agent needs the roll to use its own.
+        let key = proven.filter(|_| roll.is_some() || (server && state.cluster_version() >= SHARES_VERSION));
+        // The deletion of a token must not cost a server its vote when the roll begins.
+        let is_valid = |_: &&HostRow| state.is_enrolled(&host.row) || (server && key.is_some() && roll.is_none());
+        let row = state.host_row(name).filter(|row| (row.hash, row.server) == (hash, server)).filter(is_valid);
+        let owner = state.host_key(id).filter(|owner| !owner.name.eq_ignore_ascii_case(name));
+        let check_id = || match owner {
+            Some(HostKeyRow { name: owner, .. }) => Err(EnrollError::Rejected(format!(
+                "the host {owner:?} has this node id: start with an empty directory and without node_id, or revoke that host"
+            ))),
+            None => Ok(()),
+        };
+        let Some(row) = row.filter(|row| state.key_of(row).is_none_or(|own| Some(own) == proven)) else {
+            let revocation =
+                |row: &RollRow| row.leaving.get(&id).copied().or(row.roll.revocation(id).map(|it| it.by_operator));
+            let is_revoked = key.is_some() && roll.and_then(revocation) == Some(true);
+            let refusal = if is_revoked { EnrollError::Revoked } else { EnrollError::NotEnrolled };
+            let token = SecretHash::of(join_secret.filter(|_| row.is_none()).ok_or(refusal)?);
             state.authorize_join(&token, &host.row)?;
             if self.is_name_in_use(state, &host.row, source) {
-                return Err(Refusal::HostNameTaken { name: host.row.name.clone() }.into());
+                return Err(Refusal::HostNameTaken { name: name.clone() }.into());
             }
-            let replaces = state.enrolled_host(&host.row.name).map(|old| old.accessor);
-            Ok(Some(Change::Join { token, host: host.clone(), replaces }))
+            check_id()?;
+            let (host, replaces) = (host.clone(), state.enrolled_host(name).map(|old| old.accessor));
+            return Ok(Decision::Join(match key.cloned() {
+                Some(key) => RollChange::Join { token, host, replaces, key }.into(),
+                None => Command::Enrollment(Change::Join { token, host, replaces }.into()),
+            }));
         };
-        let decision = self.store.glance(&ReadOptions::default(), decide).await?.value;
-        if let Some(join) = decision.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))?? {
-            self.store.submit(None, Command::Enrollment(join.into())).await?.reply?;
-            tracing::info!(node = %host.row.name, server = host.row.server, %source, "enrolled a host");
+        let is_listed = !server || roll.is_none_or(|row| row.roll.servers.get(&id) == key);
+        if (row.id != id && (roll.is_some() || key.is_some())) || state.key_of(row) != key || !is_listed {
+            let is_running = |member: &Member| member.id == row.id && member.life == Life::Alive;
+            if row.id != id && self.members.borrow().iter().any(is_running) {
+                return Err(EnrollError::Rejected(format!(
+                    "another running host has the credentials of {name:?}: start this copy with an empty directory"
+                )));
+            }
+            check_id()?;
+            return Ok(Decision::Write(
+                RollChange::Identify { name: name.clone(), hash, id, key: key.cloned() }.into(),
+            ));
         }
-        Ok(())
+        let Some(own) = state.host_key(id).filter(|_| key.is_some()) else {
+            return Ok(Decision::Issue(Record::default()));
+        };
+        let Some(token) = state.acl().token(row.accessor) else {
+            let agent_token = Secret(self.store.world().entropy.uuid().to_string());
+            let accessor = self.store.world().entropy.uuid();
+            let host = NewHost { row: HostRow { accessor, ..host.row.clone() }, agent_token, ..host.clone() };
+            return Ok(Decision::Write(RollChange::ReplaceToken { host, replaces: row.accessor }.into()));
+        };
+        let (roll, agent_token) = (roll.map(|row| row.roll.clone()), Some(token.token.secret.clone()));
+        Ok(Decision::Issue(Record { roll, agent_token, since: own.since }))
     }
 
     /// Whether a node with this name may be alive, other than the requesting one.

@@ -1,7 +1,12 @@
-//! The host's side of an enrollment. It sends its secrets only to a server of the CA whose fingerprint it has.
+//! The host's side of an enrollment. It sends its secrets only to a server of its roll. Without a roll, or with a new join
+//! token, a server of the CA whose fingerprint it has will do.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use quorate_cluster::internal::hosts::{Endorsements, enroll_host, is_rebuilt_from, server_in};
+use quorate_world::internal::host::{HostCertificate, HostKey, Proof};
 
 use super::messages::{EnrollError, EnrollRequest, EnrollResponse, Grant};
 use super::{Host, server_name};
@@ -9,10 +14,25 @@ use crate::backoff::Backoff;
 use crate::config::Join;
 use crate::error::{Error, Result};
 use crate::gossip::{Encrypt, Keyring};
+use crate::limits;
 use crate::node::protection::KEYRING;
 use crate::secret::Secret;
-use crate::tls::issue::KeyPair;
-use crate::{limits, rpc};
+use crate::state::enrollment::SecretHash;
+
+/// Whom a host asks.
+#[derive(Clone, Copy)]
+pub(super) enum Via {
+    /// This server itself, which has all but the gossip keys in its state.
+    State,
+    /// Other servers, first the one with this address.
+    Servers(Option<IpAddr>),
+}
+
+/// The secret and the key with which a host enrolls.
+struct Claim {
+    secret: Secret,
+    key: HostKey,
+}
 
 impl Host {
     /// Enrolls before the node starts, and waits for a server as `retry_max` allows.
@@ -24,8 +44,8 @@ impl Host {
         let started = world.clock.now();
         let timeout = join.retry_interval.saturating_mul(join.retry_max);
         loop {
-            match self.enroll(&keyring).await {
-                Ok(()) => break,
+            match self.enroll(&keyring, Via::Servers(None)).await {
+                Ok(_) => break,
                 Err(EnrollError::Unavailable(why))
                     if timeout.is_zero() || world.clock.now().since(started) < timeout =>
                 {
@@ -39,21 +59,36 @@ impl Host {
         Ok(())
     }
 
-    /// Tries each server once, and stores the first response. The credentials come last, and complete a join.
-    pub(super) async fn enroll(&mut self, keyring: &Keyring) -> Result<(), EnrollError> {
-        let KeyPair { public, private } = KeyPair::new(&self.world)?;
-        let (secret, response) = Box::pin(self.authenticate(&public)).await?;
-        keyring.merge(&response.keyring).await?;
-        if let Grant::Client { certificate } = &response.grant
-            && self.is_certificate_due().await
-        {
-            self.save_certificate(certificate, &response.ca, &private).await?;
+    /// Tries each server once, and stores the first response. The credentials come last, and complete a join. Returns the
+    /// version of the roll, or 0.
+    pub(super) async fn enroll(&mut self, keyring: &Keyring, via: Via) -> Result<u64, EnrollError> {
+        let (Claim { secret, key }, response) = Box::pin(self.authenticate(via)).await?;
+        let roll = response.roll.clone().map(|roll| roll.0);
+        // Before any write, because a full disk must not keep a revoked server trusted.
+        if let Some(roll) = &roll {
+            self.guards.hosts.set_issued(roll.clone());
         }
-        let address = self.advertise;
+        keyring.merge(&response.keyring).await?;
+        let is_new_key = key.public() != self.guards.passport().key.public();
+        if let Grant::Client { certificate } = &response.grant
+            && (is_new_key || self.is_certificate_due().await)
+        {
+            self.save_certificate(certificate, &response.ca, &key.pem()).await?;
+        }
+        let (address, token) = (self.advertise, self.join_token_hash());
+        let own = &self.guards.passport().endorsements;
+        let is_endorsed = own.are_for(&key.public()) && own.subject() == Some(self.id);
         let stored = self.update(|credentials| {
-            credentials.secret = secret;
-            credentials.next_secret = None;
+            (credentials.secret, credentials.next_secret) = (secret, None);
+            (credentials.key, credentials.next_key) = (Some(Secret(key.pem())), None);
             credentials.ca = Some(response.ca);
+            credentials.agent_token = response.agent_token;
+            credentials.used_join_token = token.or(credentials.used_join_token);
+            credentials.roll = response.roll.or(credentials.roll.take());
+            // The first ones lead back furthest.
+            if !is_endorsed {
+                credentials.endorsements = response.endorsements;
+            }
             // A server that has reached itself may know no other yet.
             if !response.servers.is_empty() {
                 credentials.servers = response.servers;
@@ -63,56 +98,122 @@ impl Host {
                 Grant::Server { ca_key } => credentials.ca_key = Some(ca_key),
             }
         });
-        Ok(stored.await?)
+        stored.await?;
+        self.renew_passport().await?;
+        Ok(roll.map_or(0, |roll| roll.version))
     }
 
-    /// Returns the response with the secret that the servers have accepted. A revoked host joins with a new secret,
-    /// because the old one would make its revoked ACL token valid again, and every copy of its disk.
-    async fn authenticate(&mut self, public_key: &[u8]) -> Result<(Secret, EnrollResponse), EnrollError> {
-        let join_secret = self.settings.join_token.as_ref().map(|token| token.secret.clone());
-        let mut secret = self.credentials.secret.clone();
+    fn join_token_hash(&self) -> Option<SecretHash> {
+        self.settings.join_token.as_ref().map(|token| SecretHash::of(&token.secret))
+    }
+
+    /// Whether an operator has given this host a join token since its last enrollment.
+    fn has_new_join_token(&self) -> bool {
+        self.join_token_hash().is_some_and(|hash| Some(hash) != self.credentials.used_join_token)
+    }
+
+    /// Returns the response with the claim that the servers have accepted. A revoked host joins with a new secret and a new
+    /// key, because the old ones would make its revoked ACL token valid again, and every copy of its disk.
+    async fn authenticate(&mut self, via: Via) -> Result<(Claim, EnrollResponse), EnrollError> {
+        let mut join_secret = self.settings.join_token.as_ref().map(|token| token.secret.clone());
+        let mut claim = Claim { secret: self.credentials.secret.clone(), key: self.guards.passport().key.clone() };
         if self.credentials.ca.is_some() {
             let pending = self.credentials.next_secret.clone();
-            match self.request(&secret, None, public_key).await {
-                Err(EnrollError::NotEnrolled) if join_secret.is_some() || pending.is_some() => {}
-                outcome => return Ok((secret, outcome?)),
+            let error = match self.request(via, &claim, None).await {
+                Err(error @ (EnrollError::NotEnrolled | EnrollError::Revoked)) => error,
+                outcome => return Ok((claim, outcome?)),
+            };
+            // The token in its command line must not undo an operator's revocation.
+            join_secret.take_if(|_| matches!(error, EnrollError::Revoked) && !self.has_new_join_token());
+            if join_secret.is_none() && pending.is_none() {
+                return Err(error);
             }
-            secret = pending.unwrap_or_else(|| Secret(self.world.entropy.uuid().to_string()));
-            self.update(|credentials| credentials.next_secret = Some(secret.clone())).await?;
+            let key = self.credentials.next_key.as_ref().and_then(|key| HostKey::from_pem(&key.0));
+            claim.key = key.unwrap_or_else(|| HostKey::generate(&self.world));
+            claim.secret = pending.unwrap_or_else(|| Secret(self.world.entropy.uuid().to_string()));
+            let next = (Some(claim.secret.clone()), Some(Secret(claim.key.pem())));
+            self.update(|credentials| (credentials.next_secret, credentials.next_key) = next).await?;
         }
-        let response = self.request(&secret, join_secret, public_key).await?;
-        Ok((secret, response))
+        let response = self.request(via, &claim, join_secret).await?;
+        Ok((claim, response))
     }
 
     async fn request(
         &self,
-        host_secret: &Secret,
+        via: Via,
+        claim: &Claim,
         join_secret: Option<Secret>,
-        public_key: &[u8],
     ) -> Result<EnrollResponse, EnrollError> {
-        let identity = &self.credentials.identity;
         let request = EnrollRequest {
-            identity: identity.clone(),
+            identity: self.credentials.identity.clone(),
             id: self.id,
             advertise: self.advertise,
-            host_secret: host_secret.clone(),
+            host_secret: claim.secret.clone(),
             join_secret,
-            public_key: public_key.into(),
+            public_key: claim.key.public(),
+        };
+        let first = match (via, &self.issuer) {
+            (Via::State, Some(issuer)) => return issuer.issue(self.advertise, Some(claim.key.public()), request).await,
+            (Via::State, None) => None,
+            (Via::Servers(first), _) => first,
         };
         let request = serde_json::to_vec(&request).map_err(|error| Error::Bug(error.to_string()))?;
-        let name = server_name(&identity.datacenter);
+        let own = HostCertificate::new(&claim.key, "", &Endorsements::default().encode(), true)?;
         let mut failures = Vec::new();
-        for server in self.candidates(&mut failures).await {
-            let response = rpc::enroll_pinned(&self.world, (identity.fingerprint, &name), server, &request).await;
-            // A server that is starting responds in the format of `auto_encrypt`.
-            let decode = |bytes: Vec<u8>| serde_json::from_slice(&bytes).map_err(|_| "it is not ready".to_owned());
-            match response.and_then(decode) {
-                Err(why) | Ok(Err(EnrollError::Unavailable(why))) => failures.push(format!("{server}: {why}")),
-                Ok(decided) => return decided,
+        let mut servers = self.candidates(&mut failures).await;
+        servers.sort_by_key(|server| Some(server.ip()) != first);
+        let trust = Trust::default();
+        for follows_rebuild in [false, true] {
+            for server in &servers {
+                let check = |proof: &Proof| self.check_server(proof, &trust, follows_rebuild);
+                match self.ask(*server, (&own, &check), &request).await {
+                    Err(EnrollError::Unavailable(why)) => failures.push(format!("{server}: {why}")),
+                    decided => return decided,
+                }
             }
+            if trust.has_met_known.load(Relaxed) || !trust.has_met_rebuilt.load(Relaxed) {
+                break;
+            }
+            failures.clear();
         }
         let failures = failures.join("; ");
         Err(EnrollError::Unavailable(format!("{failures}. Check that a server runs there, and that its port is open")))
+    }
+
+    async fn ask(
+        &self,
+        server: SocketAddr,
+        (own, check): (&HostCertificate, &(dyn Fn(&Proof) -> Result<(), String> + Sync)),
+        request: &[u8],
+    ) -> Result<EnrollResponse, EnrollError> {
+        let identity = &self.credentials.identity;
+        let pin = (identity.fingerprint, &*server_name(&identity.datacenter));
+        let response = enroll_host(&self.world, (own, pin), (server, check), request).await;
+        // A server that is starting responds in the format of `auto_encrypt`.
+        let decode = |bytes: Vec<u8>| serde_json::from_slice(&bytes).map_err(|_| "it is not ready".to_owned());
+        response.and_then(decode).map_err(EnrollError::Unavailable)?
+    }
+
+    /// A revoked server has the CA's key, so the CA counts only where nothing else can. A client agent follows a rebuilt
+    /// cluster only if no server of its roll answers, because a stolen backup can be rebuilt too.
+    fn check_server(&self, proof: &Proof, trust: &Trust, follows_rebuild: bool) -> Result<(), String> {
+        let certified = proof.objection.clone().map_or(Ok(()), Err);
+        let Some(roll) = self.guards.hosts.roll() else { return certified };
+        if server_in(&roll, proof).is_some() {
+            trust.has_met_known.store(true, Relaxed);
+            return Ok(());
+        }
+        let is_rebuilt = !self.credentials.identity.server && is_rebuilt_from(&roll, proof);
+        trust.has_met_rebuilt.fetch_or(is_rebuilt, Relaxed);
+        if is_rebuilt && follows_rebuild {
+            Ok(())
+        } else if self.has_new_join_token() {
+            certified
+        } else {
+            Err("it is no server that this host knows, so it was sent no secret. If it has replaced the cluster, restart \
+                 this host with a new join token"
+                .into())
+        }
     }
 
     /// The last known servers from a random one on, and then the addresses of the join token and the configuration.
@@ -131,4 +232,11 @@ impl Host {
         servers.retain(|server| seen.insert(*server));
         servers
     }
+}
+
+/// What the handshakes of one enrollment have shown.
+#[derive(Default)]
+struct Trust {
+    has_met_known: AtomicBool,
+    has_met_rebuilt: AtomicBool,
 }

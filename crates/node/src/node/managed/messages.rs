@@ -1,8 +1,14 @@
-//! The one exchange with which a host joins, renews its certificate, and learns the gossip keys. It is in JSON.
+//! The one exchange with which a host joins, renews its certificate, and learns the roll and the gossip keys. It is in JSON.
 
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_cluster::internal::hosts::Endorsements;
+use quorate_state::internal::roll::Roll;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
@@ -30,6 +36,30 @@ pub(super) struct EnrollResponse {
     /// As [`Keyring::export`](crate::gossip::Keyring::export) makes it.
     pub keyring: Vec<u8>,
     pub servers: Vec<SocketAddr>,
+    /// This and the following ones are only for a host whose key the cluster has.
+    pub roll: Option<Compact<Arc<Roll>>>,
+    pub agent_token: Option<Secret>,
+    /// Only for a server.
+    pub endorsements: Option<Compact<Endorsements>>,
+}
+
+/// A value as one text in base64. As JSON, its keys would not fit into a message.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Compact<T>(pub T);
+
+impl<T: Serialize> Serialize for Compact<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let bytes = postcard::to_allocvec(&self.0).map_err(serde::ser::Error::custom)?;
+        serializer.serialize_str(&STANDARD.encode(bytes))
+    }
+}
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for Compact<T> {
+    /// Ignores fields that later versions add at the end.
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let bytes = STANDARD.decode(String::deserialize(deserializer)?).map_err(serde::de::Error::custom)?;
+        postcard::take_from_bytes(&bytes).map(|(value, _)| Compact(value)).map_err(serde::de::Error::custom)
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -48,6 +78,9 @@ pub(super) enum EnrollError {
     NotEnrolled,
     #[error("{0}")]
     Unavailable(String),
+    /// Releases without host keys know only `NotEnrolled`.
+    #[error("this host was revoked: stop it, or restart it with a new join token")]
+    Revoked,
 }
 
 impl From<Error> for EnrollError {
@@ -56,7 +89,7 @@ impl From<Error> for EnrollError {
     }
 }
 
-/// Both sides derive the secret of the host's ACL token. Whoever reads that token learns nothing of the host's secret.
+/// Both sides derive the secret of the host's first ACL token. Whoever reads that token learns nothing of the host's secret.
 pub(super) fn agent_token(host_secret: &Secret) -> Secret {
     let digest = Sha256::new_with_prefix("quorate agent token\0").chain_update(&host_secret.0).finalize();
     Secret(uuid::Builder::from_random_bytes(std::array::from_fn(|at| digest[at])).into_uuid().to_string())

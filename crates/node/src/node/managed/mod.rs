@@ -4,35 +4,46 @@
 //! after a crash or a lost response. The certificate goes into a file, which the node serves like any other.
 //!
 //! Start with [`Host::open`]. `init.rs` creates a cluster, `join.rs` and `issuer.rs` are the two sides of an enrollment,
-//! and `renewal.rs` keeps a running host's credentials current.
+//! and `renewal.rs` keeps a running host's credentials current. `guards.rs` admits the peers of the roll. The leader makes
+//! the cluster follow the roll (`roll.rs`), and tells the hosts of each new one (`notices.rs`).
 
 mod certificate;
 mod credentials;
 mod expiry;
+mod guards;
 mod init;
 mod issuer;
 mod join;
 mod messages;
+mod notices;
 mod renewal;
+mod roll;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, OptionFuture};
+use quorate_cluster::internal::hosts::{Hosts, Registrar};
+use quorate_world::internal::host::HostKey;
 use uuid::Uuid;
 
 pub(super) use self::certificate::server_name;
 use self::credentials::Credentials;
+use self::guards::Guards;
 pub(super) use self::init::ADMIN_ENV;
 pub(super) use self::issuer::Issuer;
+use self::notices::Notices;
 use super::data;
 use crate::config::{Config, HostIdentity, Managed};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::gossip::{Gossip, Keyring};
+use crate::raft::Observer;
+use crate::rpc::Guard;
 use crate::secret::Secret;
 use crate::storage::small;
+use crate::store::Store;
 use crate::world::World;
 
 /// This node as a managed host.
@@ -46,6 +57,9 @@ pub(super) struct Host {
     domain: String,
     /// The addresses in the configuration, where servers may be.
     retry_join: Vec<String>,
+    guards: Arc<Guards>,
+    /// That of this server, once it runs.
+    issuer: Option<Arc<Issuer>>,
 }
 
 impl Host {
@@ -62,9 +76,24 @@ impl Host {
     ) -> BoxFuture<'a, Result<Option<Box<Host>>>> {
         Box::pin(async move {
             let Some(settings) = config.managed.as_deref().cloned() else { return Ok(None) };
+            let mut credentials = open_credentials(world, config, &settings).await?;
+            let chain = certificate::read(world, &settings.dir).await;
+            if credentials.key.is_none() {
+                // With the key of its certificate, a host of an earlier release keeps its connections when the roll begins.
+                let key = HostKey::from_pem(&chain).unwrap_or_else(|| HostKey::generate(world));
+                credentials.key = Some(Secret(key.pem()));
+                // On a full disk, the next start finds the same key in the certificate.
+                if let Err(error) = credentials.save(world, &settings.dir).await {
+                    HostKey::from_pem(&chain).ok_or(error)?;
+                }
+            }
+            let hosts = if config.server { Hosts::of_server() } else { Hosts::default() };
+            credentials.roll.iter().for_each(|roll| hosts.set_issued(roll.0.clone()));
             let mut host = Box::new(Host {
                 world: world.clone(),
-                credentials: open_credentials(world, config, &settings).await?,
+                guards: Guards::new(world, hosts, certificate::passport(&credentials, &chain)?).into(),
+                issuer: None,
+                credentials,
                 settings,
                 id,
                 advertise,
@@ -81,6 +110,7 @@ impl Host {
                 host.validity().await.ok_or_else(|| error.clone())?;
                 tracing::warn!(%error, "this server keeps its last certificate");
             }
+            host.renew_passport().await?;
             // Any other directory may be a missing mount, which the operator must see.
             if config.backup.as_ref().is_some_and(|backup| backup.dir == host.path(Managed::BACKUPS)) {
                 host.create_dir(Managed::BACKUPS).await?;
@@ -90,15 +120,38 @@ impl Host {
         })
     }
 
+    /// Makes the guards of the port for servers and of gossip admit only hosts. It comes before the ports open.
+    pub fn guard(&self, server: &Guard, keyring: &Keyring) -> Result<()> {
+        self.guards.set_ports(server.clone(), keyring.guard())
+    }
+
+    /// Lets the guards of a server follow its state.
+    pub fn observer(&self) -> Arc<dyn Observer> {
+        self.guards.clone()
+    }
+
+    /// Lets this server enroll hosts. `None` unless it has the CA's key.
+    pub fn start_issuer(&mut self, store: &Store, gossip: &Gossip, keyring: &Keyring) -> Option<Arc<Issuer>> {
+        let issuer = Arc::new(Issuer::new(self, store, gossip, keyring)?);
+        self.guards.hosts.set_registrar(Arc::downgrade(&(issuer.clone() as Arc<dyn Registrar>)));
+        Some(self.issuer.insert(issuer).clone())
+    }
+
     /// The background work of a running host. Runs until it is dropped.
     pub async fn run(self: Box<Self>, gossip: Gossip, keyring: Keyring, context: Arc<Context>) {
-        let expiry = context.backend.store().zip(self.settings.absent_host_ttl);
-        let expiry = OptionFuture::from(expiry.map(|(store, ttl)| Box::pin(expiry::run(store.clone(), ttl))));
-        tokio::join!(Box::pin(self.renew(gossip, keyring, context.tokens.clone())), expiry);
+        let (store, guards, notices) = (context.backend.store(), self.guards.clone(), Notices::default());
+        let expiry = store.zip(self.settings.absent_host_ttl);
+        tokio::join!(
+            Box::pin(self.renew(gossip.clone(), keyring, context.tokens.clone())),
+            Box::pin(guards.follow(&gossip)),
+            OptionFuture::from(expiry.map(|(store, ttl)| Box::pin(expiry::run(store.clone(), ttl)))),
+            OptionFuture::from(store.map(|store| Box::pin(roll::run(store, &gossip)))),
+            OptionFuture::from(store.map(|store| Box::pin(notices.run(store, &gossip)))),
+        );
     }
 
     pub fn agent_token(&self) -> Secret {
-        messages::agent_token(&self.credentials.secret)
+        self.credentials.agent_token.clone().unwrap_or_else(|| messages::agent_token(&self.credentials.secret))
     }
 
     fn path(&self, name: &str) -> PathBuf {

@@ -1,16 +1,18 @@
-//! Keeps a running host's certificate, gossip keys and list of servers current.
+//! Keeps a running host's certificate, roll, gossip keys and list of servers current.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use quorate_cluster::internal::hosts::Notice;
 use uuid::Uuid;
 
 use super::Host;
+use super::join::Via;
 use super::messages::EnrollError;
 use crate::gossip::{Gossip, Keyring, Life, Member};
 use crate::limits;
 use crate::tokens::Tokens;
-use crate::world::ProblemKind;
+use crate::world::{Instant, ProblemKind};
 
 /// The servers other than this node. Failed ones count, because this node may be the one that is cut off.
 pub(super) fn other_servers(members: &[Member], own: Uuid) -> Vec<SocketAddr> {
@@ -27,55 +29,82 @@ pub(super) fn other_servers(members: &[Member], own: Uuid) -> Vec<SocketAddr> {
 impl Host {
     /// Runs until it is dropped.
     pub(super) async fn renew(mut self: Box<Self>, gossip: Gossip, keyring: Keyring, tokens: Arc<Tokens>) {
-        let world = self.world.clone();
-        // Whether the servers have recognized this host since its start.
-        let mut is_confirmed = false;
+        let (world, mut notices) = (self.world.clone(), self.guards.hosts.notices());
+        notices.mark_changed();
+        // Until when it counts that other servers have recognized this host.
+        let mut confirmed = None;
         loop {
-            let secret = self.credentials.secret.clone();
-            let outcome = self.renew_once(&gossip, &keyring, &mut is_confirmed).await;
-            if self.credentials.secret != secret {
+            let notice = notices.has_changed().unwrap_or_default().then(|| *notices.borrow_and_update()).flatten();
+            let token = self.agent_token();
+            let outcome = self.renew_once(&gossip, &keyring, notice, &mut confirmed).await;
+            if self.agent_token() != token {
                 tokens.set_issued(&self.agent_token());
             }
+            if let Ok(Some(version)) = outcome {
+                self.guards.hosts.acknowledge(version);
+            }
             world.problems().observe(ProblemKind::RenewalFailed, "the credentials of this host", &outcome);
+            // Whoever has the gossip key may be able to send notices.
+            world.sleep(limits::ENROLLMENT_RETRY).await;
             let jitter = limits::RENEWAL_POLL / 100 * world.entropy.below(50) as u32;
-            world.sleep(limits::RENEWAL_POLL - jitter).await;
+            if world.timeout(limits::RENEWAL_POLL - jitter, notices.changed()).await.is_some() {
+                notices.mark_changed();
+            }
         }
     }
 
+    /// Returns the version of the roll, if it has enrolled.
     async fn renew_once(
         &mut self,
         gossip: &Gossip,
         keyring: &Keyring,
-        is_confirmed: &mut bool,
-    ) -> Result<(), EnrollError> {
-        let mut is_due = self.is_certificate_due().await;
-        if is_due && self.credentials.identity.server {
-            self.sign_own_certificate().await?;
-            is_due = false;
-        }
+        notice: Option<Notice>,
+        confirmed: &mut Option<Instant>,
+    ) -> Result<Option<u64>, EnrollError> {
+        let is_server = self.credentials.identity.server;
         let members = gossip.members();
         let is_isolated = !members.iter().any(|member| member.id != self.id && member.server().is_some());
         // The last server forgets those that have left. A client agent keeps them, because new ones may come there.
         let has_left = |member: &Member| member.server_port.is_some() && member.life == Life::Left;
-        if !is_isolated || (self.credentials.identity.server && members.iter().any(has_left)) {
+        if !is_isolated || (is_server && members.iter().any(has_left)) {
             let servers = other_servers(&members, self.id);
-            self.update(|credentials| credentials.servers = servers).await?;
+            // A full disk must not keep this host from hearing of a revocation.
+            if let Err(error) = self.update(|credentials| credentials.servers = servers).await {
+                notice.ok_or(error)?;
+            }
         }
         // An isolated host may have missed a rotation of the gossip key.
-        *is_confirmed &= !is_isolated;
-        if self.credentials.servers.is_empty() || (*is_confirmed && !is_due) {
-            return Ok(());
+        let now = self.world.clock.now();
+        confirmed.take_if(|until| is_isolated || *until <= now);
+        let is_due = !is_server && self.is_certificate_due().await;
+        let has_others = !self.credentials.servers.is_empty();
+        let asks_others = has_others && (confirmed.is_none() || is_due || (notice.is_some() && !is_server));
+        let asks_state = self.issuer.as_ref().is_some_and(|issuer| notice.is_some() || issuer.is_incomplete(self.id));
+        let vias = [asks_state.then_some(Via::State), asks_others.then_some(Via::Servers(notice.map(|it| it.sender)))];
+        let mut outcome = Ok(None);
+        for via in vias.into_iter().flatten() {
+            match (self.enroll(keyring, via).await, via) {
+                (Ok(version), Via::State) => outcome = Ok(Some(version)),
+                (Ok(version), Via::Servers(_)) => {
+                    let jitter = limits::HOST_REFRESH / 100 * self.world.entropy.below(50) as u32;
+                    (outcome, *confirmed) = (Ok(Some(version)), Some(now + (limits::HOST_REFRESH - jitter)));
+                }
+                // Unreachable servers are a problem of their own.
+                (Err(EnrollError::Unavailable(_)), _) if !is_due => {}
+                (Err(error), _) => outcome = Err(error),
+            }
         }
-        match self.enroll(keyring).await {
-            // Unreachable servers are a problem of their own.
-            Err(EnrollError::Unavailable(_)) if !is_due => return Ok(()),
-            outcome => outcome?,
+        if is_server && self.is_certificate_due().await {
+            self.sign_own_certificate().await?;
+            self.renew_passport().await?;
         }
-        *is_confirmed = true;
         let servers = Vec::from_iter(self.credentials.servers.iter().map(ToString::to_string));
-        if is_isolated && let Err(error) = Box::pin(gossip.join(&servers)).await {
+        if is_isolated
+            && confirmed.is_some()
+            && let Err(error) = Box::pin(gossip.join(&servers)).await
+        {
             tracing::debug!(%error, "cannot join the servers by gossip");
         }
-        Ok(())
+        outcome
     }
 }

@@ -1,5 +1,6 @@
 //! Tests the entries that race with each other, which no single server's check can decide, and pins the formats.
 
+use super::roll::{RebuildKey, RollChange};
 use super::*;
 use crate::state::ext::StateExt;
 use crate::state::refusal::TypedResponse;
@@ -35,6 +36,15 @@ pub(in crate::state) fn commands(mark: &str) -> [(u8, Command); 3] {
         (table::id::HOSTS, Change::Join { token: marked, host: host(&hash(mark).id(), mark, false), replaces: None }),
     ]
     .map(|(table, change)| (table, Command::Enrollment(change.into())))
+}
+
+/// The same for the tables of cluster version 11.
+pub(in crate::state) fn roll_commands(mark: &str) -> [(u8, Command); 2] {
+    let HostRow { name, hash, id, .. } = host("first", "first", true).row;
+    [
+        (table::id::HOST_KEYS, RollChange::Identify { name, hash, id, key: Some(mark.into()) }.into()),
+        (table::id::ROLL, RollChange::Start(RebuildKey { public: mark.into(), private: Secret::default() }).into()),
+    ]
 }
 
 fn apply(state: &mut State, change: Change) -> Result<Reply> {

@@ -129,6 +129,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     let mut backup = empty();
     must(&mut backup, set(mark, "staged"));
     let [cluster_ca, join_token, host] = enrollment::tests::commands(mark);
+    let [host_key, roll] = enrollment::tests::roll_commands(mark);
     vec![
         (id::ZOOKEEPER_SESSIONS, Command::ZooKeeper(open.into())),
         (id::ZNODES, Command::ZooKeeper(zookeeper::Change::Import(znodes).into())),
@@ -186,6 +187,8 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         cluster_ca,
         join_token,
         host,
+        host_key,
+        roll,
         (id::POLICIES, acl(Change::SetPolicy { id, new, policy: Policy { name: name.clone(), ..Policy::default() } })),
         (id::ROLES, acl(Change::SetRole { id, new, role: Role { name: name.clone(), ..Role::default() } })),
         (id::AUTH_METHODS, acl(Change::SetAuthMethod(AuthMethod { name: name.clone(), ..AuthMethod::default() }))),

@@ -1,0 +1,78 @@
+//! Tells the guards of a host's ports what it shows to other hosts, and who those are.
+
+use std::sync::Arc;
+
+use quorate_cluster::internal::hosts::{Endorsements, GossipExt, GuardExt, Hosts};
+use quorate_world::internal::host::{HostCertificate, HostKey};
+
+use crate::error::Result;
+use crate::gossip::Gossip;
+use crate::raft::{Observer, View};
+use crate::rpc::Guard;
+use crate::state::Touched;
+use crate::sync::{Mutex, MutexExt};
+use crate::world::World;
+
+/// How a host proves who it is.
+pub(super) struct Passport {
+    pub key: HostKey,
+    pub endorsements: Endorsements,
+    pub certificate: HostCertificate,
+}
+
+pub(super) struct Guards {
+    world: World,
+    pub hosts: Hosts,
+    inner: Mutex<Inner>,
+}
+
+struct Inner {
+    passport: Arc<Passport>,
+    /// Those of the port for servers and of gossip. `None` until the node has made them.
+    ports: Option<[Guard; 2]>,
+}
+
+impl Guards {
+    pub fn new(world: &World, hosts: Hosts, passport: Passport) -> Guards {
+        Guards { world: world.clone(), hosts, inner: Mutex::new(Inner { passport: passport.into(), ports: None }) }
+    }
+
+    pub fn passport(&self) -> Arc<Passport> {
+        self.inner.locked().passport.clone()
+    }
+
+    pub fn set_passport(&self, passport: Passport) -> Result<()> {
+        self.change(|inner| inner.passport = passport.into())
+    }
+
+    pub fn set_ports(&self, server: Guard, gossip: Guard) -> Result<()> {
+        self.change(|inner| inner.ports = Some([server, gossip]))
+    }
+
+    /// Gossip trusts no CA, so without a roll it could verify no host's certificate.
+    fn change(&self, change: impl FnOnce(&mut Inner)) -> Result<()> {
+        let mut inner = self.inner.locked();
+        change(&mut inner);
+        let mut guards = inner.ports.iter().flatten().take(if self.hosts.roll().is_some() { 2 } else { 1 });
+        guards.try_for_each(|guard| guard.set_host(&self.world, &self.hosts, &inner.passport.certificate))
+    }
+
+    /// Applies each roll to gossip. Runs until it is dropped.
+    pub async fn follow(&self, gossip: &Gossip) {
+        let mut roll = None;
+        loop {
+            roll = self.hosts.next_roll(roll.as_ref()).await;
+            if let Err(error) = self.change(|_| {}) {
+                tracing::error!(%error, "gossip cannot use the keys of the hosts");
+            }
+            gossip.exclude(roll.iter().flat_map(|roll| &roll.revoked).map(|revoked| revoked.id).collect()).await;
+        }
+    }
+}
+
+/// A server refuses a host as soon as it has applied the revocation, before it answers any client.
+impl Observer for Guards {
+    fn published(&self, view: &Arc<View>, _: Option<&[Touched]>) {
+        self.hosts.set_state(&view.state);
+    }
+}
