@@ -200,8 +200,8 @@ async fn launch(
     let workers = pool(&world, &config, Pool::Workers)?;
     if !config.server {
         require_gossip(&config)?;
-        let (id, lock) = data::open_client(&world, &dir, &config).await?;
-        let host = Host::open(&world, &mut config, id, advertise).await?;
+        let (mut id, lock) = data::open_client(&world, &dir, &config).await?;
+        let host = Host::open(&world, &mut config, &mut id, advertise).await?;
         let (identity, known_as) = (own(&config, id, 0), rpc::Identity::new(id));
         let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, &known_as.guard).await?;
         host.iter().try_for_each(|host| host.guard(&known_as.guard, &keyring))?;
@@ -214,7 +214,7 @@ async fn launch(
         return serve_on(&process, workers, config, joined).await;
     }
     let mut data = data::open(&world, &dir, &config).await?;
-    let host = Host::open(&world, &mut config, data.id, advertise).await?;
+    let host = Host::open(&world, &mut config, &mut data.id, advertise).await?;
     let address = SocketAddr::new(advertise, config.ports.server.unwrap_or(0)).to_string();
     let member = Member { name: config.node_name.clone(), address };
     let open_checkpoint = Box::pin(recovery::apply(&world, &config, &dir, member, &mut data, open_checkpoint)).await?;

@@ -125,6 +125,16 @@ pub(super) async fn open_client(world: &World, dir: &Path, config: &Config) -> R
     Ok((id, lock))
 }
 
+/// Replaces an id that no other node has seen, unless it is configured. Machines from an image would share it.
+pub(super) async fn renew_id(world: &World, dir: &Path, config: &Config, id: &mut Uuid) -> Result<()> {
+    if config.node_id.is_none() {
+        *id = world.entropy.uuid();
+        let written = raft::write_id(world, dir, ID, *id).await;
+        written.map_err(|e| Error::io(format!("cannot write the node's id in {}", dir.display()), &e))?;
+    }
+    Ok(())
+}
+
 /// Whether a client agent has used the directory, and nothing shows that a server has ever been in a cluster with it.
 async fn is_of_client(world: &World, dir: &Path) -> bool {
     let (Ok(names), Ok(raft)) = (world.disk.list(dir).await, world.disk.list(&dir.join("raft")).await) else {

@@ -15,7 +15,7 @@ use super::messages::Compact;
 use crate::config::{HostIdentity, Managed};
 use crate::error::{Error, Result};
 use crate::secret::Secret;
-use crate::state::enrollment::SecretHash;
+use crate::state::enrollment::{JoinTokenRow, SecretHash};
 use crate::storage::small;
 use crate::world::World;
 
@@ -50,6 +50,12 @@ pub(super) struct Credentials {
     pub used_join_token: Option<SecretHash>,
     /// The rebuild key in PEM, until `-init` has finished.
     pub rebuild_secret: Option<Secret>,
+    /// Those of an init file, until `-init` has finished.
+    #[serde(default)]
+    pub first_join_tokens: Vec<JoinTokenRow>,
+    /// The addresses in the last join token. A name among them can outlive all servers, and the token.
+    #[serde(default)]
+    pub token_addresses: Vec<String>,
 }
 
 impl Credentials {
@@ -71,6 +77,8 @@ impl Credentials {
             agent_token: None,
             used_join_token: None,
             rebuild_secret: None,
+            first_join_tokens: Vec::new(),
+            token_addresses: Vec::new(),
         }
     }
 

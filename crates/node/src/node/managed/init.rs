@@ -6,6 +6,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
+use quorate_agent::internal::InitFile;
 use quorate_cluster::internal::StoreExt;
 use quorate_cluster::internal::hosts::Endorsements;
 use quorate_state::internal::SHARES_VERSION;
@@ -39,7 +40,9 @@ pub(super) async fn check_no_cluster(world: &World, config: &Config) -> Result<(
     if config.await_restore {
         return Ok(());
     }
-    if !config.join.retry_join.is_empty() || !config.join.start_join.is_empty() {
+    // With an init file, no server has responded at those addresses.
+    let has_asked = config.managed.as_deref().and_then(InitFile::of).is_some();
+    if !has_asked && (!config.join.retry_join.is_empty() || !config.join.start_join.is_empty()) {
         return Err(Error::Operator(format!(
             "init would create a separate cluster, which cannot join other nodes. {CURE}. On the first server, remove \
              retry_join and start_join"
@@ -64,17 +67,21 @@ pub(super) async fn create_credentials(
     settings: &Managed,
     identity: impl Fn(Fingerprint) -> HostIdentity,
 ) -> Result<Credentials> {
+    let file = InitFile::of(settings);
     let (Issued { certificate, key }, rebuild_key) = match &settings.init_from {
+        None if let Some(file) = file => (Issued { certificate: file.ca.clone(), key: file.ca_key.0.clone() }, None),
         None => (cluster_ca::create(world)?, None),
         Some(backup) => Box::pin(read_ca(world, backup))
             .await
             .map_err(|error| Error::Operator(format!("init_from: {}: {error}", backup.display())))?,
     };
     let identity = identity(cluster_ca::fingerprint(&certificate)?);
+    let admin = file.map_or_else(|| Secret(world.entropy.uuid().to_string()), |file| file.admin.clone());
     Ok(Credentials {
+        first_join_tokens: file.into_iter().flat_map(InitFile::rows).collect(),
         ca: Some(certificate),
         ca_key: Some(Secret(key)),
-        admin: Some((world.entropy.uuid(), Secret(world.entropy.uuid().to_string()))),
+        admin: Some((world.entropy.uuid(), admin)),
         rebuild_secret: Some(Secret(rebuild_key.unwrap_or_else(|| HostKey::generate(world)).pem())),
         ..Credentials::new(world, identity)
     })
@@ -133,6 +140,9 @@ impl Host {
             commit(store, RollChange::Identify { name, hash, id: self.id, key }.into()).await?;
             commit(store, RollChange::Start(roll::rebuild_key(&rebuild_key)).into()).await?;
         }
+        for token in self.credentials.first_join_tokens.clone() {
+            commit(store, Command::Enrollment(Change::CreateToken { token, now: world.clock.wall().0 }.into())).await?;
+        }
         commit(store, Command::Acl(acl::founded(Some(admin.clone()), world.clock.wall().0).into())).await
     }
 
@@ -155,7 +165,7 @@ impl Host {
         let comment =
             "# This token has all permissions, and no other host has this file. Keep a copy in a safe place.\n";
         write(&self.world, &path, comment.to_owned() + &exports.concat()).await?;
-        self.update(|credentials| (credentials.admin, credentials.rebuild_secret) = (None, None)).await?;
+        self.update(|it| (it.admin, it.rebuild_secret, it.first_join_tokens) = Default::default()).await?;
         tracing::info!("created the cluster. To add hosts, run: . {} && quorate join-token create", path.display());
         Ok(())
     }

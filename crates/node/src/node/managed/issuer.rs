@@ -183,9 +183,7 @@ impl Issuer {
             let refusal = if is_revoked { EnrollError::Revoked } else { EnrollError::NotEnrolled };
             let token = SecretHash::of(join_secret.filter(|_| row.is_none()).ok_or(refusal)?);
             state.authorize_join(&token, &host.row)?;
-            if self.is_name_in_use(state, &host.row, source) {
-                return Err(Refusal::HostNameTaken { name: name.clone() }.into());
-            }
+            self.check_name(state, &host.row, source)?;
             check_id()?;
             let (host, replaces) = (host.clone(), state.enrolled_host(name).map(|old| old.accessor));
             return Ok(Decision::Join(match key.cloned() {
@@ -219,24 +217,33 @@ impl Issuer {
         Ok(Decision::Issue(Record { roll, agent_token, since: own.since }))
     }
 
-    /// Whether a node with this name may be alive, other than the requesting one.
-    fn is_name_in_use(&self, state: &State, host: &HostRow, source: IpAddr) -> bool {
+    /// Fails if a node with this name may be alive, other than the requesting one. The host waits while that is uncertain.
+    fn check_name(&self, state: &State, host: &HostRow, source: IpAddr) -> Result<(), EnrollError> {
+        let taken = || Err(Refusal::HostNameTaken { name: host.name.clone() }.into());
         let members = self.members.borrow().clone();
         let namesakes = Vec::from_iter(members.iter().filter(|member| member.name.eq_ignore_ascii_case(&host.name)));
         let owner = state.enrolled_host(&host.name);
         if let Some(alive) = namesakes.iter().find(|member| !matches!(member.life, Life::Failed | Life::Left)) {
             // A running host that was revoked, or that a backup lacks, joins again under its own name.
-            return owner.is_some() || alive.id != host.id || alive.address.ip() != source;
+            let is_own = owner.is_none() && alive.id == host.id && alive.address.ip() == source;
+            return if is_own { Ok(()) } else { taken() };
         }
         if namesakes.iter().any(|dead| owner.is_none_or(|owner| owner.id == dead.id)) {
-            return false;
+            return Ok(());
         }
         // Gossip does not know the node: this server or that node has just started, or the node has no agent.
         let catalog = state.catalog();
-        let has_failed = catalog.check(&host.name, SERF_HEALTH).is_some_and(|row| row.check.status == Status::Critical);
+        let health = catalog.check(&host.name, SERF_HEALTH).map(|row| row.check.status);
+        if catalog.node(&host.name).is_some() && health.is_none() {
+            return taken();
+        }
         let is_starting = |owner: &HostRow| {
             u128::from(host.joined.saturating_sub(owner.joined)) < limits::NAME_RESERVATION.as_millis()
         };
-        owner.is_some_and(is_starting) || (catalog.node(&host.name).is_some() && !has_failed)
+        if owner.is_some_and(is_starting) || health.is_some_and(|status| status != Status::Critical) {
+            let why = format!("an earlier node is named {:?}, and it takes a minute to see that it is gone", host.name);
+            return Err(EnrollError::Unavailable(why));
+        }
+        Ok(())
     }
 }

@@ -76,6 +76,7 @@ impl Host {
             self.save_certificate(certificate, &response.ca, &key.pem()).await?;
         }
         let (address, token) = (self.advertise, self.join_token_hash());
+        let token_addresses = self.token_addresses().to_vec();
         let own = &self.guards.passport().endorsements;
         let is_endorsed = own.are_for(&key.public()) && own.subject() == Some(self.id);
         let stored = self.update(|credentials| {
@@ -84,6 +85,7 @@ impl Host {
             credentials.ca = Some(response.ca);
             credentials.agent_token = response.agent_token;
             credentials.used_join_token = token.or(credentials.used_join_token);
+            credentials.token_addresses = token_addresses;
             credentials.roll = response.roll.or(credentials.roll.take());
             // The first ones lead back furthest.
             if !is_endorsed {
@@ -105,6 +107,10 @@ impl Host {
 
     fn join_token_hash(&self) -> Option<SecretHash> {
         self.settings.join_token.as_ref().map(|token| SecretHash::of(&token.secret))
+    }
+
+    fn token_addresses(&self) -> &[String] {
+        self.settings.join_token.as_ref().map_or(&self.credentials.token_addresses, |token| &token.addresses)
     }
 
     /// Whether an operator has given this host a join token since its last enrollment.
@@ -222,7 +228,7 @@ impl Host {
         let first = self.world.entropy.below(servers.len().max(1) as u64);
         servers.rotate_left(first as usize);
         let configured = self.retry_join.iter().filter(|text| !text.starts_with("exec="));
-        for text in self.settings.join_token.iter().flat_map(|token| &token.addresses).chain(configured) {
+        for text in self.token_addresses().iter().chain(configured) {
             match self.world.addresses(text, limits::SERVER_PORT).await {
                 Ok(addresses) => servers.extend(addresses),
                 Err(error) => failures.push(format!("{text}: {error}")),

@@ -16,6 +16,7 @@ mod issuer;
 mod join;
 mod messages;
 mod notices;
+mod prepared;
 mod renewal;
 mod roll;
 
@@ -24,6 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, OptionFuture};
+use quorate_agent::internal::InitFile;
 use quorate_cluster::internal::hosts::{Hosts, Registrar};
 use quorate_world::internal::host::HostKey;
 use uuid::Uuid;
@@ -64,19 +66,22 @@ pub(super) struct Host {
 
 impl Host {
     /// Creates or obtains what is missing in a locked data directory, and tells the configuration where the servers are.
-    /// Only a host without a certificate waits for a server. `None` if the host is not managed.
+    /// Only a host without a certificate waits for a server. A host that begins to join gets a new id.
+    /// `None` if the host is not managed.
     ///
     /// # Errors
     /// [`Error::Operator`] if the directory is another cluster's, or the servers reject this host.
     pub fn open<'a>(
         world: &'a World,
         config: &'a mut Config,
-        id: Uuid,
+        id: &'a mut Uuid,
         advertise: IpAddr,
     ) -> BoxFuture<'a, Result<Option<Box<Host>>>> {
         Box::pin(async move {
-            let Some(settings) = config.managed.as_deref().cloned() else { return Ok(None) };
-            let mut credentials = open_credentials(world, config, &settings).await?;
+            let Some(mut settings) = config.managed.as_deref().cloned() else { return Ok(None) };
+            let mut credentials = open_credentials(world, config, &settings, id).await?;
+            // The first server has no use for the join token of its init file.
+            settings.join_token.take_if(|_| credentials.admin.is_some());
             let chain = certificate::read(world, &settings.dir).await;
             if credentials.key.is_none() {
                 // With the key of its certificate, a host of an earlier release keeps its connections when the roll begins.
@@ -95,7 +100,7 @@ impl Host {
                 issuer: None,
                 credentials,
                 settings,
-                id,
+                id: *id,
                 advertise,
                 domain: config.dns.domain.trim_end_matches('.').into(),
                 retry_join: [&config.join.retry_join[..], &config.join.start_join].concat(),
@@ -177,7 +182,7 @@ impl Host {
     }
 }
 
-async fn open_credentials(world: &World, config: &Config, settings: &Managed) -> Result<Credentials> {
+async fn open_credentials(world: &World, config: &Config, settings: &Managed, id: &mut Uuid) -> Result<Credentials> {
     let dir = &settings.dir;
     let identity = |fingerprint| HostIdentity {
         name: config.node_name.clone(),
@@ -198,8 +203,15 @@ async fn open_credentials(world: &World, config: &Config, settings: &Managed) ->
             dir.display()
         )));
     }
-    let credentials = match joining {
-        Some(identity) => Credentials::new(world, identity),
+    let creates_cluster = match InitFile::of(settings).filter(|_| !config.read_replica) {
+        Some(file) => Box::pin(prepared::creates_cluster(world, config, file)).await?,
+        None => false,
+    };
+    let credentials = match joining.filter(|_| !creates_cluster) {
+        Some(identity) => {
+            data::renew_id(world, dir, config, id).await?;
+            Credentials::new(world, identity)
+        }
         None if settings.init && !config.read_replica => {
             init::check_no_cluster(world, config).await?;
             init::create_credentials(world, settings, identity).await?

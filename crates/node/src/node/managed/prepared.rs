@@ -1,0 +1,47 @@
+//! `-init-file`: whether a server without data creates the cluster of its file, or joins it.
+//!
+//! A tool gives the same file to every machine that replaces the first server. Such a machine must not create a second
+//! cluster with the secrets of the first.
+
+use quorate_agent::internal::InitFile;
+
+use super::server_name;
+use crate::api::time::date;
+use crate::config::Config;
+use crate::error::{Error, Result};
+use crate::world::World;
+use crate::{limits, rpc};
+
+/// # Errors
+/// [`Error::Operator`] if the clock cannot tell the age of the file.
+pub(super) async fn creates_cluster(world: &World, config: &Config, file: &InitFile) -> Result<bool> {
+    let (now, window) = (world.clock.wall().0, file.window());
+    let [today, prepared, end] = [now, file.prepared, window.end].map(|millis| date(millis / 1000));
+    if now < window.start {
+        return Err(Error::Operator(format!(
+            "init_file was prepared at {prepared}, but it is {today} here: set the clock"
+        )));
+    }
+    if now >= window.end {
+        tracing::warn!(
+            "init_file could create a cluster only until {end}, so this server waits to join one. For a new cluster, \
+             prepare a new file"
+        );
+        return Ok(false);
+    }
+    let (token, join) = (&file.for_servers, &config.join);
+    let name = server_name(&token.datacenter);
+    for text in
+        token.addresses.iter().chain(&join.retry_join).chain(&join.start_join).filter(|it| !it.starts_with("exec="))
+    {
+        // Before the first server runs, its name may not resolve.
+        for server in world.addresses(text, limits::SERVER_PORT).await.unwrap_or_default() {
+            // The handshake is the proof, so the request is empty.
+            if rpc::enroll_pinned(world, (token.fingerprint, &name), server, &[]).await.is_ok() {
+                tracing::info!(%server, "the cluster of init_file exists, so this server joins it");
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
+}
