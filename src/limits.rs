@@ -14,6 +14,10 @@ pub const MAX_SNAPSHOT_UPLOAD: usize = 1024 * MIB;
 pub const MAX_INPUT: usize = 1024 * MIB;
 /// Problems of one kind that `quorate doctor` prints for people.
 pub(crate) const DOCTOR_LINES: usize = 20;
+/// How often `quorate rotate` asks for the progress.
+pub(crate) const ROTATE_POLL: Duration = Duration::from_secs(1);
+/// How long `quorate rotate` repeats a request. That covers an election, and a restart of its agent.
+pub(crate) const ROTATE_RETRY: Duration = Duration::from_secs(60);
 /// Clients of one `bench`. A process may usually open this many connections and its other files.
 pub const MAX_BENCH_CLIENTS: usize = 16_384;
 /// Keys of one `bench`, so that its records fit in memory.

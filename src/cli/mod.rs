@@ -40,6 +40,7 @@ mod migration;
 mod monitor;
 mod operator;
 mod reload;
+mod rotate;
 mod rtt;
 mod services;
 mod session;
@@ -147,6 +148,9 @@ enum Command {
     Operator(operator::Operator),
     /// Reloads an agent's configuration
     Reload(reload::Reload),
+    /// Replaces the administrator's token, the gossip key or the CA while the cluster runs
+    #[command(subcommand)]
+    Rotate(Box<rotate::Rotate>),
     /// Estimates the round-trip time between two nodes
     Rtt(rtt::Rtt),
     /// Registers, removes and lists the services of an agent
@@ -295,6 +299,7 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::Monitor(monitor) => monitor::run(cx, monitor).await,
         Command::Operator(operator) => operator::run(cx, operator).await,
         Command::Reload(reload) => reload::run(cx, reload).await,
+        Command::Rotate(command) => Box::pin(rotate::run(cx, *command)).await,
         Command::Rtt(rtt) => rtt::run(cx, rtt).await,
         Command::Services(services) => services::run(cx, services).await,
         Command::Session(session) => session::run(cx, session).await,

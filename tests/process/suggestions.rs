@@ -60,6 +60,10 @@ const INIT_ROWS: &[(&str, &str, &str)] = &[
     ("join-token create", "join-token create", "quorate-join-"),
     ("join-token create -server", "join-token create -server", "quorate-join-"),
     ("join-token hosts", "join-token hosts", "founder"),
+    ("rotate gossip", "rotate gossip", "Replaced the gossip key."),
+    ("rotate ca", "rotate ca", "older join tokens, work until"),
+    // The next row needs the new token in admin.env.
+    ("rotate all -compromised", "rotate all -compromised", "These servers have the new secrets: founder."),
     // The result depends on the disk and the limits of the machine.
     ("doctor", "doctor | grep problem", "problem"),
 ];

@@ -306,6 +306,18 @@ pub(crate) const STRANGERS_AT_ONCE: usize = 32;
 pub(crate) const REVOCATION_WAIT: Duration = Duration::from_secs(10);
 /// The local addresses in the certificate of a server, besides the advertised one.
 pub(crate) const CERTIFIED_INTERFACES: usize = 32;
+/// How often the leader looks at a rotation of secrets, and records its progress.
+pub(crate) const ROTATION_POLL: Duration = Duration::from_secs(1);
+/// The pause after each step of a rotation. Hosts reread their certificate files in it, and requests with old tokens end.
+pub(crate) const ROTATION_STEP_PAUSE: Duration = Duration::from_secs(5);
+/// How long a step of a rotation waits for hosts if the old secrets were stolen.
+pub(crate) const COMPROMISED_STEP_WAIT: Duration = Duration::from_secs(10);
+/// For how long clients that trust only the former CA keep working, by default.
+pub(crate) const CA_OVERLAP: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// The later CAs of its cluster that a host remembers, to recognize a join token as one of that cluster.
+pub(crate) const KNOWN_CAS: usize = 16;
+/// Auth methods, and etcd users, that a rotation names as still to be replaced.
+pub(crate) const REMAINING_SECRETS: usize = 200;
 /// How often certificate files are reread. A change takes effect once two reads agree.
 pub(crate) const CERTIFICATE_POLL: Duration = Duration::from_secs(2);
 

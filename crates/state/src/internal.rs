@@ -19,3 +19,11 @@ pub mod roll {
         HostKeyRow, HostKeys, PublicKey, RebuildKey, Revoked, Roll, RollChange, RollExt, RollRow,
     };
 }
+
+/// The rotation of a managed cluster's secrets.
+pub mod rotation {
+    pub use crate::state::enrollment::rotation::{Action, FormerCa, NextCa, OtherCas, Plan, Progress, RotationRow};
+
+    /// See `limits::ROTATION_NAMES`.
+    pub const ROTATION_NAMES: usize = crate::limits::ROTATION_NAMES;
+}

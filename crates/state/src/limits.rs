@@ -323,6 +323,10 @@ pub(crate) const MAX_JOIN_TOKENS: usize = 2_000;
 pub(crate) const MAX_REVOKED_HOSTS: usize = 256;
 /// The present and former tokens of `admin.env` that a cluster remembers, so that no restore changes them.
 pub(crate) const MAX_ADMIN_TOKENS: usize = 256;
+/// Former CAs whose clients still work. Hosts send all of them in each handshake.
+pub(crate) const MAX_FORMER_CAS: usize = 3;
+/// Hosts that a rotation names as slow, or as locked out.
+pub(crate) const ROTATION_NAMES: usize = 50;
 
 // --- Recovery from a lost quorum -------------------------------------------------------------------------------------
 

@@ -4,3 +4,10 @@
 pub mod host {
     pub use crate::tls::host::{HostCertificate, HostKey, Proof, Verifier, client, enrolling, is_signed_by, server};
 }
+
+/// The replacement of a cluster's CA.
+pub mod succession {
+    pub use crate::tls::succession::{
+        accept, certificates, cross_sign, end, have_same_key, is_intermediate, sign_permitted,
+    };
+}

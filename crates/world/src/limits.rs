@@ -12,8 +12,11 @@ pub const PEM_FILE: usize = 4 * MIB;
 pub(crate) const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// How often the warning about an expiring certificate is repeated.
 pub(crate) const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
-/// How long the cluster CA that `quorate agent -init` creates is valid. Nothing rotates it.
+/// How long the cluster CA that `quorate agent -init` creates is valid.
 pub(crate) const CLUSTER_CA_LIFE: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
+/// Longest chain of an operator's cluster CA, in bytes of PEM: three certificates with the largest RSA keys. A host gets
+/// it twice, with those of the former CAs, in one message of 64 KiB.
+pub(crate) const CLUSTER_CA_BYTES: usize = 7 * 1024;
 /// Certificates of the cluster CA are backdated by this time, so that a wrong time zone cannot split a cluster.
 pub(crate) const CLUSTER_CA_BACKDATE: Duration = Duration::from_secs(24 * 60 * 60);
 

@@ -25,6 +25,7 @@ pub mod mutual;
 #[doc(hidden)]
 pub mod normalize;
 mod subject;
+pub(crate) mod succession;
 #[cfg(test)]
 mod testing;
 mod verifier;

@@ -64,6 +64,9 @@ pub struct HostIdentity {
 struct Stored {
     identity: HostIdentity,
     ca: Option<String>,
+    /// Those of the cluster's later CAs.
+    #[serde(default)]
+    fingerprints: Vec<Fingerprint>,
 }
 
 type Settings = Vec<(&'static str, Value)>;
@@ -96,7 +99,7 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
         return unmanaged.map(|()| None);
     }
     let stored = stored.and_then(|bytes| serde_json::from_slice::<Stored>(&bytes).ok());
-    let joined = stored.and_then(|stored| stored.ca.and(Some(stored.identity)));
+    let joined = stored.filter(|stored| stored.ca.is_some());
     let init_file: Option<InitFile> = match joined {
         Some(_) => None,
         None => secret_file(world, &read, INIT_FILE, false).await?,
@@ -151,10 +154,10 @@ async fn secret_file<T: FromStr<Err = &'static str>>(
 }
 
 /// The fingerprint is zero before `init` has created the CA.
-fn identity(read: &Read, managed: &Managed, joined: Option<HostIdentity>) -> Result<HostIdentity> {
+fn identity(read: &Read, managed: &Managed, joined: Option<Stored>) -> Result<HostIdentity> {
     let token = managed.join_token.as_ref();
     let server = token.map(|token| token.server).or(managed.init.then_some(true));
-    let Some(joined) = joined else {
+    let Some(Stored { identity: joined, fingerprints, .. }) = joined else {
         let text = |key| read.text(key).filter(|text| !text.is_empty());
         return Ok(HostIdentity {
             name: text("node_name").map_or_else(|| read.net.host_name(), String::from),
@@ -163,9 +166,10 @@ fn identity(read: &Read, managed: &Managed, joined: Option<HostIdentity>) -> Res
             fingerprint: token.map(|token| token.fingerprint).unwrap_or_default(),
         });
     };
+    let is_known = |ca: &Fingerprint| *ca == joined.fingerprint || fingerprints.contains(ca);
     let owner = match server {
-        _ if token.is_some_and(|token| token.fingerprint != joined.fingerprint) => {
-            "another cluster than the join token"
+        _ if token.is_some_and(|token| !is_known(&token.fingerprint)) => {
+            "another cluster than the join token, or has missed a rotation of the CA"
         }
         Some(true) if !joined.server => "a client agent, which cannot become a server",
         Some(false) if joined.server => "a server, but the join token is for client agents",

@@ -37,6 +37,7 @@ pub mod problem;
 pub mod query;
 pub mod register;
 pub mod rollout;
+pub mod rotation;
 pub mod session;
 pub mod sidecar;
 pub mod summary;

@@ -34,6 +34,7 @@ static FAMILIES: &[&[Route]] = &[
     v1::autopilot::ROUTES,
     v1::keyring::ROUTES,
     v1::join_token::ROUTES,
+    v1::rotation::ROUTES,
     v1::snapshot::ROUTES,
     v1::agent::ROUTES,
     v1::host::ROUTES,

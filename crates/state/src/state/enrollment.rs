@@ -4,6 +4,7 @@
 //! creates its ACL token, so no crash leaves half a host. Start with [`Change`]. `roll.rs` has the hosts' public keys.
 
 pub(crate) mod roll;
+pub(crate) mod rotation;
 #[cfg(test)]
 pub(super) mod tests;
 
@@ -105,11 +106,13 @@ pub enum Change {
     ExpireHost { name: String, accessor: Uuid },
     #[doc(hidden)]
     Roll(roll::Sealed),
+    #[doc(hidden)]
+    Rotate(rotation::RotationChange),
 }
 
 impl Change {
     pub(super) fn first_version(&self) -> u8 {
-        if matches!(self, Change::Roll(_)) { super::cluster::SHARES_VERSION } else { VERSION }
+        if matches!(self, Change::Roll(_) | Change::Rotate(_)) { super::cluster::SHARES_VERSION } else { VERSION }
     }
 }
 
@@ -125,6 +128,8 @@ pub(super) struct Tables {
     keys: Table<HostKeyRow>,
     /// At most one row, with the empty key.
     roll: Table<RollRow>,
+    /// The same.
+    rotation: Table<rotation::RotationRow>,
 }
 
 impl State {
@@ -184,6 +189,7 @@ impl State {
             }
             Change::Join { token, host, replaces } => self.join_host(token, host, *replaces, None, step)?,
             Change::Roll(change) => self.change_roll(&change.0, step)?,
+            Change::Rotate(change) => self.rotate(change, step)?,
         };
         // No read waits for these tables.
         step.changed |= has_changed;

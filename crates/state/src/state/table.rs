@@ -120,6 +120,8 @@ pub(super) mod id {
     pub const EVICTED_IDS: u8 = 90;
     pub const HOST_KEYS: u8 = 91;
     pub const ROLL: u8 = 92;
+    /// One row with the last rotation of secrets.
+    pub const ROTATION: u8 = 93;
 }
 
 pub(super) trait Row: Stored + Eq {

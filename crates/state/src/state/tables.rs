@@ -637,6 +637,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &super::requests::EVICTED_IDS,
     &enrollment::roll::HOST_KEYS,
     &enrollment::roll::ROLL,
+    &enrollment::rotation::ROTATION,
 ];
 
 /// The tables of the catalog share their indexes.
@@ -652,5 +653,7 @@ pub(super) fn keeps_acl(at: &Restoring<'_>) -> bool {
 /// Agents may have certificates of a root that can sign, so that one is preferred.
 fn keeps_root(at: &Restoring<'_>) -> bool {
     let (own, backup) = (&at.own.authority, &at.backup.authority);
-    backup.root().is_none() || (backup.signer().is_none() && own.signer().is_some())
+    backup.root().is_none()
+        || (backup.signer().is_none() && own.signer().is_some())
+        || enrollment::rotation::would_undo_mesh(at)
 }

@@ -84,6 +84,9 @@ impl Estimate<'_> {
                 change.changed_role().map_or(1, |role| self.sum(self.state.users.members(role).map(|_| 1).chain([1])))
             }
             Command::Acl(change) => self.acl(change),
+            Command::Enrollment(change) if change.may_change_all_hosts() => {
+                self.sum(self.state.enrolled_hosts().map(|_| 3).chain([1]))
+            }
             Command::Folder(_)
             | Command::KeepHistory(_)
             | Command::Restore { .. }

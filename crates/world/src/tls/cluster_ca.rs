@@ -14,6 +14,7 @@ use tokio_rustls::TlsConnector;
 
 use super::ca::RootKey;
 use super::issue::{self, Issued, Issuer, PublicKey, Wanted, refused};
+use super::succession::CaKey;
 use super::verifier::Pinned;
 use super::{Time, fast_provider};
 use crate::error::Result;
@@ -53,7 +54,7 @@ pub fn sign(world: &World, (ca, key): (&str, &str), wanted: &Wanted, public: Vec
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.key_identifier_method = key_id(&public);
-    Issuer::new(&issue::parse(ca)?, RootKey::from_pem(key)?)?.sign(params, &PublicKey(public), None)
+    Issuer::new(&issue::parse(ca)?, CaKey::from_pem(key)?)?.sign(params, &PublicKey(public), None)
 }
 
 fn key_id(public: &[u8]) -> KeyIdMethod {

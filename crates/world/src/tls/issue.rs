@@ -250,7 +250,7 @@ pub(super) fn sec1(key: &Secret) -> PrivateKeyDer<'static> {
     PrivateSec1KeyDer::from([&head[..], &curve, key.verifying_key().to_sec1_point(false).as_bytes()].concat()).into()
 }
 
-fn signer(key: PrivateKeyDer<'static>) -> Result<Signer> {
+pub(super) fn signer(key: PrivateKeyDer<'static>) -> Result<Signer> {
     let key = provider().key_provider.load_private_key(key).map_err(|error| refused(&error))?;
     Signer::new(key).ok_or_else(|| refused(&"this kind of key cannot sign certificates"))
 }
@@ -261,7 +261,7 @@ pub(super) fn pem(key: &PrivateKeyDer<'_>) -> String {
     pem_of(label, key.secret_der())
 }
 
-fn pem_of(label: &str, der: &[u8]) -> String {
+pub(super) fn pem_of(label: &str, der: &[u8]) -> String {
     let text = STANDARD.encode(der);
     let lines = text.as_bytes().chunks(64).map(|line| String::from_utf8_lossy(line) + "\n");
     format!("-----BEGIN {label}-----\n{}-----END {label}-----\n", lines.collect::<String>())

@@ -83,7 +83,8 @@ impl ServerCertVerifier for OfServers {
     handshake_signatures!();
 }
 
-/// Trusts the CA with this fingerprint, which the server must send behind its own certificate.
+/// Trusts the CA with this fingerprint, which the server must send behind its own certificate, and what that CA
+/// has signed of its successors.
 #[derive(Debug)]
 pub(super) struct Pinned(pub super::cluster_ca::Fingerprint);
 
@@ -96,12 +97,13 @@ impl ServerCertVerifier for Pinned {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let foreign = || Error::General("it belongs to another cluster, so it was sent no secret".into());
+        let foreign =
+            || Error::General("it belongs to another cluster or has a new CA, so it was sent no secret".into());
         let ca = between.iter().find(|ca| Sha256::digest(ca)[..] == self.0).ok_or_else(foreign)?;
         let mut roots = RootCertStore::empty();
         roots.add(ca.clone())?;
         let verifier = OfServers { roots: roots.into(), hints: None, name: Some(Name::Exact(name.to_owned())) };
-        verifier.verify_server_cert(server, &[], name, ocsp, now)
+        verifier.verify_server_cert(server, between, name, ocsp, now)
     }
 
     handshake_signatures!();

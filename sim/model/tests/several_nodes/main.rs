@@ -29,6 +29,7 @@ mod protections;
 mod replicas;
 mod restore;
 mod retention;
+mod rotation;
 mod secondary;
 mod settings;
 mod strangers;
@@ -126,6 +127,8 @@ cases! {
         power_loss_during_a_join certificates_renew_themselves host_that_missed_a_new_key_and_the_first_server
         hosts_after_a_restore_and_a_rebuild init_beside_signs_of_a_cluster
         revoked_credentials_never_return absent_hosts_expire;
+    rotation: each_secret_alone old_ca_until_the_overlap_ends leader_crashes_in_each_step hosts_that_are_off_throughout
+        stolen_backup intermediate_ca_of_a_company cluster_without_init;
     problems: wrong_clocks_are_named a_lost_majority_is_named_until_it_returns
         a_host_that_died_with_the_servers_fails_in_time an_agent_that_starts_first_joins_soon;
     members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates pruned_members

@@ -13,17 +13,17 @@ use crate::client::Client;
 use crate::testbed::{DEFAULT_DENY, Testbed, ip};
 use crate::{Checked, ensure};
 
-const INIT: &str = "init = true";
-const READ: &str = "GET /v1/catalog/services?consistent";
-const DAY: u64 = 24 * 60 * 60;
+pub const INIT: &str = "init = true";
+pub const READ: &str = "GET /v1/catalog/services?consistent";
+pub const DAY: u64 = 24 * 60 * 60;
 
-struct Cluster<'a> {
-    t: &'a Testbed,
-    admin: String,
+pub struct Cluster<'a> {
+    pub t: &'a Testbed,
+    pub admin: String,
 }
 
 impl<'a> Cluster<'a> {
-    async fn init(t: &'a Testbed, setting: &str) -> Checked<Cluster<'a>> {
+    pub async fn init(t: &'a Testbed, setting: &str) -> Checked<Cluster<'a>> {
         t.start("s1", &[setting]).await?;
         let file = t.read_file("s1", "admin.env").await;
         let admin = file.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN=")).ok_or("no token")?;
@@ -36,21 +36,21 @@ impl<'a> Cluster<'a> {
         self.at("s1").soon(20.0, "GET /v1/operator/cluster", strict).await.map(drop)
     }
 
-    fn at(&self, node: &'static str) -> Client<'a> {
+    pub fn at(&self, node: &'static str) -> Client<'a> {
         self.t.at(node).with(&self.admin)
     }
 
-    async fn token(&self, request: Value) -> Checked<JoinToken> {
+    pub async fn token(&self, request: Value) -> Checked<JoinToken> {
         Ok(text(&self.at("s1").put("/v1/operator/join-token", request).await?["Token"]).parse()?)
     }
 
-    async fn add(&self, node: &'static str) -> Checked {
+    pub async fn add(&self, node: &'static str) -> Checked {
         let token = self.token(json!({"Server": node.starts_with('s'), "Uses": 1})).await?;
         self.t.join(node, &[&setting(&token)]).await
     }
 
     /// The host forwards a read, and its own token writes a new check of its node.
-    async fn works(&self, node: &'static str) -> Checked {
+    pub async fn works(&self, node: &'static str) -> Checked {
         self.at(node).soon(60.0, READ, status(200)).await?;
         let name = self.t.world.entropy.uuid().to_string();
         let agent = self.at(node).with(&self.agent_token(node).await?);
@@ -69,7 +69,7 @@ impl<'a> Cluster<'a> {
         Err(format!("{node} does not sync its node"))
     }
 
-    async fn agent_token(&self, node: &'static str) -> Checked<String> {
+    pub async fn agent_token(&self, node: &'static str) -> Checked<String> {
         self.t.sleep(3.0).await;
         let hosts = self.at(node).get("/v1/operator/hosts").await?;
         let host = hosts.as_array().unwrap().iter().find(|host| host["Node"] == node);
@@ -78,11 +78,11 @@ impl<'a> Cluster<'a> {
     }
 }
 
-fn setting(token: &JoinToken) -> String {
+pub fn setting(token: &JoinToken) -> String {
     format!("join_token = {:?}", token.encode().unwrap())
 }
 
-async fn fails(t: &Testbed, node: &'static str, settings: &[&str], words: &str) -> Checked {
+pub async fn fails(t: &Testbed, node: &'static str, settings: &[&str], words: &str) -> Checked {
     let outcome = t.start(node, settings).await;
     t.destroy(node).await;
     ensure!(outcome.as_ref().is_err_and(|why| why.contains(words)), "{outcome:?}, not {words:?}")

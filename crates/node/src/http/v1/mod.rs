@@ -33,6 +33,7 @@ pub(super) mod openapi;
 pub(super) mod operator;
 pub(super) mod problems;
 pub(super) mod query;
+pub(super) mod rotation;
 pub(super) mod session;
 pub(super) mod snapshot;
 pub(super) mod status;

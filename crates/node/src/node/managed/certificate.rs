@@ -4,7 +4,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::Range;
 use std::path::Path;
 
+use quorate_state::internal::rotation::OtherCas;
 use quorate_world::internal::host::HostCertificate;
+use quorate_world::internal::succession;
 
 use super::credentials::Credentials;
 use super::guards::Passport;
@@ -68,8 +70,8 @@ impl Host {
         wanted.addresses.sort_unstable();
         wanted.addresses.dedup();
         let key = self.credentials.host_key()?;
-        let certificate = cluster_ca::sign(&self.world, signer, &wanted, key.public())?;
-        self.save_certificate(&certificate, signer.0, &key.pem()).await
+        let certificate = succession::sign_permitted(&self.world, signer, &wanted, key.public())?;
+        self.save_certificate(&certificate, (signer.0, &self.credentials.other_cas), &key.pem()).await
     }
 
     /// Makes new connections show the stored key, certificate and endorsements.
@@ -77,11 +79,15 @@ impl Host {
         self.guards.set_passport(passport(&self.credentials, &read(&self.world, &self.settings.dir).await)?)
     }
 
-    /// The chain has the CA, because a joining host knows only its fingerprint.
-    pub(super) async fn save_certificate(&self, certificate: &str, ca: &str, key: &str) -> Result<()> {
+    pub(super) async fn save_certificate(
+        &self,
+        certificate: &str,
+        (ca, others): (&str, &OtherCas),
+        key: &str,
+    ) -> Result<()> {
         self.create_dir("tls").await?;
-        write(&self.world, &self.path(Managed::CA), ca.into()).await?;
-        write(&self.world, &self.path(Managed::CERTIFICATE), [certificate, ca, key].concat()).await
+        write(&self.world, &self.path(Managed::CA), others.trusted(ca)).await?;
+        write(&self.world, &self.path(Managed::CERTIFICATE), [certificate, &others.chain(ca), key].concat()).await
     }
 
     /// In seconds since 1970. `None` if there is no readable certificate for the host key.
@@ -95,6 +101,9 @@ impl Host {
         let now = self.world.clock.wall().0 / 1000;
         let has_moved = !self.credentials.identity.server && self.credentials.address != Some(self.advertise);
         let is_fresh = |valid: Range<u64>| valid.start <= now && now + limits::HOST_RENEWAL.as_secs() < valid.end;
-        has_moved || !self.validity().await.is_some_and(is_fresh)
+        let Credentials { ca, other_cas, .. } = &self.credentials;
+        has_moved
+            || !self.validity().await.is_some_and(is_fresh)
+            || !self.has_files_for(ca.as_deref().unwrap_or_default(), other_cas).await
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use quorate_cluster::internal::hosts::Endorsements;
 use quorate_state::internal::roll::Roll;
+use quorate_state::internal::rotation::OtherCas;
 use quorate_world::internal::host::HostKey;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -17,9 +18,10 @@ use crate::error::{Error, Result};
 use crate::secret::Secret;
 use crate::state::enrollment::{JoinTokenRow, SecretHash};
 use crate::storage::small;
+use crate::tls::cluster_ca::Fingerprint;
 use crate::world::World;
 
-/// Stored as JSON. The configuration reads `identity` and `ca` too.
+/// Stored as JSON. The configuration reads `identity`, `ca` and `fingerprints` too.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Credentials {
     pub identity: HostIdentity,
@@ -29,6 +31,11 @@ pub(super) struct Credentials {
     pub next_secret: Option<Secret>,
     /// The CA's certificate. `None` until the host has joined.
     pub ca: Option<String>,
+    #[serde(default)]
+    pub other_cas: OtherCas,
+    /// Those of the CAs that have followed the one of `identity`, the newest last.
+    #[serde(default)]
+    pub fingerprints: Vec<Fingerprint>,
     /// Only servers have it. They sign their own certificates, so they need no quorum to form one.
     pub ca_key: Option<Secret>,
     /// The accessor id and the secret of the first ACL token, until `-init` has finished.
@@ -66,6 +73,8 @@ impl Credentials {
             secret,
             next_secret: None,
             ca: None,
+            other_cas: OtherCas::default(),
+            fingerprints: Vec::new(),
             ca_key: None,
             admin: None,
             servers: Vec::new(),

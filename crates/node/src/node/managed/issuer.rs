@@ -11,6 +11,8 @@ use quorate_cluster::internal::StoreExt;
 use quorate_cluster::internal::hosts::Registrar;
 use quorate_state::internal::SHARES_VERSION;
 use quorate_state::internal::roll::{HostKeyRow, PublicKey, Roll, RollChange, RollExt, RollRow};
+use quorate_state::internal::rotation::{OtherCas, RotationRow};
+use quorate_world::internal::succession;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -21,19 +23,16 @@ use crate::gossip::{Gossip, Keyring, Life, Member, Members};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::catalog::Status;
-use crate::state::enrollment::{Change, HostRow, NewHost, SecretHash};
+use crate::state::enrollment::{CaRow, Change, HostRow, NewHost, SecretHash};
 use crate::state::refusal::Refusal;
 use crate::state::session::SERF_HEALTH;
 use crate::state::{Command, State};
 use crate::store::{ReadOptions, Store};
-use crate::tls::cluster_ca;
 
 pub(in crate::node) struct Issuer {
     store: Store,
     members: watch::Receiver<Members>,
     keyring: Keyring,
-    ca: String,
-    ca_key: Secret,
     domain: String,
     guards: Arc<Guards>,
 }
@@ -69,12 +68,10 @@ impl From<Refusal> for EnrollError {
 impl Issuer {
     /// `None` unless the host has the CA's key.
     pub(super) fn new(host: &Host, store: &Store, gossip: &Gossip, keyring: &Keyring) -> Option<Issuer> {
-        Some(Issuer {
+        host.credentials.signer().map(|_| Issuer {
             store: store.clone(),
             members: gossip.follow(),
             keyring: keyring.clone(),
-            ca: host.credentials.ca.clone()?,
-            ca_key: host.credentials.ca_key.clone()?,
             domain: host.domain.clone(),
             guards: host.guards.clone(),
         })
@@ -101,24 +98,26 @@ impl Issuer {
         key: Option<PublicKey>,
         request: EnrollRequest,
     ) -> Result<EnrollResponse, EnrollError> {
-        let Record { roll, agent_token, since } = Box::pin(self.authenticate(source, key.as_ref(), &request)).await?;
+        let (Record { roll, agent_token, since }, ca, other_cas) =
+            Box::pin(self.authenticate(source, key.as_ref(), &request)).await?;
         let own = self.guards.passport();
         let endorsed = key.filter(|key| since > 0 && *key != own.key.public());
         let endorsements = endorsed.map(|key| Compact(own.endorsements.extended(&own.key, request.id, key, since)));
         let servers = renewal::other_servers(&self.members.borrow(), request.id);
         let grant = if request.identity.server {
-            Grant::Server { ca_key: self.ca_key.clone() }
+            Grant::Server { ca_key: ca.key }
         } else {
             // With an address of its choice, a client agent could pose as a server to the clients of HTTPS.
             let is_server = |member: &Member| member.server().is_some_and(|at| at.ip() == source);
             let is_own = source == request.advertise && !self.members.borrow().iter().any(is_server);
             let wanted = certificate::common_names(&request.identity, &self.domain, is_own.then_some(source));
             let world = self.store.raft().world_with_cluster_time();
-            let certificate = cluster_ca::sign(&world, (&self.ca, &self.ca_key.0), &wanted, request.public_key)?;
+            let certificate =
+                succession::sign_permitted(&world, (&ca.certificate, &ca.key.0), &wanted, request.public_key)?;
             Grant::Client { certificate }
         };
-        let (ca, keyring, roll) = (self.ca.clone(), self.keyring.export()?, roll.map(Compact));
-        Ok(EnrollResponse { ca, grant, keyring, servers, roll, agent_token, endorsements })
+        let (ca, keyring, roll) = (ca.certificate, self.keyring.export()?, roll.map(Compact));
+        Ok(EnrollResponse { ca, other_cas, grant, keyring, servers, roll, agent_token, endorsements })
     }
 
     /// Succeeds if the host is enrolled in the role that it claims, or has been enrolled now.
@@ -127,7 +126,7 @@ impl Issuer {
         source: IpAddr,
         key: Option<&PublicKey>,
         request: &EnrollRequest,
-    ) -> Result<Record, EnrollError> {
+    ) -> Result<(Record, CaRow, OtherCas), EnrollError> {
         if request.identity.datacenter != self.store.identity().datacenter {
             return Err(EnrollError::Rejected("the servers are in another datacenter".into()));
         }
@@ -138,10 +137,14 @@ impl Issuer {
         let host = messages::new_host(&world, &request.identity, request.id, &request.host_secret);
         // A host can need a join, then its key, then a token, and the last look finds all done.
         for _ in 0..4 {
-            let decide = |state: &State| self.decide(state, &host, key, (source, request.join_secret.as_ref()));
-            let decision = self.store.glance(&ReadOptions::default(), decide).await?.value;
-            match decision.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))?? {
-                Decision::Issue(record) => return Ok(record),
+            let state = self.store.glance(&ReadOptions::default(), State::clone).await?.value;
+            let state = state.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))?;
+            match self.decide(&state, &host, key, (source, request.join_secret.as_ref()))? {
+                // From the state of the roll, so that the host's acknowledgement covers the CAs.
+                Decision::Issue(record) => {
+                    let ca = state.cluster_ca().ok_or_else(|| EnrollError::Unavailable("it has no CA".into()))?;
+                    return Ok((record, ca.clone(), RotationRow::of(&state).other_cas()));
+                }
                 Decision::Write(command) => drop(self.store.submit(None, command).await?.reply?),
                 Decision::Join(command) => {
                     self.store.submit(None, command).await?.reply?;
@@ -207,7 +210,8 @@ impl Issuer {
         let Some(own) = state.host_key(id).filter(|_| key.is_some()) else {
             return Ok(Decision::Issue(Record::default()));
         };
-        let Some(token) = state.acl().token(row.accessor) else {
+        let is_due = RotationRow::of(state).is_token_due(state, row);
+        let Some(token) = state.acl().token(row.accessor).filter(|_| !is_due) else {
             let agent_token = Secret(self.store.world().entropy.uuid().to_string());
             let accessor = self.store.world().entropy.uuid();
             let host = NewHost { row: HostRow { accessor, ..host.row.clone() }, agent_token, ..host.clone() };

@@ -71,18 +71,20 @@ impl Host {
         keyring.merge(&response.keyring).await?;
         let is_new_key = key.public() != self.guards.passport().key.public();
         if let Grant::Client { certificate } = &response.grant
-            && (is_new_key || self.is_certificate_due().await)
+            && (is_new_key
+                || self.is_certificate_due().await
+                || !self.has_files_for(&response.ca, &response.other_cas).await)
         {
-            self.save_certificate(certificate, &response.ca, &key.pem()).await?;
+            self.save_certificate(certificate, (&response.ca, &response.other_cas), &key.pem()).await?;
         }
-        let (address, token) = (self.advertise, self.join_token_hash());
+        let (address, token, pinned) = (self.advertise, self.join_token_hash(), self.pinned_ca());
         let token_addresses = self.token_addresses().to_vec();
         let own = &self.guards.passport().endorsements;
         let is_endorsed = own.are_for(&key.public()) && own.subject() == Some(self.id);
         let stored = self.update(|credentials| {
             (credentials.secret, credentials.next_secret) = (secret, None);
             (credentials.key, credentials.next_key) = (Some(Secret(key.pem())), None);
-            credentials.ca = Some(response.ca);
+            credentials.set_cas(response.ca, response.other_cas, pinned);
             credentials.agent_token = response.agent_token;
             credentials.used_join_token = token.or(credentials.used_join_token);
             credentials.token_addresses = token_addresses;
@@ -193,7 +195,7 @@ impl Host {
         request: &[u8],
     ) -> Result<EnrollResponse, EnrollError> {
         let identity = &self.credentials.identity;
-        let pin = (identity.fingerprint, &*server_name(&identity.datacenter));
+        let pin = (self.pinned_ca(), &*server_name(&identity.datacenter));
         let response = enroll_host(&self.world, (own, pin), (server, check), request).await;
         // A server that is starting responds in the format of `auto_encrypt`.
         let decode = |bytes: Vec<u8>| serde_json::from_slice(&bytes).map_err(|_| "it is not ready".to_owned());

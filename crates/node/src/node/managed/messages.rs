@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_cluster::internal::hosts::Endorsements;
 use quorate_state::internal::roll::Roll;
+use quorate_state::internal::rotation::OtherCas;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
@@ -32,6 +33,8 @@ pub(super) struct EnrollRequest {
 #[derive(Serialize, Deserialize)]
 pub(super) struct EnrollResponse {
     pub ca: String,
+    #[serde(default)]
+    pub other_cas: OtherCas,
     pub grant: Grant,
     /// As [`Keyring::export`](crate::gossip::Keyring::export) makes it.
     pub keyring: Vec<u8>,

@@ -7,6 +7,7 @@
 //! and `renewal.rs` keeps a running host's credentials current. `guards.rs` admits the peers of the roll. The leader makes
 //! the cluster follow the roll (`roll.rs`), and tells the hosts of each new one (`notices.rs`).
 
+mod cas;
 mod certificate;
 mod credentials;
 mod expiry;
@@ -19,6 +20,7 @@ mod notices;
 mod prepared;
 mod renewal;
 mod roll;
+mod rotation;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -152,6 +154,7 @@ impl Host {
             OptionFuture::from(expiry.map(|(store, ttl)| Box::pin(expiry::run(store.clone(), ttl)))),
             OptionFuture::from(store.map(|store| Box::pin(roll::run(store, &gossip)))),
             OptionFuture::from(store.map(|store| Box::pin(notices.run(store, &gossip)))),
+            OptionFuture::from(store.map(|store| Box::pin(rotation::run(store, &gossip, &notices)))),
         );
     }
 

@@ -171,7 +171,7 @@ kinds! {
     // Certificates
     CertificateExpiring, "certificate_expiring", Warning, CONDITION,
         "a certificate expires soon",
-        "replace the file; the agent reads it again by itself";
+        "replace the file; the agent reads it again by itself. For the CA of a cluster of -init, run quorate rotate ca";
     CertificateExpired, "certificate_expired", Error, CONDITION,
         "a certificate is no longer valid",
         "replace the file, or correct the clock of this host";

@@ -1,0 +1,93 @@
+//! The bodies of `/v1/operator/rotation`.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::duration::GoDuration;
+
+// The state stores the two enums, so new variants go last.
+
+/// A secret that a rotation can replace.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum RotatedSecret {
+    Gossip,
+    Ca,
+    Hosts,
+    Mesh,
+}
+
+/// How far a rotation is.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum RotationStep {
+    Trust,
+    Use,
+    Retire,
+    #[default]
+    Done,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct RotationRequest {
+    /// What to replace: the gossip key, the cluster's CA, the hosts' ACL tokens, or the CA of the service mesh.
+    pub secrets: Vec<RotatedSecret>,
+    /// Whether the old secrets were stolen. Then the rotation waits only briefly for hosts, and deletes all join tokens.
+    pub compromised: bool,
+    /// The certificate of your own CA in PEM, followed by those of its issuers. If empty, the cluster creates a CA.
+    pub certificate: String,
+    /// The private key of your CA, in PEM.
+    pub key: String,
+    /// Confirms that a CA of the cluster's own making replaces your intermediate CA.
+    pub self_signed: bool,
+    /// For how long clients that trust only the old CA keep working. The default is 30 days.
+    pub overlap: Option<GoDuration>,
+    /// Only checks the request, and changes nothing.
+    pub dry_run: bool,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct RotationStatus {
+    /// All zeros if no rotation has begun yet.
+    #[serde(rename = "ID")]
+    pub id: Uuid,
+    /// What the rotation replaces.
+    pub secrets: Vec<RotatedSecret>,
+    /// Whether the old secrets were stolen.
+    pub compromised: bool,
+    /// Hosts first accept the new secrets, then use them, and then drop the old ones.
+    pub step: RotationStep,
+    /// The number of enrolled hosts, with those that are off.
+    pub hosts: u64,
+    /// How many of them have completed the step.
+    pub hosts_done: u64,
+    /// The first names of the running hosts that have not completed the step.
+    pub waiting_for: Vec<String>,
+    /// The first names of the hosts that the rotation has revoked, because their release cannot follow it.
+    pub locked_out: Vec<String>,
+    /// The certificates that clients must trust, in PEM.
+    #[serde(rename = "CA")]
+    pub ca: String,
+    /// When clients that trust only the previous CA stop working, in RFC 3339. Empty if that is over.
+    pub overlap_end: String,
+    /// After a theft: the secrets in the data, other than ACL tokens, that their owners must replace.
+    pub remaining: Vec<String>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct AdminToken {
+    /// The public name of the token.
+    #[serde(rename = "AccessorID")]
+    pub accessor_id: Uuid,
+    /// The secret that clients send.
+    #[serde(rename = "SecretID")]
+    pub secret_id: String,
+}

@@ -1,0 +1,350 @@
+//! The rotation of a managed cluster's secrets: the one under way or the last one, and the CAs that it has replaced.
+//!
+//! The leader moves the row from step to step once the running hosts have followed, so any later leader can continue. The
+//! state makes no keys and reads no certificates: both come with the command. Start with [`Action`].
+
+#[cfg(test)]
+pub(in crate::state) mod tests;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::roll::{HostKeyRow, RollExt};
+use super::{CaRow, Change, HostRow, tables};
+use crate::api::rotation::{RotatedSecret, RotationStep};
+use crate::codec::stored;
+use crate::limits::{MAX_FORMER_CAS, ROTATION_NAMES};
+use crate::secret::Secret;
+use crate::state::acl::{self, Token};
+use crate::state::cluster::SHARES_VERSION;
+use crate::state::declared::Rows;
+use crate::state::lifecycle::{Lifecycle, Restore, Restoring};
+use crate::state::refusal::Result;
+use crate::state::table::{self, Row, Table};
+use crate::state::{AuthorityChange, Command, Key, State, Step};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RotationRow {
+    pub plan: Plan,
+    pub step: RotationStep,
+    pub progress: Progress,
+    /// The first names of the hosts that it has revoked.
+    pub locked_out: Vec<String>,
+    /// The newest first. They outlast the rotation.
+    pub former: Vec<FormerCa>,
+    /// Whether it has replaced a CA that another authority had issued.
+    pub has_replaced_intermediate: bool,
+    /// Whether any rotation has replaced the mesh's root.
+    has_rotated_mesh: bool,
+}
+
+/// What a rotation does.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Plan {
+    pub id: Uuid,
+    pub secrets: Vec<RotatedSecret>,
+    pub compromised: bool,
+    /// In base64. The row forgets it at the end.
+    pub gossip_key: Option<Secret>,
+    /// Until it signs.
+    pub ca: Option<NextCa>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NextCa {
+    /// In PEM, followed by those of its issuers.
+    pub certificate: String,
+    pub key: Secret,
+    /// What the present CA becomes. Its overlap ends when it expires, at the latest.
+    pub present: FormerCa,
+    pub was_intermediate: bool,
+    /// In milliseconds.
+    pub overlap: u64,
+}
+
+/// A CA that signs no more, but that clients may still trust.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FormerCa {
+    /// In PEM. Empty once a stolen CA has lost the cluster's trust.
+    pub certificate: String,
+    /// Its successor, signed by it.
+    pub cross_signed: String,
+    /// OpenSSL follows only the first path of a chain. Between two intermediate CAs, that must lead to their root.
+    pub is_fallback: bool,
+    /// The end of the overlap, in milliseconds since 1970.
+    pub until: u64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    pub hosts: u64,
+    pub done: u64,
+    /// At most [`ROTATION_NAMES`].
+    pub waiting_for: Vec<String>,
+}
+
+/// The CAs besides the one that signs, as hosts get them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OtherCas {
+    next: String,
+    former: Vec<FormerCa>,
+}
+
+impl OtherCas {
+    /// What clients must trust, in PEM.
+    pub fn trusted(&self, ca: &str) -> String {
+        [ca, &self.next].into_iter().chain(self.former.iter().map(|former| &*former.certificate)).collect()
+    }
+
+    /// What a host sends behind its own certificate. It has the CAs themselves, because a joining host knows only the
+    /// fingerprint of one.
+    pub fn chain(&self, ca: &str) -> String {
+        let cross_signed = |is_fallback| {
+            self.former.iter().filter(move |it| it.is_fallback == is_fallback).map(|it| &*it.cross_signed)
+        };
+        let former = self.former.iter().map(|former| &*former.certificate);
+        cross_signed(false).chain([ca]).chain(cross_signed(true)).chain(former).collect()
+    }
+}
+
+/// The reply is `false` if the row has changed since the proposer read it. Add new actions at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Action {
+    Begin {
+        /// The id and the step of the last rotation.
+        seen: (Uuid, RotationStep),
+        plan: Plan,
+        /// Proxies follow a new root by themselves, so the mesh needs no steps.
+        mesh: Option<AuthorityChange>,
+    },
+    Report {
+        seen: (Uuid, RotationStep),
+        progress: Progress,
+    },
+    /// Ends a step, at this time in milliseconds since 1970.
+    Advance {
+        seen: (Uuid, RotationStep),
+        progress: Progress,
+        now: u64,
+    },
+    /// Forgets the former CAs whose overlap is over.
+    EndOverlap {
+        now: u64,
+    },
+    /// Creates a token of the administrator, beside the former ones.
+    AddAdmin {
+        accessor: Uuid,
+        token: Token,
+    },
+    /// Deletes the administrator's other tokens. The reply is `false` if this is none of them.
+    KeepAdmin(Uuid),
+}
+
+/// Keeps [`Action`] out of the public interface.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RotationChange(Box<Action>);
+
+impl From<Action> for Command {
+    fn from(action: Action) -> Command {
+        Command::Enrollment(Change::Rotate(RotationChange(action.into())).into())
+    }
+}
+
+impl Change {
+    /// Whether it can delete a token and rewrite a row of each host.
+    pub(in crate::state) fn may_change_all_hosts(&self) -> bool {
+        matches!(self, Change::Rotate(change) if matches!(*change.0, Action::Begin { .. } | Action::Advance { .. }))
+    }
+}
+
+impl RotationRow {
+    /// Before the first rotation, it is one that is done.
+    pub fn of(state: &State) -> RotationRow {
+        state.enrollment.rotation.get(b"").map(|row| RotationRow::clone(row)).unwrap_or_default()
+    }
+
+    pub fn position(&self) -> (Uuid, RotationStep) {
+        (self.plan.id, self.step)
+    }
+
+    pub fn other_cas(&self) -> OtherCas {
+        let next = self.plan.ca.as_ref().map(|next| next.certificate.clone()).unwrap_or_default();
+        OtherCas { next, former: self.former.clone() }
+    }
+
+    /// The names of the hosts that have no host key, and so can follow no rotation.
+    pub fn keyless_hosts(state: &State) -> impl Iterator<Item = &str> {
+        state.enrolled_hosts().filter(|host| state.key_of(host).is_none()).map(|host| &*host.name)
+    }
+
+    /// Whether a host that enrolls now must get a new ACL token.
+    pub fn is_token_due(&self, state: &State, host: &HostRow) -> bool {
+        let is_replaceable = |key: &HostKeyRow| key.key.is_some() && key.former_token.is_none();
+        self.step < RotationStep::Retire
+            && self.replaces(RotatedSecret::Hosts)
+            && state.key_row_of(host).is_some_and(is_replaceable)
+    }
+
+    fn replaces(&self, secret: RotatedSecret) -> bool {
+        self.plan.secrets.contains(&secret)
+    }
+}
+
+impl State {
+    pub(super) fn rotate(&mut self, RotationChange(action): &RotationChange, step: &mut Step<'_>) -> Result<bool> {
+        let mut row = RotationRow::of(self);
+        match &**action {
+            Action::Begin { seen, .. } | Action::Report { seen, .. } | Action::Advance { seen, .. }
+                if *seen != row.position() =>
+            {
+                return Ok(false);
+            }
+            Action::Begin { plan, mesh, .. } => {
+                if let Some(change) = mesh
+                    && !self.authority.change(change, step)?
+                {
+                    return Ok(false);
+                }
+                row = RotationRow { plan: plan.clone(), step: RotationStep::Trust, locked_out: Vec::new(), ..row };
+                row.progress = Progress { hosts: self.enrolled_hosts().count() as u64, ..Progress::default() };
+                row.has_replaced_intermediate = false;
+                row.has_rotated_mesh |= row.replaces(RotatedSecret::Mesh);
+                self.begin_rotation(&mut row, step)?;
+            }
+            Action::AddAdmin { accessor, token } => return self.add_admin_token(*accessor, token, step),
+            Action::KeepAdmin(accessor) => return self.keep_admin_token(*accessor, step),
+            Action::Report { progress, .. } => row.progress = progress.clone(),
+            Action::Advance { progress, now, .. } => {
+                row.progress = Progress { hosts: progress.hosts, ..Progress::default() };
+                match row.step {
+                    RotationStep::Trust => self.use_next_secrets(&mut row, *now),
+                    RotationStep::Use => self.retire_former_secrets(&mut row, step)?,
+                    _ => (row.step, row.progress, row.plan.gossip_key) = (RotationStep::Done, progress.clone(), None),
+                }
+            }
+            Action::EndOverlap { now } => {
+                // Each CA vouches only for the next, so the path from an older one ends too.
+                let valid = row.former.iter().take_while(|former| *now < former.until).count();
+                row.former.truncate(valid);
+            }
+        }
+        if !matches!(**action, Action::Report { .. }) {
+            self.edit_roll(|_, roll| roll.version += 1);
+        }
+        tables(self).rotation.insert(Key::from(""), row);
+        Ok(true)
+    }
+
+    fn begin_rotation(&mut self, row: &mut RotationRow, step: &mut Step<'_>) -> Result<()> {
+        if row.plan.compromised {
+            tables(self).tokens = Table::default();
+            let keyless = Vec::from_iter(RotationRow::keyless_hosts(self).map(String::from));
+            for name in &keyless {
+                self.remove_host(name, true, step)?;
+            }
+            row.locked_out = keyless.into_iter().take(ROTATION_NAMES).collect();
+        }
+        if row.replaces(RotatedSecret::Hosts) {
+            // From here on, a former token shows that this rotation has replaced the host's token.
+            self.drop_agent_tokens(|_, key| key.former_token, step)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the chosen token of each host, and forgets its former one.
+    fn drop_agent_tokens(
+        &mut self,
+        choose: fn(&HostRow, &HostKeyRow) -> Option<Uuid>,
+        step: &mut Step<'_>,
+    ) -> Result<()> {
+        for (_, host) in self.enrollment.hosts.clone().prefix(b"", None) {
+            // Of the copies of one host, only one has a key row.
+            let Some(key) = self.key_row_of(host).cloned() else {
+                self.change_acl(&acl::Change::DropToken(host.accessor), step)?;
+                continue;
+            };
+            if let Some(accessor) = choose(host, &key) {
+                self.change_acl(&acl::Change::DropToken(accessor), step)?;
+            }
+            if key.former_token.is_some() {
+                tables(self).keys.insert(Key::from(&host.id.as_bytes()[..]), HostKeyRow { former_token: None, ..key });
+            }
+        }
+        Ok(())
+    }
+
+    fn add_admin_token(&mut self, accessor: Uuid, token: &Token, step: &mut Step<'_>) -> Result<bool> {
+        self.edit_roll(|row, _| row.add_admin(accessor));
+        self.change_acl(&acl::Change::SetToken { accessor, new: true, token: token.clone(), life: None }, step)
+    }
+
+    fn keep_admin_token(&mut self, kept: Uuid, step: &mut Step<'_>) -> Result<bool> {
+        let admins = self.roll().map(|row| row.admins.clone()).unwrap_or_default();
+        if !admins.contains(&kept) || self.acl.token(kept).is_none() {
+            return Ok(false);
+        }
+        for accessor in admins.into_iter().filter(|accessor| *accessor != kept) {
+            self.change_acl(&acl::Change::DropToken(accessor), step)?;
+        }
+        Ok(true)
+    }
+
+    fn use_next_secrets(&mut self, row: &mut RotationRow, now: u64) {
+        row.step = RotationStep::Use;
+        let (Some(next), Some(present)) = (row.plan.ca.take(), self.cluster_ca()) else { return };
+        let ca = CaRow { certificate: next.certificate, key: next.key, admin: present.admin };
+        tables(self).ca.insert(Key::from(""), ca);
+        row.has_replaced_intermediate = next.was_intermediate;
+        let until = next.present.until.min(now.saturating_add(next.overlap));
+        row.former.insert(0, FormerCa { until, ..next.present });
+        row.former.truncate(MAX_FORMER_CAS);
+        if row.plan.compromised {
+            // Those of the first step have the fingerprint of the stolen CA.
+            tables(self).tokens = Table::default();
+        }
+    }
+
+    fn retire_former_secrets(&mut self, row: &mut RotationRow, step: &mut Step<'_>) -> Result<()> {
+        row.step = RotationStep::Retire;
+        if row.plan.compromised && row.replaces(RotatedSecret::Ca) {
+            // What a stolen CA has signed helps no thief, and keeps clients working until they have the new CA.
+            row.former.iter_mut().for_each(|former| former.certificate.clear());
+        }
+        if row.plan.compromised && row.replaces(RotatedSecret::Mesh) {
+            self.authority.change(&AuthorityChange::Prune { now: u64::MAX }, step)?;
+        }
+        if row.replaces(RotatedSecret::Hosts) {
+            // A host that was off loses its only token, and gets another when it returns.
+            self.drop_agent_tokens(|host, key| key.former_token.or(Some(host.accessor)), step)?;
+        }
+        if row.replaces(RotatedSecret::Ca) || row.replaces(RotatedSecret::Hosts) {
+            // The leader makes another, so no backup with the former secrets can rebuild a cluster that hosts follow.
+            self.edit_roll(|row, roll| (row.rebuild_secret, roll.rebuild_key) = (None, None));
+        }
+        Ok(())
+    }
+}
+
+/// Whether the backup may have a root of the mesh that a rotation has replaced.
+pub(in crate::state) fn would_undo_mesh(at: &Restoring<'_>) -> bool {
+    let trust_domain = |state: &State| state.authority.root().map(|row| row.root.trust_domain);
+    let has_rotated = at.own.enrollment.rotation.get(b"").is_some_and(|row| row.has_rotated_mesh);
+    has_rotated && trust_domain(at.own) == trust_domain(at.backup)
+}
+
+stored!(RotationRow, "rotation of secrets", version SHARES_VERSION);
+
+impl Row for RotationRow {
+    const TABLE: u8 = table::id::ROTATION;
+}
+
+pub(in crate::state) static ROTATION: Rows<RotationRow> = Rows {
+    name: "rotation of secrets",
+    kind: "Rotation",
+    of: |state| &state.enrollment.rotation,
+    load: |state, key, row| drop(tables(state).rotation.insert(key, row)),
+    lifecycle: Lifecycle::unsaved(
+        |state| tables(state).rotation = Table::default(),
+        Restore::Keep(|state, at| tables(state).rotation = at.own.enrollment.rotation.clone()),
+    ),
+};

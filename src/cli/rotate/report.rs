@@ -1,0 +1,97 @@
+//! What `quorate rotate` tells the operator: the progress, and what is left to do.
+
+use std::collections::BTreeSet;
+
+use hyper::Method;
+use quorate_api::api::join_token::EnrolledHost;
+use uuid::Uuid;
+
+use super::send;
+use crate::api::acl::Token;
+use crate::api::rotation::{RotatedSecret, RotationStatus, RotationStep};
+use crate::cli::context::Context;
+use crate::cli::table::columns;
+use crate::client::http::Http;
+
+pub(super) fn progress(status: &RotationStatus) -> String {
+    let step = match status.step {
+        RotationStep::Trust => "1 of 3, hosts accept the new secrets",
+        RotationStep::Use => "2 of 3, hosts use the new secrets",
+        _ => "3 of 3, hosts drop the old secrets",
+    };
+    let waiting = match &status.waiting_for[..] {
+        [] => String::new(),
+        names => format!(", waiting for {}", names.join(", ")),
+    };
+    format!("==> Step {step}: {} of {} hosts{waiting}", status.hosts_done, status.hosts)
+}
+
+pub(super) fn summary(cx: &mut Context, status: &RotationStatus) -> anyhow::Result<()> {
+    let names = status.secrets.iter().map(|secret| match secret {
+        RotatedSecret::Gossip => "the gossip key",
+        RotatedSecret::Ca => "the CA",
+        RotatedSecret::Hosts => "the hosts' tokens",
+        _ => "the service mesh's CA",
+    });
+    writeln!(cx.out, "Replaced {}.", Vec::from_iter(names).join(", "))?;
+    if let behind @ 1.. = status.hosts.saturating_sub(status.hosts_done) {
+        writeln!(cx.out, "Hosts that are off or slow: {behind}. They catch up by themselves.")?;
+    }
+    if !status.locked_out.is_empty() {
+        let names = status.locked_out.join(", ");
+        writeln!(cx.out, "Locked out, because their release is too old: {names}. Upgrade them, and join them again.")?;
+    }
+    if status.compromised {
+        writeln!(cx.out, "All join tokens are deleted.")?;
+    }
+    if status.secrets.contains(&RotatedSecret::Ca) {
+        writeln!(cx.out, "\nGive the file tls/ca.pem of any host's data directory to the clients that use TLS.")?;
+        match (status.compromised, &*status.overlap_end) {
+            (true, _) => writeln!(cx.out, "Do it now: the thief can pose as a server to a client with the old file.")?,
+            (false, "") => writeln!(cx.out, "Clients with the old file, and older join tokens, no longer work.")?,
+            (false, end) => writeln!(cx.out, "Clients with the old file, and older join tokens, work until {end}.")?,
+        }
+        writeln!(
+            cx.out,
+            "\nHosts follow no cluster that is rebuilt from an earlier backup, so run quorate snapshot save."
+        )?;
+    }
+    Ok(())
+}
+
+/// Lists the secrets of which a stolen server or backup has a copy, and that only their owners can replace.
+pub(super) async fn remaining(
+    cx: &mut Context,
+    client: &Http,
+    status: &RotationStatus,
+    new_admin: Option<Uuid>,
+) -> anyhow::Result<()> {
+    let hosts: Vec<EnrolledHost> = send(client, Method::GET, "/v1/operator/hosts", Vec::new()).await?;
+    let replaced = BTreeSet::from_iter(hosts.iter().map(|host| host.accessor_id).chain(new_admin));
+    let mut tokens: Vec<Token> = send(client, Method::GET, "/v1/acl/tokens", Vec::new()).await?;
+    tokens.retain(|it| it.secret_id != "anonymous" && !it.accessor_id.parse().is_ok_and(|id| replaced.contains(&id)));
+    if !tokens.is_empty() {
+        writeln!(cx.out, "\nThese ACL tokens are still valid, and their owners must replace them:")?;
+        let row = |token: Token| {
+            let grants = token.policies.iter().chain(&token.roles).map(|link| &*link.name);
+            vec![
+                token.accessor_id.clone(),
+                Vec::from_iter(grants).join(","),
+                token.description.escape_debug().collect(),
+            ]
+        };
+        let header = Vec::from(["AccessorID", "Policies and roles", "Description"].map(String::from));
+        write!(cx.out, "{}", columns(&Vec::from_iter([header].into_iter().chain(tokens.into_iter().map(row)))))?;
+        writeln!(cx.out, "A token with acl = \"write\" can read the new secrets. Replace it, and then rotate again.")?;
+    }
+    writeln!(cx.out, "\nThese secrets must be replaced too:")?;
+    for secret in status.remaining.iter().map(String::as_str).chain(["the secrets in your keys, znodes and checks"]) {
+        writeln!(cx.out, "  {secret}")?;
+    }
+    if !status.secrets.contains(&RotatedSecret::Hosts) {
+        writeln!(cx.out, "  the other secrets of the cluster, with quorate rotate all -compromised")?;
+    }
+    let servers = Vec::from_iter(hosts.iter().filter(|host| host.server).map(|host| &*host.node)).join(", ");
+    writeln!(cx.out, "\nThese servers have the new secrets: {servers}.")?;
+    Ok(writeln!(cx.out, "If a copy of one of them was stolen, revoke it, and then rotate again.")?)
+}
