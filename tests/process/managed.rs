@@ -1,7 +1,12 @@
 //! The settings that `init` and `join_token` imply or refuse. `tests/run readme` runs a cluster with them.
 
+use std::fs;
+use std::process::Command;
+
 use quorate::config::{Config, Flags};
 use quorate::world::real;
+
+use crate::support::{Agent, free_port, program, quorate, stderr, stdout, wait_until};
 
 fn load(settings: &str) -> Result<Config, String> {
     let dir = tempfile::tempdir().unwrap();
@@ -52,4 +57,43 @@ fn a_conflict_names_its_key_and_no_secret() {
         let message = load(settings).unwrap_err();
         assert!(message.contains(words) && !message.contains("SECRET"), "{message}");
     }
+}
+
+#[test]
+fn an_empty_variable_starts_no_open_agent() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut agent = Command::new(program());
+    // Without this port, an agent that accepts the variable ends too.
+    agent.args(["agent", "-bind=127.0.0.1", "-serf-lan-port=-1", "-data-dir"]).arg(dir.path());
+    let output = agent.env("QUORATE_JOIN_TOKEN", "").output().unwrap();
+    assert!(stderr(&output).contains("QUORATE_JOIN_TOKEN: join_token: is empty"), "{output:?}");
+}
+
+#[test]
+fn prepared_secrets_survive_a_second_run_and_create_their_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let read = |name: &str| fs::read_to_string(path(name)).unwrap();
+    let port = free_port();
+    let address = format!("-address=127.0.0.1:{port}");
+    let prepare = |ttl: &str| quorate(&["join-token", "prepare", &address, ttl, &path("secrets")]);
+    assert_eq!(stdout(&prepare("-ttl=1h")).matches("Saved").count(), 5);
+    let token = read("secrets/client-token");
+    fs::remove_file(path("secrets/client-token")).unwrap();
+    assert_eq!(stdout(&prepare("-ttl=1h")).matches("Saved").count(), 1);
+    assert_eq!(read("secrets/client-token"), token);
+    assert!(stderr(&prepare("-ttl=2h")).contains("name another directory"));
+    assert!(stderr(&prepare("-ttl=0s")).contains("above 0s"));
+    #[cfg(unix)]
+    for file in fs::read_dir(path("secrets")).unwrap() {
+        assert_eq!(std::os::unix::fs::MetadataExt::mode(&file.unwrap().metadata().unwrap()) & 0o077, 0);
+    }
+
+    let ports = format!("-hcl=ports {{ server = {port}, https = -1, etcd = -1, zookeeper = -1, serf_wan = -1 }}");
+    let agent =
+        Agent::spawn(&["-init-file", &path("secrets/init-file"), "-bind=127.0.0.1", "-data-dir", &path("d"), &ports]);
+    wait_until("admin.env", || dir.path().join("d/admin.env").exists());
+    assert_eq!(read("d/tls/ca.pem"), read("secrets/ca.pem"));
+    let tokens = stdout(&agent.run(&["join-token", "list", "-token", &read("secrets/admin-token")]));
+    assert_eq!(tokens.matches("unlimited").count(), 2, "{tokens}");
 }

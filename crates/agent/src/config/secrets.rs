@@ -216,7 +216,7 @@ mod tests {
                     let warnings = load_files(files).unwrap_or_else(|error| panic!("{text}: {error}")).warnings;
                     warnings.iter().any(|it| it.contains(key.path) && it.contains("empty"))
                 };
-                let new = [base, ("/a.json", &text)];
+                let new = [base, ("/a.json", text.as_str())];
                 match purpose {
                     Purpose::Enrollment => assert!(message(load_files(&new)).contains("is empty"), "{text}"),
                     _ => assert_eq!(reports(&new), purpose != Purpose::OwnToken, "{text}"),

@@ -25,10 +25,14 @@ pub struct Cluster<'a> {
 impl<'a> Cluster<'a> {
     pub async fn init(t: &'a Testbed, setting: &str) -> Checked<Cluster<'a>> {
         t.start("s1", &[setting]).await?;
-        let file = t.read_file("s1", "admin.env").await;
-        let admin = file.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN=")).ok_or("no token")?;
-        let cluster = Cluster { t, admin: admin.trim_matches('\'').into() };
+        let cluster = Cluster::of(t, "s1").await?;
         cluster.is_strict().await.map(|()| cluster)
+    }
+
+    pub async fn of(t: &'a Testbed, first: &'static str) -> Checked<Cluster<'a>> {
+        let file = t.read_file(first, "admin.env").await;
+        let admin = file.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN=")).ok_or("no token")?;
+        Ok(Cluster { t, admin: admin.trim_matches('\'').into() })
     }
 
     async fn is_strict(&self) -> Checked {

@@ -184,6 +184,12 @@ impl Testbed {
         self.start(name, &[]).await
     }
 
+    /// Replaces the settings that contain this text, for the next start.
+    pub fn replace_settings(&self, name: &'static str, text: &str, new: &str) {
+        let host = self.host(name);
+        host.settings.borrow_mut().iter_mut().filter(|old| old.contains(text)).for_each(|old| *old = new.into());
+    }
+
     /// Starts the servers of a datacenter, and waits until all have a leader.
     pub async fn found(&self, servers: &[&'static str], settings: &[&str]) -> Checked {
         let expect = format!("bootstrap_expect = {}", servers.len());
@@ -269,6 +275,17 @@ impl Testbed {
     pub async fn write_bytes(&self, name: &'static str, path: &str, bytes: Vec<u8>) {
         let file = self.host(name).world.disk.open(&Path::new("/data").join(path), OpenMode::Create).await;
         file.unwrap().write_at(0, bytes).await.unwrap();
+    }
+
+    pub async fn remove_file(&self, name: &'static str, path: &str) {
+        self.host(name).world.disk.remove(&Path::new("/data").join(path)).await.unwrap();
+    }
+
+    /// Does nothing if there is no such file.
+    pub async fn copy_file(&self, from: &'static str, to: &'static str, path: &str) {
+        if let Ok(bytes) = self.host(from).world.disk.read_all(&Path::new("/data").join(path), usize::MAX).await {
+            self.write_bytes(to, path, bytes).await;
+        }
     }
 
     pub async fn damage_file(&self, name: &'static str, path: &Path, offset: u64) {
