@@ -30,6 +30,7 @@ mod protections;
 mod replicas;
 mod restore;
 mod retention;
+mod revocation;
 mod rotation;
 mod secondary;
 mod settings;
@@ -131,6 +132,10 @@ cases! {
         power_loss_during_a_join certificates_renew_themselves host_that_missed_a_new_key_and_the_first_server
         hosts_after_a_restore_and_a_rebuild init_beside_signs_of_a_cluster
         revoked_credentials_never_return absent_hosts_expire;
+    revocation: revoked_server_stays_out revoked_leader_leaves_and_returns_with_a_new_token key_of_the_ca_opens_no_port
+        revoked_client_loses_its_services_and_gets_no_key revocation_that_would_cost_the_quorum
+        hosts_that_missed_new_servers server_that_is_behind_completes_a_lost_quorum revoked_server_takes_over_no_agent
+        roll_begins_with_the_upgrade host_gets_a_deleted_token_again restore_revives_no_token_of_admin_env;
     rotation: each_secret_alone old_ca_until_the_overlap_ends leader_crashes_in_each_step hosts_that_are_off_throughout
         stolen_backup intermediate_ca_of_a_company cluster_without_init;
     problems: wrong_clocks_are_named a_lost_majority_is_named_until_it_returns

@@ -142,13 +142,13 @@ pub async fn certificate_of_a_client_agent(t: &Testbed) -> Checked {
             server_name: None,
             keyed_clients: false,
         };
-        let identity = rpc::Identity::new(t.world.entropy.uuid());
+        let identity = rpc::Identity::new(t.read_file(holder, "node-id").await.trim().parse().unwrap());
         identity.guard.change(&t.world, |rules| rules.own = Some(own)).unwrap();
         let client = rpc::Client::new(&t.world, &identity, (ip("s1"), 8300).into(), None);
         let response = client.call(rpc::CallKind::Vote.number(), Default::default(), Duration::from_secs(3)).await;
         let why = Error::from(response.unwrap_err()).to_string();
         ensure!(why.contains("the certificate of a server") != is_server, "{holder}: {why}")?;
-        let has_ca_key = t.read_file(holder, "credentials").await.contains("PRIVATE KEY");
+        let has_ca_key = !t.read_file(holder, "credentials").await.contains(r#""ca_key":null"#);
         ensure!(has_ca_key == is_server, "{holder} has the CA's key: {has_ca_key}")?;
     }
     Ok(())
@@ -311,7 +311,7 @@ pub async fn revoked_credentials_never_return(t: &Testbed) -> Checked {
     revoked.expect(READ, Value::Null, status(403)).await?;
     t.sleep(120.0).await;
     let problems = server.get("/v1/operator/problems").await?.to_string();
-    ensure!(problems.contains("lacks this host, restart it with a new join token"), "{problems}")?;
+    ensure!(problems.contains("it was revoked: stop it, or restart it with a new join token"), "{problems}")?;
 
     cluster.add("a1").await?;
     cluster.works("a1").await?;

@@ -264,8 +264,11 @@ impl Testbed {
 
     /// A file below the data directory.
     pub async fn read_file(&self, name: &'static str, path: &str) -> String {
-        let bytes = self.host(name).world.disk.read_all(&Path::new("/data").join(path), usize::MAX).await;
-        String::from_utf8(bytes.unwrap_or_default()).unwrap()
+        String::from_utf8(self.read_bytes(name, path).await).unwrap()
+    }
+
+    pub async fn read_bytes(&self, name: &'static str, path: &str) -> Vec<u8> {
+        self.host(name).world.disk.read_all(&Path::new("/data").join(path), usize::MAX).await.unwrap_or_default()
     }
 
     pub async fn write_file(&self, name: &'static str, path: &str, text: String) {

@@ -1,0 +1,274 @@
+//! A revoked host stays out, with whatever it has on its disk. All other hosts return, however much they have missed.
+
+use std::time::Duration;
+
+use quorate_model::{ok, status, text};
+use quorate_node::rpc;
+use quorate_node::tls::issue::{KeyPair, Wanted};
+use quorate_node::tls::{self, Certificates, Credential, cluster_ca};
+use serde_json::{Value, json};
+
+use crate::managed::{Cluster, INIT, READ, setting};
+use crate::testbed::{Testbed, ip};
+use crate::{Checked, ensure};
+
+const SERVERS: &str = "/v1/operator/raft/configuration";
+const KEYRING: &str = "/v1/operator/keyring";
+
+fn names(list: &Value, field: &str) -> Vec<String> {
+    let mut names = Vec::from_iter(list.as_array().unwrap().iter().map(|item| text(&item[field]).to_owned()));
+    names.sort();
+    names
+}
+
+impl<'a> Cluster<'a> {
+    async fn of(t: &'a Testbed, hosts: &[&'static str]) -> Checked<Cluster<'a>> {
+        let cluster = Cluster::init(t, INIT).await?;
+        for host in hosts {
+            cluster.add(host).await?;
+        }
+        t.sleep(20.0).await;
+        Ok(cluster)
+    }
+
+    async fn add_through(&self, server: &'static str, node: &'static str) -> Checked {
+        let request = json!({"Server": node.starts_with('s'), "Uses": 1});
+        let token = self.at(server).put("/v1/operator/join-token", request).await?;
+        self.t.join(node, &[&setting(&text(&token["Token"]).parse()?)]).await
+    }
+
+    async fn has_servers(&self, at: &'static str, expected: &[&str]) -> Checked {
+        let servers = names(&self.at(at).get(SERVERS).await?["Servers"], "Node");
+        ensure!(servers == expected, "{at} has the servers {servers:?}")
+    }
+
+    /// No answer of these hosts names the revoked one.
+    async fn have_forgotten(&self, hosts: &[&'static str], revoked: &str) -> Checked {
+        for host in hosts {
+            for (path, field) in [("/v1/agent/members", "Name"), ("/v1/catalog/nodes", "Node")] {
+                let listed = names(&self.at(host).get(path).await?, field);
+                ensure!(!listed.iter().any(|name| name == revoked), "{host} has {listed:?} in {path}")?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn lacks_later_key(&self, host: &'static str) -> Checked {
+        let answer = self.at(host).send("GET /v1/kv/later?stale", Value::Null).await;
+        ensure!(answer.status != 200, "{host} has a key that was written after its revocation")
+    }
+}
+
+pub async fn revoked_server_stays_out(t: &Testbed) -> Checked {
+    let cluster = Cluster::of(t, &["s2", "a1"]).await?;
+    let reusable = cluster.token(json!({"Server": true})).await?;
+    t.join("s3", &[&setting(&reusable)]).await?;
+    t.sleep(20.0).await;
+    cluster.at("a1").within(10.0, "DELETE /v1/operator/host/s3", Value::Null, status(200)).await?;
+    cluster.at("a1").put("/v1/kv/later", "secret".into()).await?;
+    for attempt in ["running", "restarted", "with another id"] {
+        if attempt == "with another id" {
+            t.kill("s3").await;
+            t.write_file("s3", "node-id", t.world.entropy.uuid().to_string()).await;
+        }
+        if attempt != "running" {
+            let _ = t.start_without("s3", if attempt == "restarted" { "nothing" } else { "join_token" }).await;
+        }
+        t.sleep(if attempt == "running" { 5.0 } else { 40.0 }).await;
+        let is_out = async {
+            cluster.has_servers("s1", &["s1", "s2"]).await?;
+            cluster.have_forgotten(&["s1", "s2", "a1"], "s3").await?;
+            cluster.lacks_later_key("s3").await
+        };
+        is_out.await.map_err(|why| format!("{attempt}: {why}"))?;
+    }
+    Ok(())
+}
+
+pub async fn revoked_leader_leaves_and_returns_with_a_new_token(t: &Testbed) -> Checked {
+    let cluster = Cluster::of(t, &["s2", "s3"]).await?;
+    let leader = cluster.at("s1").get("/v1/status/leader").await?;
+    ensure!(leader == format!("{}:8300", ip("s1")), "{leader} leads")?;
+    cluster.at("s1").refuses("DELETE /v1/operator/host/s1", Value::Null, "cannot revoke itself").await?;
+    cluster.at("s2").within(10.0, "DELETE /v1/operator/host/s1", Value::Null, status(200)).await?;
+    cluster.at("s2").put("/v1/kv/later", "secret".into()).await?;
+    t.sleep(20.0).await;
+    cluster.has_servers("s2", &["s2", "s3"]).await?;
+    cluster.lacks_later_key("s1").await?;
+
+    t.start_without("s1", INIT).await?;
+    cluster.add_through("s2", "s1").await?;
+    cluster.at("s1").soon(90.0, "GET /v1/kv/later?stale", status(200)).await?;
+    cluster.has_servers("s2", &["s1", "s2", "s3"]).await
+}
+
+/// The thief signs a certificate for a server, and gives a real server's id or a new one.
+pub async fn key_of_the_ca_opens_no_port(t: &Testbed) -> Checked {
+    Cluster::of(t, &["s2"]).await?;
+    let stolen: Value = serde_json::from_str(&t.read_file("s1", "credentials").await).unwrap();
+    let (ca, KeyPair { public, private }) = (text(&stolen["ca"]), KeyPair::new(&t.world).unwrap());
+    let wanted =
+        Wanted { names: vec!["server.dc1.consul".into()], life: Duration::from_secs(999), ..Wanted::default() };
+    let certificate = cluster_ca::sign(&t.world, (ca, text(&stolen["ca_key"])), &wanted, public).unwrap();
+    let certificates = Certificates {
+        authorities: Some(tls::authorities_in(ca)?.into()),
+        credential: Credential::of_chain(&certificate, &private),
+    };
+    let own = rpc::Own {
+        certificates,
+        verify_incoming: true,
+        verify_outgoing: true,
+        server_name: None,
+        keyed_clients: false,
+    };
+    for id in [t.read_file("s2", "node-id").await.trim().parse().unwrap(), t.world.entropy.uuid()] {
+        let identity = rpc::Identity::new(id);
+        identity.guard.change(&t.world, |rules| rules.own = Some(own.clone())).unwrap();
+        let client = rpc::Client::new(&t.world, &identity, (ip("s1"), 8300).into(), None);
+        let response = client.call(rpc::CallKind::Locate.number(), Default::default(), Duration::from_secs(3)).await;
+        ensure!(matches!(response, Err(rpc::RpcError::NotSent { .. })), "{response:?}")?;
+    }
+    Ok(())
+}
+
+pub async fn revoked_client_loses_its_services_and_gets_no_key(t: &Testbed) -> Checked {
+    let cluster = Cluster::of(t, &["a1", "a2"]).await?;
+    cluster.at("a1").put("/v1/agent/service/register", json!({"Name": "web"})).await?;
+    cluster.at("a2").soon(10.0, "GET /v1/catalog/service/web", ok(json!([{"Node": "a1"}]))).await?;
+    let keys = async |host| t.read_bytes(host, "keyring").await;
+    let before = (keys("a1").await, keys("a2").await);
+    cluster.at("s1").within(10.0, "DELETE /v1/operator/host/a1", Value::Null, status(200)).await?;
+    cluster.at("a2").shows("/v1/catalog/service/web", json!([])).await?;
+    cluster
+        .at("a2")
+        .expect(&format!("POST {KEYRING}"), json!({"Key": "AAECAwQFBgcICQoLDA0ODw=="}), status(200))
+        .await?;
+    t.start("a1", &[]).await?;
+    t.sleep(90.0).await;
+    cluster.have_forgotten(&["s1", "a2"], "a1").await?;
+    ensure!(keys("a1").await == before.0 && keys("a2").await != before.1, "the new key has the wrong receivers")?;
+    let answer = cluster.at("a1").send(READ, Value::Null).await;
+    ensure!(answer.status != 200, "it still forwards requests")
+}
+
+pub async fn revocation_that_would_cost_the_quorum(t: &Testbed) -> Checked {
+    let cluster = Cluster::of(t, &["a1"]).await?;
+    cluster.at("a1").refuses("DELETE /v1/operator/host/s1", Value::Null, "last voting server").await?;
+    cluster.add("s2").await?;
+    cluster.add("s3").await?;
+    t.sleep(20.0).await;
+    t.kill("s3").await;
+    cluster.at("a1").refuses("DELETE /v1/operator/host/s2", Value::Null, "do not answer (s3)").await?;
+    // The cure of that message. Then the cluster shrinks from two voters to one, which needs the revoked one's vote.
+    for host in ["s3", "s2"] {
+        cluster.at("a1").delete(&format!("/v1/operator/host/{host}")).await?;
+    }
+    cluster.has_servers("s1", &["s1"]).await
+}
+
+pub async fn hosts_that_missed_new_servers(t: &Testbed) -> Checked {
+    let cluster = Cluster::of(t, &["s2", "s3", "a1"]).await?;
+    t.stop("a1").await;
+    t.kill("s3").await;
+    cluster.add("s4").await?;
+    t.sleep(30.0).await;
+    cluster.at("s2").delete("/v1/operator/host/s1").await?;
+    t.destroy("s1").await;
+    cluster.add_through("s4", "s5").await?;
+    t.sleep(30.0).await;
+    cluster.at("s4").delete("/v1/operator/host/s2").await?;
+    t.destroy("s2").await;
+    cluster.at("s4").put("/v1/kv/later", "v".into()).await?;
+    // Neither has ever heard of a server that still runs.
+    let moved = format!("retry_join = [\"{}\"]", ip("s5"));
+    for host in ["s3", "a1"] {
+        t.start(host, &[&moved]).await?;
+        cluster.at(host).soon(90.0, "GET /v1/kv/later?stale", status(200)).await?;
+    }
+    Ok(())
+}
+
+pub async fn server_that_is_behind_completes_a_lost_quorum(t: &Testbed) -> Checked {
+    let cluster = Cluster::of(t, &["s2", "s3"]).await?;
+    // With four voters and one that is off, a revocation leaves three.
+    cluster.at("s1").put("/v1/operator/autopilot/configuration", json!({"CleanupDeadServers": false})).await?;
+    t.kill("s3").await;
+    cluster.add("s4").await?;
+    t.sleep(30.0).await;
+    cluster.at("s2").delete("/v1/operator/host/s1").await?;
+    cluster.has_servers("s2", &["s2", "s3", "s4"]).await?;
+    for host in ["s1", "s2"] {
+        t.destroy(host).await;
+    }
+    t.start("s3", &[]).await?;
+    cluster.at("s3").soon(60.0, READ, status(200)).await.map(drop)
+}
+
+/// Its machine has the name and the address of a server of the agent's roll, and all that the cluster knew back then.
+pub async fn revoked_server_takes_over_no_agent(t: &Testbed) -> Checked {
+    let cluster = Cluster::of(t, &["s2", "s3", "a1"]).await?;
+    let backup = cluster.at("s1").backup().await?;
+    cluster.at("s1").delete("/v1/operator/host/s3").await?;
+    t.sleep(5.0).await;
+    t.cut(&["a1", "s3"], &["s1", "s2"]);
+    let only_s3 = format!("retry_join = [\"{}\"]", ip("s3"));
+    for is_rebuilt in [false, true] {
+        if is_rebuilt {
+            t.destroy("s3").await;
+            t.write_bytes("s3", "old.snap", backup.to_vec()).await;
+            t.start("s3", &["init_from = \"/data/old.snap\"\nawait_restore = true"]).await?;
+            let file = t.read_file("s3", "admin.env").await;
+            t.at("s3").with(file.split('\'').nth(3).ok_or("no token")?).restore(&backup).await?;
+        } else {
+            t.kill("s3").await;
+            t.prepare_recovery("s3").await;
+            t.start("s3", &[]).await?;
+        }
+        cluster.at("s3").soon(30.0, READ, status(200)).await?;
+        t.start("a1", &[&only_s3]).await?;
+        t.sleep(60.0).await;
+        let answer = cluster.at("a1").send(READ, Value::Null).await;
+        ensure!(answer.status != 200, "the agent follows the thief (rebuilt: {is_rebuilt})")?;
+    }
+    t.heal();
+    cluster.at("a1").soon(90.0, READ, status(200)).await.map(drop)
+}
+
+pub async fn roll_begins_with_the_upgrade(t: &Testbed) -> Checked {
+    const HOSTS: [&str; 5] = ["s1", "s2", "s3", "s4", "a1"];
+    HOSTS.iter().for_each(|host| t.set_version(host, 10));
+    let cluster = Cluster::of(t, &HOSTS[1..]).await?;
+    cluster.at("s1").delete("/v1/operator/host/s4").await?;
+    cluster.has_servers("s1", &HOSTS[..4]).await?;
+    for host in HOSTS[..4].iter().rev() {
+        t.set_version(host, 11);
+        t.start(host, &[]).await?;
+        t.sleep(10.0).await;
+        cluster.at("a1").put("/v1/kv/k", "v".into()).await?;
+    }
+    cluster.at("a1").stays(40.0, READ, status(200)).await?;
+    cluster.has_servers("s1", &HOSTS[..3]).await?;
+    cluster.have_forgotten(&["s1", "a1"], "s4").await?;
+    ensure!(!t.read_file("a1", "credentials").await.contains(r#""roll":null"#), "the agent has no roll")
+}
+
+pub async fn host_gets_a_deleted_token_again(t: &Testbed) -> Checked {
+    let cluster = Cluster::of(t, &["a1"]).await?;
+    for host in cluster.at("s1").get("/v1/operator/hosts").await?.as_array().unwrap() {
+        cluster.at("s1").delete(&format!("/v1/acl/token/{}", text(&host["AccessorID"]))).await?;
+    }
+    t.start("a1", &[]).await?;
+    t.sleep(10.0).await;
+    cluster.works("s1").await?;
+    cluster.works("a1").await
+}
+
+pub async fn restore_revives_no_token_of_admin_env(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, INIT).await?;
+    let stolen = cluster.at("s1");
+    let created = stolen.put("/v1/acl/token", json!({"Policies": [{"Name": "global-management"}]})).await?;
+    let (backup, admin) = (stolen.backup().await?, stolen.with(text(&created["SecretID"])));
+    admin.delete(&format!("/v1/acl/token/{}", text(&stolen.get("/v1/acl/token/self").await?["AccessorID"]))).await?;
+    admin.restore(&backup).await?;
+    stolen.expect(READ, Value::Null, status(403)).await.map(drop)
+}
