@@ -69,7 +69,7 @@ pub async fn revoked_server_stays_out(t: &Testbed) -> Checked {
     for attempt in ["running", "restarted", "with another id"] {
         if attempt == "with another id" {
             t.kill("s3").await;
-            t.write_file("s3", "node-id", t.world.entropy.uuid().to_string()).await;
+            t.remove_file("s3", "node-id").await;
         }
         if attempt != "running" {
             let _ = t.start_without("s3", if attempt == "restarted" { "nothing" } else { "join_token" }).await;
