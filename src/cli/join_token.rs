@@ -60,7 +60,7 @@ pub struct Create {
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate join-token revoke 5d41402abc4b2a76      hosts that have already joined stay\n  \
-    quorate join-token revoke -host web7            deletes the host's ACL token, and stops its certificate renewals")]
+    quorate join-token revoke -host web7            ends the host's connections, its vote and its services")]
 pub struct Revoke {
     /// Revoke the host with this node name
     #[arg(long, value_name = "NAME", conflicts_with = "id")]
@@ -92,18 +92,28 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
             let rows = hosts.into_iter().map(|it| [it.node, role(it.server), it.join_time, it.accessor_id.to_string()]);
             table(["Node", "Role", "Joined", "AccessorID"], rows)
         }
-        JoinToken::Revoke(Revoke { host, id, http }) => {
-            let (kind, name) = match host {
-                Some(name) => ("host", name),
-                None => ("join-token", public_id(id.unwrap_or_default())?),
-            };
-            let path = format!("{kind}/{}", utf8_percent_encode(&name, NON_ALPHANUMERIC));
-            send::<bool>(cx, &http, Method::DELETE, &path, Vec::new()).await?;
-            format!("Revoked {name}\n")
+        JoinToken::Revoke(Revoke { host: Some(name), http, .. }) => revoke_host(cx, &http, &name).await?,
+        JoinToken::Revoke(Revoke { id, http, .. }) => {
+            let id = public_id(id.unwrap_or_default())?;
+            send::<bool>(cx, &http, Method::DELETE, &format!("join-token/{id}"), Vec::new()).await?;
+            format!("Revoked {id}\n")
         }
     };
     write!(cx.out, "{output}")?;
     Ok(ExitCode::SUCCESS)
+}
+
+async fn revoke_host(cx: &mut Context, flags: &HttpFlags, name: &str) -> anyhow::Result<String> {
+    let client = flags.client(cx).await?;
+    let path = format!("/v1/operator/host/{}", utf8_percent_encode(name, NON_ALPHANUMERIC));
+    let reply = client.send(Request::new(Method::DELETE, path)).await?;
+    if !reply.status.is_success() {
+        return Err(reply.error(client.address()).into());
+    }
+    if reply.headers.contains_key("x-quorate-revocation-pending") {
+        writeln!(cx.err, "Warning: {name} can still connect until all servers are upgraded. Stop that host.")?;
+    }
+    Ok(format!("Revoked {name}\n"))
 }
 
 /// A URL can reach logs, so it never gets the secret.
