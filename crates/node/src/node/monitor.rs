@@ -18,7 +18,7 @@ use crate::state::catalog::Status;
 use crate::state::session::SERF_HEALTH;
 use crate::state::{State, Subject};
 use crate::telemetry::problems;
-use crate::world::{ProblemKind, Usage};
+use crate::world::{ProblemKind, Usage, World};
 
 const MIB: u64 = limits::MIB as u64;
 
@@ -41,12 +41,16 @@ struct FailedRollouts {
 
 impl FailedRollouts {
     /// A failure begins only with a change of the reports, but a write can end it.
-    fn refresh(&mut self, state: &State) {
+    async fn refresh(&mut self, world: &World, state: Box<State>) {
         let index = state.index_of(Subject::Report);
-        if index != self.index || !self.causes.is_empty() {
-            let cause = |hosts: usize| format!("hosts that have failed or dropped out: {hosts}; see quorate kv status");
-            self.causes = state.failed_rollouts().map(|(folder, hosts)| (folder.to_string(), cause(hosts))).collect();
-            self.index = index;
+        if index == self.index && self.causes.is_empty() {
+            return;
+        }
+        let cause = |hosts: usize| format!("hosts that have failed or dropped out: {hosts}; see quorate kv status");
+        // It reads the history of each folder with a report.
+        let find = move || state.failed_rollouts().map(|(folder, hosts)| (folder.to_string(), cause(hosts))).collect();
+        if let Ok(causes) = world.blocking(find).await {
+            (self.causes, self.index) = (causes, index);
         }
     }
 }
@@ -78,7 +82,7 @@ impl Monitor {
             }
             world.problems().replace(ProblemKind::LimitNear, self.near_limits(usage.as_ref()));
             if let Some(store) = self.context.backend.store() {
-                rollouts.refresh(&store.here(State::clone));
+                rollouts.refresh(world, store.here(State::clone).into()).await;
                 world.problems().replace(ProblemKind::RolloutFailed, rollouts.causes.clone());
                 let missing = store.raft().leads_in().map(|_| store.here(|state| self.missing_hosts(state)));
                 world.problems().replace(ProblemKind::HostMissing, missing.unwrap_or_default());
