@@ -22,7 +22,7 @@ fn names(list: &Value, field: &str) -> Vec<String> {
 }
 
 impl<'a> Cluster<'a> {
-    async fn of(t: &'a Testbed, hosts: &[&'static str]) -> Checked<Cluster<'a>> {
+    async fn with_hosts(t: &'a Testbed, hosts: &[&'static str]) -> Checked<Cluster<'a>> {
         let cluster = Cluster::init(t, INIT).await?;
         for host in hosts {
             cluster.add(host).await?;
@@ -60,7 +60,7 @@ impl<'a> Cluster<'a> {
 }
 
 pub async fn revoked_server_stays_out(t: &Testbed) -> Checked {
-    let cluster = Cluster::of(t, &["s2", "a1"]).await?;
+    let cluster = Cluster::with_hosts(t, &["s2", "a1"]).await?;
     let reusable = cluster.token(json!({"Server": true})).await?;
     t.join("s3", &[&setting(&reusable)]).await?;
     t.sleep(20.0).await;
@@ -86,7 +86,7 @@ pub async fn revoked_server_stays_out(t: &Testbed) -> Checked {
 }
 
 pub async fn revoked_leader_leaves_and_returns_with_a_new_token(t: &Testbed) -> Checked {
-    let cluster = Cluster::of(t, &["s2", "s3"]).await?;
+    let cluster = Cluster::with_hosts(t, &["s2", "s3"]).await?;
     let leader = cluster.at("s1").get("/v1/status/leader").await?;
     ensure!(leader == format!("{}:8300", ip("s1")), "{leader} leads")?;
     cluster.at("s1").refuses("DELETE /v1/operator/host/s1", Value::Null, "cannot revoke itself").await?;
@@ -104,7 +104,7 @@ pub async fn revoked_leader_leaves_and_returns_with_a_new_token(t: &Testbed) -> 
 
 /// The thief signs a certificate for a server, and gives a real server's id or a new one.
 pub async fn key_of_the_ca_opens_no_port(t: &Testbed) -> Checked {
-    Cluster::of(t, &["s2"]).await?;
+    Cluster::with_hosts(t, &["s2"]).await?;
     let stolen: Value = serde_json::from_str(&t.read_file("s1", "credentials").await).unwrap();
     let (ca, KeyPair { public, private }) = (text(&stolen["ca"]), KeyPair::new(&t.world).unwrap());
     let wanted =
@@ -132,7 +132,7 @@ pub async fn key_of_the_ca_opens_no_port(t: &Testbed) -> Checked {
 }
 
 pub async fn revoked_client_loses_its_services_and_gets_no_key(t: &Testbed) -> Checked {
-    let cluster = Cluster::of(t, &["a1", "a2"]).await?;
+    let cluster = Cluster::with_hosts(t, &["a1", "a2"]).await?;
     cluster.at("a1").put("/v1/agent/service/register", json!({"Name": "web"})).await?;
     cluster.at("a2").soon(10.0, "GET /v1/catalog/service/web", ok(json!([{"Node": "a1"}]))).await?;
     let keys = async |host| t.read_bytes(host, "keyring").await;
@@ -152,7 +152,7 @@ pub async fn revoked_client_loses_its_services_and_gets_no_key(t: &Testbed) -> C
 }
 
 pub async fn revocation_that_would_cost_the_quorum(t: &Testbed) -> Checked {
-    let cluster = Cluster::of(t, &["a1"]).await?;
+    let cluster = Cluster::with_hosts(t, &["a1"]).await?;
     cluster.at("a1").refuses("DELETE /v1/operator/host/s1", Value::Null, "last voting server").await?;
     cluster.add("s2").await?;
     cluster.add("s3").await?;
@@ -167,7 +167,7 @@ pub async fn revocation_that_would_cost_the_quorum(t: &Testbed) -> Checked {
 }
 
 pub async fn hosts_that_missed_new_servers(t: &Testbed) -> Checked {
-    let cluster = Cluster::of(t, &["s2", "s3", "a1"]).await?;
+    let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1"]).await?;
     t.stop("a1").await;
     t.kill("s3").await;
     cluster.add("s4").await?;
@@ -189,7 +189,7 @@ pub async fn hosts_that_missed_new_servers(t: &Testbed) -> Checked {
 }
 
 pub async fn server_that_is_behind_completes_a_lost_quorum(t: &Testbed) -> Checked {
-    let cluster = Cluster::of(t, &["s2", "s3"]).await?;
+    let cluster = Cluster::with_hosts(t, &["s2", "s3"]).await?;
     // With four voters and one that is off, a revocation leaves three.
     cluster.at("s1").put("/v1/operator/autopilot/configuration", json!({"CleanupDeadServers": false})).await?;
     t.kill("s3").await;
@@ -206,7 +206,7 @@ pub async fn server_that_is_behind_completes_a_lost_quorum(t: &Testbed) -> Check
 
 /// Its machine has the name and the address of a server of the agent's roll, and all that the cluster knew back then.
 pub async fn revoked_server_takes_over_no_agent(t: &Testbed) -> Checked {
-    let cluster = Cluster::of(t, &["s2", "s3", "a1"]).await?;
+    let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1"]).await?;
     let backup = cluster.at("s1").backup().await?;
     cluster.at("s1").delete("/v1/operator/host/s3").await?;
     t.sleep(5.0).await;
@@ -237,7 +237,7 @@ pub async fn revoked_server_takes_over_no_agent(t: &Testbed) -> Checked {
 pub async fn roll_begins_with_the_upgrade(t: &Testbed) -> Checked {
     const HOSTS: [&str; 5] = ["s1", "s2", "s3", "s4", "a1"];
     HOSTS.iter().for_each(|host| t.set_version(host, 10));
-    let cluster = Cluster::of(t, &HOSTS[1..]).await?;
+    let cluster = Cluster::with_hosts(t, &HOSTS[1..]).await?;
     cluster.at("s1").delete("/v1/operator/host/s4").await?;
     cluster.has_servers("s1", &HOSTS[..4]).await?;
     for host in HOSTS[..4].iter().rev() {
@@ -253,7 +253,7 @@ pub async fn roll_begins_with_the_upgrade(t: &Testbed) -> Checked {
 }
 
 pub async fn host_gets_a_deleted_token_again(t: &Testbed) -> Checked {
-    let cluster = Cluster::of(t, &["a1"]).await?;
+    let cluster = Cluster::with_hosts(t, &["a1"]).await?;
     for host in cluster.at("s1").get("/v1/operator/hosts").await?.as_array().unwrap() {
         cluster.at("s1").delete(&format!("/v1/acl/token/{}", text(&host["AccessorID"]))).await?;
     }
