@@ -35,6 +35,7 @@ mod oidc;
 mod orphans;
 mod phrases;
 mod policies;
+mod restored_tokens;
 mod run;
 mod services;
 mod snapshot;

@@ -1,5 +1,7 @@
 //! Backups of the whole cluster.
 
+pub(crate) mod reported;
+
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -72,8 +74,12 @@ impl Http {
     /// # Errors
     /// `Retry` if the agent cannot be reached.
     pub async fn snapshot_upload(&self, size: u64, datacenter: Option<&str>) -> Result<Upload> {
+        self.upload_to(path(datacenter), size).await
+    }
+
+    async fn upload_to(&self, path: Path, size: u64) -> Result<Upload> {
         let (sender, pieces) = mpsc::channel(1);
-        let request = Request::new(Method::PUT, path(datacenter).into());
+        let request = Request::new(Method::PUT, path.into());
         let reply = Box::pin(self.upload(&request, Pieces { pieces, left: size }).await?);
         let (world, address) = (self.world().clone(), self.address().clone());
         Ok(Upload { world, address, pieces: sender, left: size, reply: Some(reply) })
@@ -177,6 +183,11 @@ impl Upload {
     /// # Errors
     /// As [`Http::snapshot_restore`]. `Request` if bytes are missing.
     pub async fn finish(self) -> Result<u64> {
+        let address = self.address.clone();
+        restored(&self.into_reply().await?, &address)
+    }
+
+    async fn into_reply(self) -> Result<Reply> {
         let reply = self.reply.ok_or_else(ended)?;
         if self.left > 0 {
             return Err(Error::Request(format!("the backup is {} bytes smaller than its announced size", self.left)));
@@ -184,7 +195,7 @@ impl Upload {
         let (address, time) = (&self.address, limits::SNAPSHOT_TIME);
         let late =
             || Error::Unknown(format!("no answer of {address} within {time:?}; it may have restored the backup"));
-        restored(&self.world.timeout(time, reply).await.ok_or_else(late)??, address)
+        self.world.timeout(time, reply).await.ok_or_else(late)?
     }
 
     fn broken(&self, why: &str) -> Error {

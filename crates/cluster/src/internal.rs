@@ -12,6 +12,7 @@ pub use crate::store::etcd::lease::LeaseLeft;
 pub use crate::store::etcd::watch::{Changes, LongRevision};
 pub use crate::store::etcd::writer::EtcdWriter;
 pub use crate::store::ext::StoreExt;
+pub use crate::store::restore::{Restorer, restore_as};
 pub use crate::store::zookeeper::session::ZooKeeperSessionExt;
 pub use crate::turns::{Turn, Turns};
 

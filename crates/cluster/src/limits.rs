@@ -183,6 +183,9 @@ pub(crate) const RETIRED_STATE: Duration = Duration::from_secs(2);
 
 /// Revisions that a restore reserves for concurrent writes, for each part of the backup after the first.
 pub(crate) const RESTORE_HEADROOM: u64 = 4_096;
+/// The deleted tokens that a restore names when it brings them back, and the characters of each description.
+pub(crate) const REVIVED_TOKENS: usize = 1_000;
+pub(crate) const REVIVED_DESCRIPTION: usize = 200;
 /// Pause before a failed step of a restore is retried.
 pub const RESTORE_RETRY: Duration = Duration::from_millis(100);
 /// How long each part of a restore waits for checkpoints before it is proposed, in addition to [`LOG_ROOM_WAIT`]. Far below

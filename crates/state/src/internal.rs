@@ -5,7 +5,7 @@
 pub use crate::acl::control::shed_compiled_rules;
 pub use crate::acl::rights::RightsExt;
 pub use crate::state::catalog::ext::CatalogExt;
-pub use crate::state::cluster::SHARES_VERSION;
+pub use crate::state::cluster::{KEPT_TOKEN_VERSION, SHARES_VERSION};
 pub use crate::state::cursor::{
     Cursor, child_names, ephemerals, etcd_changes, etcd_leases, etcd_timers_after, instances_after, keys_of_lease,
     role_names, scanned, session_ids_after, user_names, zookeeper_timers_after,

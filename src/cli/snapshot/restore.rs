@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use quorate_api::internal::{RestoreReport, RevivedToken};
+use quorate_client::internal::ReportedUpload;
 
 use super::Input;
 use crate::archive::{Capacity, Purpose};
@@ -16,12 +18,17 @@ use crate::cli::http_flags::HttpFlags;
 /// is lost. All sessions end, and their locks stay unavailable until the sessions would have expired. Indexes and
 /// fencing tokens never decrease.
 ///
+/// The backup's ACL tokens replace the current ones. The command names the deleted tokens that are valid again.
+///
 /// The file can also be a Consul snapshot. The command then lists the data that it does not import.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate snapshot restore backup.snap\n  \
     quorate snapshot restore -http-addr=10.0.0.2:8500 backup.snap")]
 pub struct Restore {
+    /// Keep the token that runs this command, as a cluster created with -init always does
+    #[arg(long)]
+    keep_token: bool,
     /// A file from `snapshot save`
     file: PathBuf,
     #[command(flatten)]
@@ -42,7 +49,8 @@ pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode>
         write!(cx.err, "{report}")?;
     }
     let bar = super::progress(cx, "Sending", Some(size))?;
-    let mut upload = client.snapshot_upload(size, restore.http.datacenter.as_deref()).await?;
+    let mut upload =
+        ReportedUpload::begin(&client, size, restore.http.datacenter.as_deref(), restore.keep_token).await?;
     let mut piped = piped.into_iter();
     input.reader.rewind();
     while let Some(piece) = if is_pipe { piped.next() } else { input.next().await? } {
@@ -50,7 +58,34 @@ pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode>
         upload.send(piece).await?;
     }
     drop(bar);
-    super::waiting(cx, "The servers restore it", Some(size), upload.finish()).await??;
+    let report = super::waiting(cx, "The servers restore it", Some(size), upload.finish()).await??;
     writeln!(cx.out, "Restored snapshot")?;
+    match report {
+        Some(report) => warn_of_tokens(cx, &report)?,
+        None if restore.keep_token => {
+            writeln!(cx.err, "Warning: this server is too old for -keep-token. Use a token of the backup.")?;
+        }
+        None => {}
+    }
     Ok(ExitCode::SUCCESS)
+}
+
+fn warn_of_tokens(cx: &mut Context, report: &RestoreReport) -> std::io::Result<()> {
+    if report.unknown {
+        writeln!(cx.err, "Warning: deleted tokens may be valid again. Check them with: quorate acl token list")?;
+    }
+    if report.revived_count > 0 {
+        writeln!(cx.err, "Warning: these deleted tokens are valid again:")?;
+        for RevivedToken { accessor_id, description } in &report.revived {
+            writeln!(cx.err, "  {accessor_id}  {description:?}")?;
+        }
+        if let more @ 1.. = report.revived_count.saturating_sub(report.revived.len()) {
+            writeln!(cx.err, "  and {more} more, which are among those of: quorate acl token list")?;
+        }
+        writeln!(cx.err, "To delete one again, run: quorate acl token delete -accessor-id ID")?;
+    }
+    if report.caller_deleted {
+        writeln!(cx.err, "Warning: your token is not in the backup, so it is deleted. Use a token of the backup.")?;
+    }
+    Ok(())
 }

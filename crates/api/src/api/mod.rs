@@ -36,6 +36,7 @@ pub mod phrase;
 pub mod problem;
 pub mod query;
 pub mod register;
+pub(crate) mod restore;
 pub mod rollout;
 pub mod rotation;
 pub mod session;

@@ -15,7 +15,7 @@ mod intervals;
 mod lock;
 mod members;
 mod query;
-mod restore;
+pub(crate) mod restore;
 mod sessions;
 mod stream;
 mod unlogged;

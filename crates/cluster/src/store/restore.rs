@@ -7,6 +7,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use quorate_api::internal::{RestoreReport, RevivedToken};
+use quorate_state::internal::KEPT_TOKEN_VERSION;
 use uuid::Uuid;
 
 use super::ext::StoreExt;
@@ -15,6 +18,7 @@ use super::{Found, Store};
 use crate::archive::{Archive, Capacity, Origin};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::state::acl::{ANONYMOUS, Acl};
 use crate::state::refusal::{Refusal, TypedResponse};
 use crate::state::restore::{RestorePlan, Stage};
 use crate::state::{ClusterChange, Command, FOOTPRINT_VERSION, Reply, State};
@@ -24,6 +28,27 @@ pub struct Backup {
     /// The part of the state that a backup contains.
     pub state: State,
     pub origin: Origin,
+}
+
+/// Who restores a backup.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Restorer {
+    /// That of the caller's token.
+    pub accessor: Option<Uuid>,
+    /// Whether the token survives also in a cluster without `-init`. Consul's clients expect that none does, and rely on
+    /// it to retire the token with which they have set up a new cluster.
+    pub keep_token: bool,
+}
+
+/// [`Store::restore`] for a caller. Also returns what has happened to the tokens.
+pub fn restore_as(
+    store: &Store,
+    archive: Archive,
+    restorer: Restorer,
+) -> BoxFuture<'static, Result<(u64, RestoreReport)>> {
+    let own = store.clone();
+    let restoring = store.inner.world.spawn(async move { Box::pin(own.bring_in(archive, restorer)).await });
+    Box::pin(async { restoring.await.unwrap_or_else(|_| Err(Error::Unknown("this server has stopped".into()))) })
 }
 
 impl Store {
@@ -67,40 +92,72 @@ impl Store {
     /// # Errors
     /// As [`Store::write`]. [`Error::Unknown`] is possible only for the last entry. Before that, nothing has changed.
     pub async fn restore(&self, archive: Archive) -> Result<u64> {
-        let store = self.clone();
-        let restoring = self.inner.world.spawn(async move { Box::pin(store.bring_in(archive)).await });
-        restoring.await.unwrap_or_else(|_| Err(Error::Unknown("this server has stopped".into())))
+        restore_as(self, archive, Restorer::default()).await.map(|(revision, _)| revision)
     }
 
-    async fn bring_in(self, archive: Archive) -> Result<u64> {
+    async fn bring_in(self, archive: Archive, restorer: Restorer) -> Result<(u64, RestoreReport)> {
         let Archive { meta, chunks, state } = archive;
         let world = &self.inner.world;
         let version = state.cluster_version();
+        let first_cluster = state.first_cluster().unwrap_or(meta.own.cluster);
+        let caller = restorer.accessor.filter(|accessor| *accessor != ANONYMOUS);
         let id = world.entropy.uuid();
         // The seal takes one revision.
         let plan = RestorePlan::new(id, &state, 1 + chunks.len().saturating_sub(1) as u64 * limits::RESTORE_HEADROOM);
         // The log makes its own copy, so free this one. That takes too long for a thread that serves requests.
         let _ = world.blocking(move || drop(state)).await;
         self.inner.raft.require_version(version).await?;
+        if restorer.keep_token {
+            self.inner.raft.require_version(KEPT_TOKEN_VERSION).await?;
+        }
+        let keeps_by_default =
+            |state: &State| state.cluster_ca().is_some() && state.cluster_version() >= KEPT_TOKEN_VERSION;
+        let kept_token = caller.filter(|_| restorer.keep_token || self.here(keeps_by_default));
         let cluster = meta.own.cluster;
         let foreign = self.inner.raft.cluster() != Some(cluster);
         self.inner.raft.prepare_restore(id, Some(cluster)).await.map_err(unchanged)?;
         self.step(id, Stage::Begin { foreign }).await.map_err(unchanged)?;
-        if let Err(why) = self.stage(id, plan, chunks).await {
+        if let Err(why) = self.stage(id, plan, kept_token, chunks).await {
             // If this fails as well, the state gives the restore up by itself.
             let _ = self.step(id, Stage::Abandon).await;
             return Err(unchanged(why));
         }
+        // A cluster has deleted no token of a stranger. After a recovery or a rebuild, it has a new id.
+        let is_related = !foreign || self.here(State::first_cluster) == Some(first_cluster);
+        // The anonymous token cannot be deleted, so a cluster without tokens has never had any.
+        let has_tokens = self.here(|state| state.acl().all_tokens().next().is_some());
+        let before = if has_tokens { Some(self.newest_acl().await) } else { None };
         let revision = self.advance(id, Stage::Switch).await?;
         tracing::warn!(revision, from = %cluster, "a backup was restored: all content is what it was then");
-        Ok(revision)
+        let Some(before) = before else { return Ok((revision, RestoreReport::default())) };
+        let now = world.clock.wall().0;
+        let compared = match before.zip(self.newest_acl().await) {
+            Some((before, after)) => {
+                world.blocking(move || compare(&before, &after, caller, is_related, now)).await.ok()
+            }
+            None => None,
+        };
+        let report = compared.unwrap_or(RestoreReport { unknown: true, ..RestoreReport::default() });
+        if report.revived_count > 0 {
+            let accessors = Vec::from_iter(report.revived.iter().map(|token| token.accessor_id));
+            tracing::warn!(count = report.revived_count, ?accessors, "the restore has brought back deleted tokens");
+        }
+        Ok((revision, report))
     }
 
-    async fn stage(&self, id: Uuid, plan: RestorePlan, mut chunks: Vec<Bytes>) -> Result<()> {
+    /// `None` if no leader answers.
+    async fn newest_acl(&self) -> Option<Acl> {
+        Some(Box::pin(self.inner.raft.linearizable()).await.ok()?.state.acl().clone())
+    }
+
+    async fn stage(&self, id: Uuid, plan: RestorePlan, kept_token: Option<Uuid>, mut chunks: Vec<Bytes>) -> Result<()> {
         let parts = u32::try_from(chunks.len()).map_err(|_| Error::TooLarge("too many parts".into()))?;
-        if self.here(State::cluster_version) >= FOOTPRINT_VERSION {
+        if kept_token.is_some() || self.here(State::cluster_version) >= FOOTPRINT_VERSION {
             settled(self.submit(None, Command::Cluster(ClusterChange::PlanRestore(plan))).await?)?;
             chunks.reverse();
+        }
+        if let Some(accessor) = kept_token {
+            settled(self.submit(None, Command::Cluster(ClusterChange::KeepToken { restore: id, accessor })).await?)?;
         }
         // With its headroom, the revision must not rise faster than a rebuild from a backup assumes (G2).
         let interval = Duration::from_millis(limits::RESTORE_HEADROOM / limits::JUMP_PER_MILLISECOND);
@@ -132,6 +189,24 @@ impl Store {
     async fn step(&self, id: Uuid, stage: Stage) -> Result<u64> {
         settled(self.submit(None, Command::Restore { id, stage }).await?)
     }
+}
+
+/// Compares the tokens before and after a restore. A token with an expiry that has passed opens nothing, and is not named.
+fn compare(before: &Acl, after: &Acl, caller: Option<Uuid>, is_related: bool, now: u64) -> RestoreReport {
+    let caller = caller.and_then(|accessor| before.token(accessor));
+    let caller_deleted = caller.is_some_and(|row| after.borne(&row.token.secret.0).is_none());
+    let mut report = RestoreReport { caller_deleted, ..RestoreReport::default() };
+    for (accessor_id, row) in after.all_tokens().take_while(|_| is_related) {
+        if before.borne(&row.token.secret.0).is_some() || row.token.ends.is_some_and(|ends| ends <= now) {
+            continue;
+        }
+        report.revived_count += 1;
+        if report.revived.len() < limits::REVIVED_TOKENS {
+            let description = row.token.description.chars().take(limits::REVIVED_DESCRIPTION).collect();
+            report.revived.push(RevivedToken { accessor_id, description });
+        }
+    }
+    report
 }
 
 /// The revision after a successful step.

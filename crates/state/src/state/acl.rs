@@ -9,6 +9,7 @@
 mod copy;
 mod extension;
 mod identity;
+mod kept;
 mod links;
 mod login;
 

@@ -33,6 +33,8 @@ pub const FOOTPRINT_VERSION: u8 = 10;
 pub const MERGE_VERSION: u8 = 10;
 /// The first version in which all tables share one ceiling, and a token's request ids evict only its own.
 pub const SHARES_VERSION: u8 = 11;
+/// The first version in which a restore can keep the token of its caller.
+pub const KEPT_TOKEN_VERSION: u8 = 11;
 
 /// A change of the cluster as a whole. Add new changes at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +70,8 @@ pub enum ClusterChange {
     ServerMemory(u64),
     /// Comes between the beginning of a restore and its first part.
     PlanRestore(RestorePlan),
+    /// Follows the plan of a restore, which then keeps this token and its permissions.
+    KeepToken { restore: Uuid, accessor: Uuid },
 }
 
 impl ClusterChange {
@@ -77,6 +81,7 @@ impl ClusterChange {
             // The leader has asked all servers.
             ClusterChange::Upgrade { .. } => BASE_VERSION,
             ClusterChange::ServerMemory(_) | ClusterChange::PlanRestore(_) => FOOTPRINT_VERSION,
+            ClusterChange::KeepToken { .. } => KEPT_TOKEN_VERSION,
             ClusterChange::Configure { .. } => SETTINGS_VERSION,
             ClusterChange::RaiseAcl(_) | ClusterChange::LowerAcl(_) | ClusterChange::PrepareRestore { .. } => {
                 FACTS_VERSION
@@ -132,6 +137,7 @@ impl State {
             ClusterChange::Upgrade { version, new } => self.upgrade(version, new),
             ClusterChange::ServerMemory(bytes) => self.set_server_memory(bytes),
             ClusterChange::PlanRestore(plan) => return Ok(self.plan_restore(plan, step)),
+            ClusterChange::KeepToken { restore, accessor } => return Ok(self.plan_kept_token(restore, accessor)),
             ClusterChange::RaiseAcl(mode) => self.set_acl_mode(mode.max(self.acl_mode()), step)?,
             ClusterChange::LowerAcl(mode) => self.set_acl_mode(mode.min(self.acl_mode()), step)?,
             ClusterChange::PrepareRestore { id, time, cluster } => {

@@ -307,7 +307,12 @@ impl State {
         if let Some(plan) = plan {
             backup.rebase_drafts(plan.revision, |position| plan.outdated_drafts.contains(&position));
         }
-        self.replace(&backup, foreign, self.origin_of(id), plan.map(|plan| plan.revision), step)
+        let acl_before = self.acl.clone();
+        self.replace(&backup, foreign, self.origin_of(id), plan.map(|plan| plan.revision), step)?;
+        if let Some(accessor) = plan.and_then(|plan| plan.kept_token) {
+            self.acl.keep_token(&acl_before, accessor, step.revision);
+        }
+        Ok(())
     }
 
     fn origin_of(&self, restore: Uuid) -> Option<RestoreOrigin> {

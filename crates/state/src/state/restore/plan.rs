@@ -15,8 +15,9 @@ use uuid::Uuid;
 
 use super::staged::saved_table;
 use super::{Jump, Rows, Staging, unpack, unreadable};
-use crate::codec::stored;
+use crate::codec::{Grown, Stored};
 use crate::limits::{MAX_ARCHIVE_DATA, MAX_CHECKPOINT_KEY, MAX_DRAFTS};
+use crate::state::cluster::KEPT_TOKEN_VERSION;
 use crate::state::lifecycle::{Lifecycle, Restore};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{self, Row};
@@ -46,9 +47,17 @@ pub(in crate::state) struct Plan {
     pub digest_difference: u128,
     /// By their positions in their table.
     pub outdated_drafts: BTreeSet<u32>,
+    /// The accessor id of the token that survives the restore.
+    #[serde(default)]
+    pub kept_token: Option<Uuid>,
 }
 
-stored!(Plan, "plan of a restore", version FOOTPRINT_VERSION);
+impl Stored for Plan {
+    const NAME: &'static str = "plan of a restore";
+    const VERSION: u8 = KEPT_TOKEN_VERSION;
+    const OLDEST: u8 = FOOTPRINT_VERSION;
+    const GROWN: &'static [Grown] = &[Grown { name: "Plan", until: FOOTPRINT_VERSION, fields: 3 }];
+}
 
 impl Row for Plan {
     const TABLE: u8 = table::id::RESTORE_PLAN;
@@ -80,6 +89,15 @@ impl State {
         let jump = Jump::new(head.foreign, plan.backup_jumped_at, self.origin_of(plan.id));
         let revision = jump.revision(step.revision.saturating_add(plan.headroom), plan.backup_revision);
         self.staging.set_plan(Plan { revision, ..Plan::default() });
+        true
+    }
+
+    /// Returns `false` unless this restore is under way, and has a plan.
+    pub(in crate::state) fn plan_kept_token(&mut self, restore: Uuid, accessor: Uuid) -> bool {
+        let is_under_way = self.staging.head.is_some_and(|head| head.id == restore);
+        let Some(plan) = self.staging.plan.get(b"").filter(|_| is_under_way) else { return false };
+        let plan = Plan { kept_token: Some(accessor), ..Plan::clone(plan) };
+        self.staging.set_plan(plan);
         true
     }
 

@@ -8,6 +8,7 @@ mod footprint;
 mod format;
 mod guards;
 mod heavy;
+mod kept_token;
 mod lifecycle;
 mod model;
 mod past;

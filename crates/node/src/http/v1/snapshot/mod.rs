@@ -10,11 +10,13 @@ use axum::body::Body;
 use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use hyper::body::Body as _;
+use quorate_cluster::internal::{Restorer, restore_as};
 
+use crate::api::json;
 use crate::archive::Purpose;
 use crate::backup::{Decoder, Encoder};
 use crate::error::Error;
-use crate::http::parameters::FRESH;
+use crate::http::parameters::{FRESH, flag};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::{body, reply};
 use crate::http::{Outcome, ServerCall};
@@ -37,7 +39,10 @@ pub static ROUTES: &[Route] = &[
         method: Method::PUT,
         path: "/v1/snapshot",
         docs: "Replaces the cluster's data with a backup and ends all sessions; indexes never decrease.",
-        parameters: &[],
+        parameters: &[&[
+            flag("keep-token", "Keeps the token of this request, as a cluster created with `-init` always does."),
+            flag("report", "Responds with the deleted tokens that are valid again. Without it, the body is empty."),
+        ]],
         body: Content::Bytes("A backup, or a snapshot of Consul."),
         needs: &[Right::Everything],
         by: By::Server,
@@ -79,6 +84,9 @@ pub async fn save(call: ServerCall) -> Outcome {
 pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
     let store = call.store.unchecked();
     let world = store.world();
+    let (keep_token, has_report) = (call.query.switch("keep-token")?, call.query.switch("report")?);
+    let accessor = call.store.authorizer_here(&call.caller).ok().and_then(|authorizer| authorizer.accessor());
+    let restorer = Restorer { accessor, keep_token };
     let declared = body.size_hint().lower();
     let admitted = async {
         let permit = call.edge.backups.restore.acquire(world).await?;
@@ -100,11 +108,14 @@ pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
         return Err(refusal);
     }
     let Decoded { archive, report, .. } = decoder.finish().await?;
-    let revision = store.restore(archive).await.inspect_err(log_failure)?;
+    let (revision, tokens) = restore_as(store, archive, restorer).await.inspect_err(log_failure)?;
     for (note, Note { count, .. }) in report.iter().flat_map(|report| &report.notes) {
         tracing::warn!("the snapshot was Consul's: {count} {note}");
     }
     let headers = HeaderMap::from_iter([(reply::INDEX, revision.into())]);
+    if has_report {
+        return Ok(reply::json(&call.head.headers, headers, json::to_vec(&tokens, call.style())));
+    }
     Ok(reply::empty(StatusCode::OK, headers))
 }
 

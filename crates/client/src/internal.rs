@@ -1,0 +1,3 @@
+//! What only quorate's own crates need. This module promises nothing: any release can change or remove its items.
+
+pub use crate::snapshot::reported::ReportedUpload;
