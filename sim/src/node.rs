@@ -61,6 +61,7 @@ pub struct Node {
     /// Where all nodes are, as the operator would write it into their configuration.
     places: Arc<Mutex<Vec<Place>>>,
     enlisted: AtomicBool,
+    revoked: AtomicBool,
     old: AtomicBool,
     stop: Notify,
     /// Whether it leaves for good when it is told to stop.
@@ -133,7 +134,8 @@ impl Node {
                 setup: setup.clone(),
                 history: history.clone(),
                 places: Arc::clone(&places),
-                enlisted: AtomicBool::new(place < setup.founders || place >= setup.servers),
+                enlisted: AtomicBool::new(place < setup.founders || (place >= setup.servers && !setup.managed)),
+                revoked: AtomicBool::new(false),
                 old: AtomicBool::new(place < setup.old_servers),
                 stop: Notify::new(),
                 leaves: AtomicBool::new(false),
@@ -207,6 +209,21 @@ impl Node {
     /// From its next start it is.
     pub fn enlist(&self) {
         self.enlisted.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether it is to run, and the cluster is to have it.
+    pub fn is_member(&self) -> bool {
+        self.enlisted() && !self.is_revoked()
+    }
+
+    /// Whether the operator has revoked it, or is about to.
+    pub fn is_revoked(&self) -> bool {
+        self.revoked.load(Ordering::Relaxed)
+    }
+
+    /// See [`Node::is_revoked`].
+    pub fn set_revoked(&self, revoked: bool) {
+        self.revoked.store(revoked, Ordering::Relaxed);
     }
 
     /// Whether its next process is an older version of the program. A simulated one only behaves like that

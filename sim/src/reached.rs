@@ -45,6 +45,9 @@ situations! {
     SyncRefused "the cluster refuses an agent's sync", "the cluster refuses a registration";
     IdConflict "a node logs that another host has its id", "node id conflict";
     KeyRotation "the gossip key is changed under faults";
+    ServerRevoked "a server is revoked";
+    AgentRevoked "a client agent is revoked";
+    Rotation "the secrets of a cluster of init are rotated under faults";
     LongOutage "an outage outlasts tombstones, request ids and caches";
     Bystander "a node keeps its session while another one fails";
     OldCachedAnswer "a cache answers without a server";

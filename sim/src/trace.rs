@@ -30,8 +30,6 @@ thread_local! {
     static HOST: RefCell<Arc<str>> = RefCell::new("".into());
     /// See [`take_warnings`].
     static WARNINGS: RefCell<Vec<(Arc<str>, String)>> = const { RefCell::new(Vec::new()) };
-    /// See [`hide_contents`].
-    static HIDDEN: Cell<bool> = const { Cell::new(false) };
     /// Virtual time at the beginning of the engine's step, for engines that know it no better.
     static STEP: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
@@ -52,12 +50,6 @@ pub fn install(detailed: bool) {
 pub fn start(sink: Option<Sink>, now: fn() -> Duration) {
     STEP.set(Duration::ZERO);
     TRACE.set(Some(Trace { hash: 0xcbf2_9ce4_8422_2325, events: 0, sink, now }));
-}
-
-/// Whether this thread's trace has only the lengths of messages. Encrypted bytes differ from run to run: the library for TLS takes
-/// some randomness from the system, whatever the seed. Nothing else depends on it.
-pub fn hide_contents(hidden: bool) {
-    HIDDEN.set(hidden);
 }
 
 /// The warnings and errors that were logged since the last call, with their hosts.
@@ -189,12 +181,6 @@ impl Visit for Fields {
     fn record_debug(&mut self, field: &Field, value: &dyn std::fmt::Debug) {
         let name = if field.name() == "message" { "" } else { field.name() };
         let equals = if name.is_empty() { "" } else { "=" };
-        if HIDDEN.get() && name == "protocol" {
-            let text = format!("{value:?}");
-            let (kind, bytes) = text.split_once('[').unwrap_or((&text, ""));
-            let _ = write!(self.0, " {name}={kind}({} bytes)", bytes.split(',').count());
-            return;
-        }
         // Writing to a string cannot fail.
         let _ = write!(self.0, " {name}{equals}{value:?}");
     }

@@ -12,7 +12,7 @@ impl Fault {
         match self.kind {
             // Probes fall back to TCP when datagrams are lost.
             Kind::Loss | Kind::Clock | Kind::Transfer | Kind::Restore | Kind::Grow => BTreeSet::new(),
-            Kind::Trickle | Kind::Freeze => BTreeSet::new(),
+            Kind::Trickle | Kind::Freeze | Kind::Join | Kind::Rotate => BTreeSet::new(),
             // No point is in the way of a probe or a heartbeat.
             Kind::Point => BTreeSet::new(),
             Kind::Latency | Kind::Outage => (0..size.nodes).collect(),

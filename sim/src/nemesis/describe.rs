@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::{Fault, Host, Kind};
+use super::{Fault, Host, Kind, Revoked};
 
 impl Kind {
     /// What a summary calls it, in the usual terms of the field.
@@ -25,6 +25,8 @@ impl Kind {
             Kind::Clock => "clock jump",
             Kind::Transfer => "leader transfer",
             Kind::Replace | Kind::Destroy | Kind::Grow | Kind::Leave => "membership change",
+            Kind::Join | Kind::Revoke => "membership change",
+            Kind::Rotate => "rotation",
             Kind::Restore => "restore",
             Kind::Point => "fault point",
         }
@@ -77,6 +79,16 @@ impl fmt::Display for Fault {
                 format!("{point:?} {effect} {} % of the time", per_mille / 10)
             }
             Kind::Grow => "the spare servers join".into(),
+            Kind::Join => format!("{node} starts with a join token"),
+            Kind::Revoke => match self.revoked() {
+                Revoked::KeepsRunning => format!("{node} is revoked, and keeps running"),
+                Revoked::BootsAgain => format!("{node} is revoked, and boots again"),
+                Revoked::HasLeft => format!("{node} has left, is revoked, and boots again"),
+            },
+            Kind::Rotate => {
+                let (secrets, compromised) = self.rotated();
+                format!("a rotation of {}{}", secrets.join(", "), if compromised { " (compromised)" } else { "" })
+            }
             Kind::Restore => "a backup is restored".into(),
             Kind::Copy => format!("the data directory of {node} will be replaced by a copy of now"),
             Kind::Rollback => format!("the disk of {node} will be rolled back to now"),

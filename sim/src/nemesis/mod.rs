@@ -109,6 +109,12 @@ pub enum Kind {
     Point,
     /// A node finds its memory nearly full: it drops caches, evicts clients, and refuses writes as a leader
     Memory,
+    /// The operator adds a host with a join token
+    Join,
+    /// The operator revokes a host, which keeps running, boots again, or has left before
+    Revoke,
+    /// The operator replaces the gossip key, the CA, the tokens of the hosts, the administrator's token, or all of them
+    Rotate,
 }
 
 /// Whom a kind of fault strikes.
@@ -168,6 +174,8 @@ impl Kind {
             // To this server, or to anyone.
             Kind::Transfer => spec(Server, 1, (0, 1)),
             Kind::Grow => spec(Everyone, 1, (0, 0)),
+            // See `Fault::revoked` and `Fault::rotated`.
+            Kind::Join | Kind::Revoke | Kind::Rotate => spec(Node, 1, (0, 0)),
             // How old the backup is.
             Kind::Restore => spec(Everyone, 1, (0, 4_000)),
             // The longest outlast an election and a lease after it.
@@ -188,6 +196,7 @@ impl Kind {
     pub fn is_errand(self) -> bool {
         use Kind::{Copy, Destroy, Grow, Misdirect, Replace, Restore, Rollback, Rot, Transfer};
         matches!(self, Transfer | Replace | Destroy | Rot | Misdirect | Grow | Restore | Copy | Rollback)
+            || matches!(self, Kind::Join | Kind::Revoke | Kind::Rotate)
     }
 
     /// Whether it waits until a server reaches its moment, and strikes that server.
@@ -204,6 +213,8 @@ impl Kind {
             }
             // The scene knows which points its nodes can pass.
             Kind::Point => false,
+            // Only the scenario `managed` has join tokens, and it plans these itself.
+            Kind::Join | Kind::Revoke | Kind::Rotate => false,
             Kind::Move => size.founders > 1,
             Kind::Grow => size.servers > size.founders,
             Kind::Leave | Kind::Outage => size.nodes > size.servers,
@@ -323,10 +334,32 @@ impl Fault {
         self.size.unsigned_abs() >> 4
     }
 
+    /// Of a revocation: what the host does. Each size stands for something.
+    pub fn revoked(&self) -> Revoked {
+        [Revoked::KeepsRunning, Revoked::BootsAgain, Revoked::HasLeft][self.size as usize % 3]
+    }
+
+    /// Of a rotation: the secrets, and whether they are compromised. Each size stands for something.
+    pub fn rotated(&self) -> (&'static [&'static str], bool) {
+        const ALL: &[&str] = &["gossip", "ca", "hosts", "mesh", "admin"];
+        ([&ALL[..1], &ALL[1..2], &ALL[2..3], &ALL[4..], ALL, ALL, ALL][self.size as usize % 7], self.size % 2 == 1)
+    }
+
     /// A size that is a time.
     pub fn time(&self) -> Duration {
         Duration::from_millis(self.size.unsigned_abs())
     }
+}
+
+/// What a revoked host does. It keeps its disk in each case.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Revoked {
+    /// Nobody stops it.
+    KeepsRunning,
+    /// It is killed after the revocation, and starts again.
+    BootsAgain,
+    /// It leaves before the revocation, and starts again after it.
+    HasLeft,
 }
 
 /// A fault with its time.

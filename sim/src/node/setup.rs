@@ -80,6 +80,10 @@ pub struct Setup {
     pub fills_quota: bool,
     /// The place of the server whose file loses its access control.
     pub misconfigured: Option<usize>,
+    /// Whether the first server has `init`, and all other nodes wait for a join token.
+    pub managed: bool,
+    /// The place of the host that joins such a cluster only during the faults.
+    pub latecomer: Option<usize>,
 }
 
 /// The settings of autopilot.
@@ -215,7 +219,13 @@ impl Node {
             scalars.extend([set("acl.enabled", json!(true)), set("acl.default_policy", json!("deny"))]);
             scalars.extend(tokens.map(|key| set(key, json!(MANAGEMENT))));
         }
-        if self.setup.founders == 1 && self.place == 0 {
+        if self.setup.managed {
+            // The operator creates this token. So a revoked host has a valid one, as the applications on it would.
+            scalars.push(set("acl.tokens.default", json!(MANAGEMENT)));
+            // The clients are on other hosts, and have no TLS.
+            scalars.extend([set("addresses.http", json!("0.0.0.0")), set("require_auth", json!(false))]);
+            scalars.extend(self.founds().then(|| set("init", json!(true))));
+        } else if self.setup.founders == 1 && self.place == 0 {
             scalars.push(set("bootstrap", json!(true)));
         } else if self.place < self.setup.founders {
             scalars.push(set("bootstrap_expect", json!(self.setup.founders)));
@@ -225,7 +235,8 @@ impl Node {
         let port = if self.setup.gossip { GOSSIP } else { RPC };
         let known = places.iter().take(self.setup.founders).enumerate().filter(|(place, _)| *place != self.place);
         let others: Vec<String> = known.map(|(_, place)| place.at(port).to_string()).collect();
-        let lists = if others.is_empty() { Vec::new() } else { vec![set("retry_join", json!(others))] };
+        let is_told = !others.is_empty() && !self.setup.managed;
+        let lists = Vec::from_iter(is_told.then(|| set("retry_join", json!(others))));
         Flags { scalars, lists, ..Flags::default() }
     }
 }

@@ -10,6 +10,7 @@ pub mod player;
 pub mod progress;
 pub mod register;
 pub mod restores;
+pub mod secrets;
 pub mod tape;
 pub mod timeline;
 pub mod views;

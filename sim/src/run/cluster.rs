@@ -14,7 +14,7 @@ use quorate::limits;
 
 use crate::event;
 use crate::nemesis::moments;
-use crate::nemesis::{Fault, Host, Kind, Nemesis, Planned, Size, Step};
+use crate::nemesis::{Fault, Host, Kind, Nemesis, Planned, Revoked, Size, Step};
 use crate::node::{Exit, Node, RESPAWN};
 use crate::reached::{self, Situation};
 use crate::record::player::Player;
@@ -289,10 +289,14 @@ impl Cluster {
             };
             let refused = self.damaged[place].is_some() && exit.refuses_data();
             let label = if refused || self.excused[place] { "expected" } else { "" };
-            self.note(now, None, format!("{label:<13}{} ended: {exit}", node.machine.name));
+            // A revoked host may refuse to run, again and again. That disturbs nobody.
+            if !node.is_revoked() {
+                self.note(now, None, format!("{label:<13}{} ended: {exit}", node.machine.name));
+            }
             if let Exit::Failed(error) = &exit
                 && !self.excused[place]
                 && !refused
+                && !node.is_revoked()
             {
                 self.violation.get_or_insert(format!("{} ended without cause: {error}", node.machine.name));
             }
@@ -419,6 +423,7 @@ impl Cluster {
             Kind::Leave | Kind::Outage | Kind::Upgrade | Kind::Joint | Kind::Checkpointed | Kind::Installing => {}
             Kind::Reset | Kind::Hold | Kind::Fsync | Kind::Rot | Kind::Misdirect | Kind::Transfer | Kind::Point => {}
             Kind::Replace | Kind::Destroy | Kind::Grow | Kind::Restore | Kind::Copy | Kind::Rollback => {}
+            Kind::Join | Kind::Revoke | Kind::Rotate => {}
         }
     }
 
@@ -491,6 +496,13 @@ impl Cluster {
                 // It is too late for it.
                 None => self.shared.errands.damage_is_over(false),
             },
+            Kind::Join => {
+                self.nodes[place].enlist();
+                self.status[place] = Status::Down(now);
+            }
+            Kind::Revoke if fault.revoked() != Revoked::KeepsRunning => {
+                self.drop_process(hosts, place, now + RESPAWN, Kind::Kill);
+            }
             Kind::Grow => {
                 while let Some(spare) = self.nodes.iter().position(|node| !node.enlisted()) {
                     self.nodes[spare].enlist();

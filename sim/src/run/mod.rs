@@ -32,7 +32,7 @@ use crate::record::progress::Step;
 use crate::record::views::NodeView;
 use crate::scene::{Options, Scene};
 use crate::trace;
-use crate::world::hold;
+use crate::world::{hold, syscall};
 
 /// Stack of a run's thread, in bytes: the futures of a whole server are polled on it.
 const STACK: usize = 16 << 20;
@@ -136,7 +136,7 @@ pub fn play<E: Engine>(
     let thread = std::thread::Builder::new().name(format!("seed {seed}")).stack_size(STACK).spawn(move || {
         E::enter(seed);
         trace::start(sink(), E::now);
-        trace::hide_contents(scene.setup.encrypted);
+        syscall::enter(seed);
         let outcome = E::run(scene);
         let trace = trace::finish();
         (outcome.map(|stage| report(stage, trace)), PANIC.take())

@@ -48,6 +48,8 @@ const TASKS_FOR_LINK: usize = 4;
 const TASKS_FOR_CACHED: usize = 2;
 /// Tasks of a name server.
 const TASKS_FOR_NAMES: usize = 2;
+/// Tasks of a host of `init` or a join token.
+const TASKS_FOR_MANAGED: usize = 8;
 /// The WAN pool with its links and a replica, and its connections with each other server of the cluster.
 const TASKS_FOR_WAN: (usize, usize) = (20, 3);
 /// How long servers may take to let go of what clients left behind.
@@ -93,7 +95,7 @@ async fn come_together(world: &World, shared: &Shared, servers: &[Arc<Node>]) ->
         let (calm, asked) = (shared.phase() == Phase::Calm, trace::now());
         let mut views = Vec::new();
         for (line, server) in lines.iter_mut().zip(servers) {
-            if !server.enlisted() {
+            if !server.is_member() {
                 continue;
             }
             let view = look(line, server).await;
@@ -143,8 +145,8 @@ async fn audit(
     services: &BTreeSet<String>,
     last: LastAudits,
 ) -> Result<(), String> {
-    let enlisted = client.shared.hosts.iter().filter(|node| node.enlisted());
-    let calm = Calm::new(client, enlisted.map(|node| node.http_addr()).collect());
+    let members = client.shared.hosts.iter().filter(|node| node.is_member());
+    let calm = Calm::new(client, members.map(|node| node.http_addr()).collect());
     let reconnected = client.world.clock.now() + quorate::limits::RPC_SILENCE;
     let first = workloads.iter().position(|workload| DISTURBING.contains(&workload.about().name));
     // The last audit is `let_go`.
@@ -190,7 +192,7 @@ async fn let_go(world: &World, nodes: &[Arc<Node>], cached: usize) -> Result<(),
         // First the queries, because asking for them takes a connection. The agents of hosts without a server wait at servers.
         while node.is_server() {
             let waits = blocked(world, node).await;
-            let others = AGENT_WAITS as usize * agents + usize::from(node.setup.access) + cached;
+            let others = AGENT_WAITS as usize * agents + usize::from(node.setup.access || node.setup.managed) + cached;
             if waits.is_some_and(|waits| waits <= AGENT_WAITS + others as u64) {
                 break;
             }
@@ -231,7 +233,7 @@ fn idle_tasks(node: &Node, servers: usize, agents: usize) -> usize {
         }
         false => TASKS_OF_AGENT + TASKS_FOR_LINK * servers,
     };
-    own + names
+    own + names + if node.setup.managed { TASKS_FOR_MANAGED } else { 0 }
 }
 
 /// Says what is still held, once it should have been let go of.

@@ -32,6 +32,7 @@ pub fn judge(shared: &Shared, now: Duration) {
 fn may_remove(shared: &Shared, server: &Node, now: Duration) -> Result<(), String> {
     let settings = shared.setup.autopilot();
     match shared.machines.unreachable_since(server.ip) {
+        _ if server.is_revoked() => Ok(()),
         _ if !settings.cleanup => Err("although cleanup_dead_servers is off".into()),
         None => Err("which the others could reach all the time".into()),
         // The leader's clock may be fast.

@@ -6,6 +6,7 @@
 mod fault_points;
 pub mod features;
 pub mod lasting;
+mod managed;
 mod model;
 mod patterns;
 pub mod scenario;
@@ -180,7 +181,8 @@ pub struct Scene {
 impl Scene {
     /// Draws a scene.
     pub fn draw(seed: u64, options: &Options) -> Self {
-        let options = &Options { scenario: options.scenario.or_else(|| small::draw(seed, options)), ..options.clone() };
+        let scenario = options.scenario.or_else(|| small::draw(seed, options)).or_else(|| managed::draw(seed, options));
+        let options = &Options { scenario, ..options.clone() };
         let mut rng = Rng::named(seed, "scene");
         let (drawn_nodes, drawn_span) = (*rng.pick(DRAWN_NODES), rng.between(15, 35));
         let mut swarm = Rng::named(seed, "scenarios");
@@ -306,6 +308,9 @@ impl Scene {
             (scenario.aim)(self);
         }
         self.draw.plan.extend(of_features);
+        if self.setup.managed {
+            managed::plan(self, &options.faults);
+        }
         if options.faults.contains(&Kind::Kill) {
             patterns::boots_with_wrong_clocks(self);
         }
@@ -395,6 +400,7 @@ impl Scene {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::workload::revocations;
 
     #[test]
     fn every_workload_plays_with_and_without_every_feature_that_it_can_do_without() {
@@ -403,7 +409,8 @@ mod tests {
         for feature in ["agents", "gossip", "acl"] {
             assert!(scenes[..500].iter().filter(|scene| has(scene, feature)).count() >= 250, "{feature}");
         }
-        for workload in WORKLOADS.iter().map(|draw| draw(1)) {
+        // One workload has a scenario of its own.
+        for workload in WORKLOADS.iter().map(|draw| draw(1)).filter(|one| one.about().name != revocations::NAME) {
             let name = workload.about().name;
             let plays = || scenes.iter().filter(|scene| scene.workloads.iter().any(|one| one.about().name == name));
             for feature in FEATURES.iter().map(|feature| feature.name).filter(|name| *name != model::FEATURE) {

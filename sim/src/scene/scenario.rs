@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate::limits;
 
 use super::shapes::{crowd, real_processes};
-use super::{Scene, lasting, model, patterns, small};
+use super::{Scene, lasting, managed, model, patterns, small};
 use crate::nemesis::Kind;
 use crate::rng::Rng;
 use crate::workload::counters::Counters;
@@ -556,6 +556,7 @@ pub const SCENARIOS: &[Scenario] = &[
         aim: model::few_faults,
         weight: 0,
     },
+    managed::SCENARIO,
     Scenario {
         name: "crowd",
         about: "200 nodes that only gossip, to which nothing happens: how soon they know each other, and of a death",
@@ -768,7 +769,8 @@ impl Scenario {
 
     /// Whether its faults come more often than in a run without a name.
     pub fn is_focused(&self) -> bool {
-        ![SPEED, JEPSEN, REPAIRS, UPGRADES, TWO_DATACENTERS, HEALTHY_MAJORITY, model::UNDER_FAULTS].contains(&self.name)
+        let real = [JEPSEN, REPAIRS, UPGRADES, TWO_DATACENTERS, HEALTHY_MAJORITY];
+        !real.contains(&self.name) && ![SPEED, model::UNDER_FAULTS, managed::NAME].contains(&self.name)
     }
 
     /// The one of this name.

@@ -22,12 +22,16 @@ const END: u64 = 10;
 
 /// The scenario of a small seed. `None` if the options ask for something that this scenario lacks.
 pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Scenario> {
+    Scenario::find(NAME).ok().filter(|_| seed < END && !asks_for_more(options, FAULTS))
+}
+
+/// Whether the options ask for a feature, or for other kinds of faults than these.
+pub(super) fn asks_for_more(options: &Options, faults: &[Kind]) -> bool {
     let wants_features = options.features.iter().any(|(name, is_on)| *is_on || *name == model::FEATURE);
     // The command that replays a run without faults has no list of their kinds.
     let has_no_faults = options.only.as_ref().is_some_and(BTreeSet::is_empty);
     let has_chosen_faults = !has_no_faults && options.faults != Options::of_everything().faults;
-    let wants_faults = has_chosen_faults && options.faults.iter().any(|kind| !FAULTS.contains(kind));
-    Scenario::find(NAME).ok().filter(|_| seed < END && !wants_features && !wants_faults)
+    wants_features || (has_chosen_faults && options.faults.iter().any(|kind| !faults.contains(kind)))
 }
 
 /// A few clients of each protocol. The run grows with its seed.

@@ -34,6 +34,7 @@ pub mod quota;
 pub mod readers;
 pub mod registers;
 mod restores;
+pub mod revocations;
 pub mod rights;
 pub mod rows;
 pub mod semaphores;
@@ -90,6 +91,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<zookeeper::ZooKeeper>,
     draw::<datacenters::Datacenters>,
     draw::<majority::Majority>,
+    draw::<revocations::Revocations>,
 ];
 
 fn draw<W: Workload>(seed: u64) -> Arc<dyn Workload> {

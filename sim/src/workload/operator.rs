@@ -7,6 +7,7 @@
 //!
 //! Start with [`run`].
 
+pub(super) mod managed;
 mod restores;
 
 use std::sync::Arc;
@@ -17,6 +18,8 @@ use quorate::api::operator::{RaftConfiguration, RaftServer};
 use quorate::world::World;
 use uuid::Uuid;
 
+use self::managed::Admin;
+use self::restores::Backup;
 use super::http::{Http, Reply};
 use super::{Client, Phase, Shared};
 use crate::nemesis::{Fault, Kind};
@@ -36,9 +39,15 @@ const HEALTH: &str = "/v1/operator/autopilot/health";
 
 /// Runs errands until the run is over. What was begun in the storm is finished in calm.
 pub async fn run(client: Client, nodes: Vec<Arc<Node>>) {
+    let admin = client.shared.setup.managed.then(|| client.beside("admin", &client.nodes));
     let Client { player, world, shared, mut http, rng, .. } = client;
     http.turn_to(shared.nodes[0]);
-    let mut operator = Operator { player, world, shared, nodes, http, rng };
+    let mut operator = Operator { player, world, shared, nodes, http, rng, admin: admin.map(Admin), older: None };
+    if let Some(admin) = &mut operator.admin {
+        operator.shared.errands.set_busy(true);
+        admin.found().await;
+        operator.shared.errands.set_busy(false);
+    }
     loop {
         let storm = operator.shared.phase() == Phase::Storm;
         let errand = operator.shared.errands.next().filter(|_| storm);
@@ -60,6 +69,10 @@ struct Operator {
     nodes: Vec<Arc<Node>>,
     http: Http,
     rng: Rng,
+    /// Its part in a cluster of `init`.
+    admin: Option<Admin>,
+    /// A backup from before a revocation or a rotation, for the next restore.
+    older: Option<Backup>,
 }
 
 impl Operator {
@@ -68,6 +81,15 @@ impl Operator {
         match fault.kind {
             Kind::Transfer => self.transfer(fault).await,
             Kind::Restore => self.turn_back(fault).await,
+            Kind::Join | Kind::Revoke | Kind::Rotate => {
+                if self.older.is_none() {
+                    self.older = self.back_up().await;
+                }
+                if let Some(admin) = &mut self.admin {
+                    admin.carry_out(fault).await;
+                }
+                self.turn();
+            }
             Kind::Replace => {
                 let Some(server) = self.expendable(place).await else { return };
                 self.shared.machines.give_up(self.nodes[place].ip);
@@ -228,7 +250,7 @@ impl Operator {
 
     /// Goes on with another node that is not on its way out.
     pub fn turn(&mut self) {
-        let there = |node: &&Arc<Node>| node.enlisted() && !self.shared.machines.lost_since(node.ip, Duration::MAX);
+        let there = |node: &&Arc<Node>| node.is_member() && !self.shared.machines.lost_since(node.ip, Duration::MAX);
         let nodes: Vec<&Arc<Node>> = self.nodes.iter().filter(there).collect();
         self.http.turn_to(self.rng.pick(&nodes).http_addr());
     }

@@ -17,6 +17,7 @@ use crate::node::{Node, Setup};
 use crate::record::evidence::{Alarm, Evidence, Recorder};
 use crate::record::progress::Progress;
 use crate::record::restores::Restores;
+use crate::record::secrets::Secrets;
 use crate::record::views::Observations;
 use crate::trace;
 use crate::world::hold;
@@ -39,6 +40,8 @@ pub struct Shared {
     pub contradictions: Mutex<Vec<Alarm>>,
     /// Restores of backups.
     pub restores: Mutex<Restores>,
+    /// What the operator has revoked and replaced.
+    pub secrets: Mutex<Secrets>,
     /// What became of the machines of nodes, and what is to become of them.
     pub machines: Machines,
     /// What the observer saw.
@@ -83,6 +86,7 @@ impl Shared {
             history: Mutex::default(),
             contradictions: Mutex::default(),
             restores: Mutex::default(),
+            secrets: Mutex::default(),
             observations: Mutex::default(),
             errands: Arc::default(),
             progress,

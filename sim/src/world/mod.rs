@@ -11,6 +11,7 @@ pub mod entropy;
 pub mod fault_points;
 pub mod primitives;
 pub mod spawn;
+pub mod syscall;
 pub mod wires;
 
 use std::sync::Arc;

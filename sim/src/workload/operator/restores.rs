@@ -22,15 +22,18 @@ use crate::world::hold;
 const LATE: Duration = Duration::from_secs(15);
 
 /// A backup that the operator has.
-struct Backup {
+pub(super) struct Backup {
     bytes: Bytes,
     archive: Archive,
 }
 
 impl Operator {
-    /// Takes a backup, lets some time go by, and restores it; whether it was restored.
+    /// Takes a backup unless it has one, lets some time go by, and restores it; whether it was restored.
     pub async fn restore(&mut self, age: Duration) -> bool {
-        let Some(backup) = self.back_up().await else { return false };
+        if self.older.is_none() {
+            self.older = self.back_up().await;
+        }
+        let Some(backup) = self.older.take() else { return false };
         self.world.sleep(age).await;
         let Some((before, mut ended)) = self.sessions().await else { return false };
         ended.extend(backup.archive.state.sessions().iter().map(|(id, _)| id));
@@ -45,7 +48,7 @@ impl Operator {
     }
 
     /// A backup is what all registers held at one moment.
-    async fn back_up(&mut self) -> Option<Backup> {
+    pub(super) async fn back_up(&mut self) -> Option<Backup> {
         let begin = |name: &String| hold(&self.shared.history).begin(self.player, name, Call::Get);
         let reads: Vec<OperationId> = self.shared.registers.iter().map(begin).collect();
         let reply = self.http.send(Method::GET, "/v1/snapshot", None, Bytes::new(), PATIENCE).await;

@@ -1,0 +1,127 @@
+//! The scenario of a cluster that `init` and join tokens make. Its operator adds and revokes hosts, rotates secrets, and
+//! restores backups from before that.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::scenario::Scenario;
+use super::{Options, Scene, small};
+use crate::nemesis::{Fault, Kind, Planned};
+use crate::node::Autopilot;
+use crate::rng::Rng;
+use crate::workload::registers::Registers;
+use crate::workload::revocations;
+use crate::world::entropy::Limits;
+
+pub const NAME: &str = "managed";
+/// Of a thousand seeds that are not small, so many draw it.
+const PER_MILLE: u64 = 60;
+/// By then the first hosts have joined and vote, unless faults keep them from it.
+const FOUNDED: Duration = Duration::from_secs(8);
+
+pub const SCENARIO: Scenario = Scenario {
+    name: NAME,
+    about: "in a cluster of init and join tokens, hosts join and are revoked, secrets rotate, and older backups return",
+    nodes: Some(3),
+    features: &["agents"],
+    faults: &[
+        Kind::Power,
+        Kind::Brownout,
+        Kind::Outage,
+        Kind::Kill,
+        Kind::Restart,
+        Kind::Leave,
+        Kind::Pause,
+        Kind::Partition,
+        Kind::Hold,
+        Kind::Reset,
+        Kind::Latency,
+        Kind::Loss,
+        Kind::Clock,
+        Kind::Transfer,
+        Kind::Restore,
+        Kind::Join,
+        Kind::Revoke,
+        Kind::Rotate,
+    ],
+    only: &["registers", revocations::NAME],
+    shape,
+    aim: spare_the_founding,
+    weight: 0,
+};
+
+/// The scenario, if this seed has it. It has a random stream of its own, so all other seeds draw as they would without it.
+pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Scenario> {
+    let is_drawn = Rng::named(seed, NAME).chance(PER_MILLE) && !small::asks_for_more(options, SCENARIO.faults);
+    is_drawn.then_some(&SCENARIO)
+}
+
+/// One server founds the cluster, and all others join it.
+fn shape(scene: &mut Scene) {
+    let mut rng = Rng::named(scene.seed, "managed/shape");
+    scene.spare += scene.founders - 1;
+    (scene.founders, scene.setup.founders, scene.setup.managed) = (1, 1, true);
+    scene.agents = rng.between(1, 3) as usize;
+    // A new server votes after this time. A host that is away stays a member, so that it must return by itself.
+    let stabilization = Duration::from_secs(2);
+    scene.setup.autopilot = Some(Autopilot { cleanup: rng.chance(500), min_quorum: 3, stabilization });
+    let registers = scene.the::<Registers>();
+    (registers.clients, registers.padding, registers.pause) = (2, 0, Duration::from_millis(200));
+    (scene.span, scene.sites) = (Duration::from_secs(45), 1);
+    (scene.tick, scene.limits) = (Duration::from_millis(10), Limits::Real);
+}
+
+/// Most runs need their time for what follows the founding.
+fn spare_the_founding(scene: &mut Scene) {
+    if Rng::named(scene.seed, "managed/founding").chance(700) {
+        scene.draw.plan.retain(|planned| planned.at > FOUNDED);
+    }
+}
+
+/// Plans the operator's errands, as far as their kinds are allowed. A host is off during half of them.
+pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
+    let mut rng = Rng::named(scene.seed, "managed/plan");
+    let (servers, nodes) = (scene.servers() as u64, scene.nodes() as u64);
+    scene.setup.latecomer = (nodes > 1).then(|| rng.between(1, nodes - 1) as usize);
+    let join = scene.setup.latecomer.map(|place| Fault::of(Kind::Join, place));
+    let mut errands = Vec::from_iter(join);
+    for (kind, among) in [(Kind::Revoke, servers), (Kind::Revoke, nodes), (Kind::Rotate, 1), (Kind::Rotate, 1)] {
+        errands.push(Fault { size: rng.below(42) as i64, ..Fault::of(kind, rng.below(among) as usize) });
+    }
+    // The restore comes late, and has a backup from before the first of these.
+    let (first, time) = (FOUNDED, scene.span.saturating_sub(FOUNDED));
+    let restore = first + time / 2 + rng.within(time / 3);
+    let mut plan = vec![Planned { at: restore, until: restore, fault: Fault::of(Kind::Restore, 0) }];
+    for fault in errands {
+        let at = first + rng.within(if fault.kind == Kind::Join { time / 4 } else { time / 2 });
+        plan.push(Planned { at, until: at, fault });
+        if rng.chance(500) {
+            let fault = Fault::of(Kind::Power, rng.below(nodes) as usize);
+            let away = rng.within(Duration::from_secs(if fault.place < servers as usize { 12 } else { 40 }));
+            plan.push(Planned { at: at - Duration::from_secs(1), until: at + away, fault });
+        }
+    }
+    scene.draw.plan.extend(plan.into_iter().filter(|planned| allowed.contains(&planned.fault.kind)));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_sweep_revokes_and_rotates_in_every_way() {
+        let scenes = (1..=1_000).map(|seed| Scene::draw(seed, &Options::of_everything()));
+        let (mut revoked, mut rotated) = (BTreeSet::new(), BTreeSet::new());
+        for scene in scenes {
+            for Planned { fault, .. } in &scene.draw.plan {
+                assert!(scene.setup.managed || ![Kind::Join, Kind::Revoke, Kind::Rotate].contains(&fault.kind));
+                match fault.kind {
+                    Kind::Revoke => revoked.insert((fault.revoked() as u8, fault.place < scene.servers())),
+                    Kind::Rotate => rotated.insert(fault.rotated()),
+                    _ => false,
+                };
+            }
+        }
+        assert_eq!((revoked.len(), rotated.len()), (6, 10));
+    }
+}

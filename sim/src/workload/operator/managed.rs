@@ -1,0 +1,234 @@
+//! The operator of a cluster of `init`: adds hosts with join tokens, revokes them, and rotates secrets.
+//!
+//! It repeats each request until it is acknowledged, and then writes down what must never come back. It does not wait for the
+//! end of a rotation, so revocations and restores happen in the middle of one. The workload `revocations` judges the outcome.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use hyper::Method;
+use quorate::config::JoinToken;
+use serde_json::{Value, json};
+
+use super::{PATIENCE, PAUSE};
+use crate::nemesis::{Fault, Kind, Revoked};
+use crate::node::{DATA, MANAGEMENT, Node};
+use crate::reached::{self, Situation};
+use crate::record::secrets::Secret;
+use crate::trace;
+use crate::workload::Client;
+use crate::workload::http::Reply;
+use crate::world::hold;
+
+/// Each host has an instance of this service, whose port is its number.
+pub const SERVICE: &str = "host";
+/// That of the clients' token.
+const ACCESSOR: &str = "20000000-0000-4000-8000-000000000001";
+const ROTATION: &str = "/v1/operator/rotation";
+/// How long a host has to leave, before it is revoked all the same.
+const LEAVING: Duration = Duration::from_secs(3);
+
+/// A client who administers the cluster.
+pub struct Admin(pub Client);
+
+impl Admin {
+    /// Waits for the first server, creates the token of all other clients, and adds the hosts.
+    pub async fn found(&mut self) {
+        let shared = self.0.shared.clone();
+        let first = &shared.hosts[0];
+        while !first.machine.disk.names_in(Path::new(DATA)).contains(&"admin.env".into()) {
+            self.0.world.sleep(PAUSE).await;
+        }
+        let file = String::from_utf8_lossy(&first.machine.disk.bytes(&Path::new(DATA).join("admin.env"))).into_owned();
+        let token = file.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN="));
+        self.0.http.token = token.unwrap_or_default().trim_matches('\'').into();
+        hold(&shared.secrets).admin.clone_from(&self.0.http.token);
+        let token =
+            json!({"AccessorID": ACCESSOR, "SecretID": MANAGEMENT, "Policies": [{"Name": "global-management"}]});
+        while self.0.get::<Value>(&format!("/v1/acl/token/{ACCESSOR}")).await.is_err() {
+            if self.0.put("/v1/acl/token", token.clone()).await.is_err() {
+                self.go_on().await;
+            }
+        }
+        self.0.http.token.clear();
+        let places = Vec::from_iter((0..shared.hosts.len()).filter(|place| Some(*place) != shared.setup.latecomer));
+        for place in &places[1..] {
+            self.start(*place).await;
+        }
+        for place in places {
+            self.register(place).await;
+        }
+    }
+
+    pub async fn carry_out(&mut self, fault: Fault) {
+        match fault.kind {
+            Kind::Join => {
+                // Such a rotation would delete the join token.
+                while hold(&self.0.shared.secrets).rotated == Some(true) && self.rotation_has_ended().await.is_err() {
+                    self.go_on().await;
+                }
+                self.start(fault.place).await;
+                self.register(fault.place).await;
+            }
+            Kind::Revoke => self.revoke(fault).await,
+            _ => {
+                let (secrets, compromised) = fault.rotated();
+                if self.rotate(secrets, compromised).await.is_ok() {
+                    reached::note(Situation::Rotation);
+                    self.0.shared.errands.done(fault);
+                }
+            }
+        }
+    }
+
+    async fn start(&mut self, place: usize) {
+        let shared = self.0.shared.clone();
+        self.give_join_token(&shared.hosts[place]).await;
+        shared.errands.done(Fault::of(Kind::Join, place));
+    }
+
+    /// Writes a new join token into the configuration of a host.
+    pub async fn give_join_token(&mut self, node: &Node) {
+        let request = json!({"Server": node.is_server(), "Uses": 1, "TTL": "24h"});
+        let created = self.insist(Method::PUT, "/v1/operator/join-token", request).await;
+        node.edit(&[("init", Value::Null), ("join_token", created["Token"].clone())]);
+    }
+
+    /// Waits until a host has joined, and gives it its service.
+    pub async fn register(&mut self, place: usize) {
+        let service = json!({"Name": SERVICE, "Port": place + 1});
+        loop {
+            self.0.http.turn_to(self.0.shared.nodes[place]);
+            if self.0.put("/v1/agent/service/register", service.clone()).await.is_ok() {
+                return;
+            }
+            self.0.world.sleep(PAUSE).await;
+        }
+    }
+
+    /// Two servers stay. Whether the cluster can do without the third at this moment is for the product to say.
+    async fn revoke(&mut self, fault: Fault) {
+        let shared = self.0.shared.clone();
+        let node = &shared.hosts[fault.place];
+        let servers = shared.hosts.iter().filter(|node| node.is_server() && node.is_member()).count();
+        if !node.is_member() || (node.is_server() && servers < 3) {
+            return;
+        }
+        let token = self.host_tokens(Some(&node.machine.name)).await.unwrap_or_default();
+        node.set_revoked(true);
+        shared.machines.give_up(node.ip);
+        if fault.revoked() == Revoked::HasLeft {
+            self.0.http.turn_to(node.http_addr());
+            self.0.send(Method::PUT, "/v1/agent/leave", "", LEAVING).await;
+        }
+        let path = format!("/v1/operator/host/{}", node.machine.name);
+        self.turn();
+        // After a lost response, the host is not found.
+        while !matches!(self.0.send(Method::DELETE, &path, "", PATIENCE).await, Reply::Answer { status: 200 | 404, .. })
+        {
+            self.go_on().await;
+        }
+        reached::note(if node.is_server() { Situation::ServerRevoked } else { Situation::AgentRevoked });
+        let mut secrets = hold(&shared.secrets);
+        secrets.revoked.insert(fault.place, trace::now());
+        secrets.retired.extend(token);
+        shared.errands.done(fault);
+    }
+
+    /// Starts a rotation.
+    ///
+    /// # Errors
+    /// Nothing was started, because the last one goes on or the cluster does not answer.
+    pub async fn rotate(&mut self, kinds: &[&'static str], compromised: bool) -> Result<(), String> {
+        self.turn();
+        self.rotation_has_ended().await?;
+        let mut old = self.secrets().await?;
+        // The list fails while a member is away.
+        old.extend(self.gossip_keys().await.unwrap_or_default());
+        old.retain(|(kind, _)| kinds.contains(kind));
+        let of_cluster = Vec::from_iter(kinds.iter().filter(|kind| **kind != "admin"));
+        if !of_cluster.is_empty() {
+            self.insist(Method::PUT, ROTATION, json!({"Secrets": of_cluster, "Compromised": compromised})).await;
+            hold(&self.0.shared.secrets).rotated = Some(compromised);
+        }
+        if kinds.contains(&"admin") {
+            let path = format!("{ROTATION}/admin");
+            let new = self.insist(Method::PUT, &path, Value::Null).await;
+            self.0.http.token = new["SecretID"].as_str().unwrap_or_default().into();
+            self.insist(Method::DELETE, &path, Value::Null).await;
+            hold(&self.0.shared.secrets).admin = std::mem::take(&mut self.0.http.token);
+        }
+        hold(&self.0.shared.secrets).retired.extend(old);
+        Ok(())
+    }
+
+    /// # Errors
+    /// What came in place of the step `done`.
+    pub async fn rotation_has_ended(&mut self) -> Result<(), String> {
+        if hold(&self.0.shared.secrets).rotated.is_none() {
+            return Ok(());
+        }
+        let status: Value = self.0.get(ROTATION).await?;
+        if status["Step"] == "done" { Ok(()) } else { Err(format!("a rotation has not ended: {status}")) }
+    }
+
+    /// The present secrets, apart from the gossip keys.
+    ///
+    /// # Errors
+    /// A request has failed.
+    pub async fn secrets(&mut self) -> Result<BTreeSet<Secret>, String> {
+        let mut secrets = self.host_tokens(None).await?;
+        let created = self.0.put("/v1/operator/join-token", json!({"TTL": "1s"})).await?;
+        let token: JoinToken = created["Token"].as_str().unwrap_or_default().parse()?;
+        secrets.insert(("ca", token.fingerprint.iter().map(|byte| format!("{byte:02x}")).collect()));
+        let roots: Value = self.0.get("/v1/connect/ca/roots?consistent").await?;
+        secrets.extend(roots["ActiveRootID"].as_str().map(|id| ("mesh", id.into())));
+        secrets.insert(("admin", hold(&self.0.shared.secrets).admin.clone()));
+        Ok(secrets)
+    }
+
+    /// The keys that any member has.
+    ///
+    /// # Errors
+    /// Not every member has answered.
+    pub async fn gossip_keys(&mut self) -> Result<BTreeSet<Secret>, String> {
+        let rings: Value = self.0.get("/v1/operator/keyring?local-only=true").await?;
+        Ok(rings[0]["Keys"].as_object().into_iter().flatten().map(|(key, _)| ("gossip", key.clone())).collect())
+    }
+
+    /// The tokens of all hosts, or of one.
+    async fn host_tokens(&mut self, name: Option<&str>) -> Result<BTreeSet<Secret>, String> {
+        let hosts: Vec<Value> = self.0.get("/v1/operator/hosts").await?;
+        let mut tokens = BTreeSet::new();
+        for host in hosts.iter().filter(|host| name.is_none_or(|name| host["Node"] == name)) {
+            let accessor = host["AccessorID"].as_str().unwrap_or_default();
+            let token: Value = self.0.get(&format!("/v1/acl/token/{accessor}")).await?;
+            tokens.extend(token["SecretID"].as_str().map(|secret| ("hosts", secret.into())));
+        }
+        Ok(tokens)
+    }
+
+    /// Repeats a request until it succeeds.
+    async fn insist(&mut self, method: Method, path: &str, body: Value) -> Value {
+        loop {
+            match self.0.call(method.clone(), path, body.clone()).await {
+                Ok(response) => return response,
+                Err(why) => crate::event!("operator", "{why}"),
+            }
+            self.go_on().await;
+        }
+    }
+
+    async fn go_on(&mut self) {
+        self.turn();
+        self.0.world.sleep(PAUSE).await;
+    }
+
+    /// Goes on with another member.
+    pub fn turn(&mut self) {
+        self.0.nodes =
+            self.0.shared.hosts.iter().filter(|node| node.is_member()).map(|node| node.http_addr()).collect();
+        self.0.turn();
+    }
+}
