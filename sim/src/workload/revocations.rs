@@ -14,7 +14,7 @@ use hyper::Method;
 use serde_json::Value;
 
 use super::http::Reply;
-use super::operator::managed::{Admin, SERVICE};
+use super::operator::managed::{Admin, SERVICE, in_raft};
 use super::{About, Calm, Client, Switch, Workload, dns};
 use crate::node::{DATA, Node, Setup};
 use crate::trace;
@@ -156,9 +156,8 @@ async fn find(client: &mut Client, node: &Node, place: usize) -> Result<Option<S
     if let Reply::Answer { status: 200, .. } = there.send(Method::GET, &format!("{key}?stale"), "", TIMEOUT).await {
         return Ok(Some(format!("it serves a key that was written at least {DEADLINE:?} later")));
     }
-    let raft: Value = client.get("/v1/operator/raft/configuration").await?;
-    if raft["Servers"].as_array().into_iter().flatten().any(|server| server["Node"] == *name) {
-        return Ok(Some(format!("it is among raft's servers: {raft}")));
+    if in_raft(client, node).await? {
+        return Ok(Some("it is among Raft's servers".into()));
     }
     // A node that is cut off cannot know of a revocation, and a restore brings back the catalog of its backup.
     if !is_settled(client) {

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use hyper::Method;
+use quorate::api::operator::RaftConfiguration;
 use quorate::config::JoinToken;
 use serde_json::{Value, json};
 
@@ -124,10 +125,13 @@ impl Admin {
         }
         let path = format!("/v1/operator/host/{}", node.machine.name);
         self.turn();
-        // After a lost response, the host is not found.
-        while !matches!(self.0.send(Method::DELETE, &path, "", PATIENCE).await, Reply::Answer { status: 200 | 404, .. })
-        {
-            self.go_on().await;
+        loop {
+            match self.0.send(Method::DELETE, &path, "", PATIENCE).await {
+                Reply::Answer { status: 200, .. } => break,
+                // An earlier attempt was stored, and the leader finishes it.
+                Reply::Answer { status: 404, .. } if in_raft(&mut self.0, node).await == Ok(false) => break,
+                _ => self.go_on().await,
+            }
         }
         reached::note(if node.is_server() { Situation::ServerRevoked } else { Situation::AgentRevoked });
         let mut secrets = hold(&shared.secrets);
@@ -231,4 +235,13 @@ impl Admin {
             self.0.shared.hosts.iter().filter(|node| node.is_member()).map(|node| node.http_addr()).collect();
         self.0.turn();
     }
+}
+
+/// Whether the leader has this host among Raft's servers.
+///
+/// # Errors
+/// The request has failed.
+pub async fn in_raft(client: &mut Client, node: &Node) -> Result<bool, String> {
+    let raft: RaftConfiguration = client.get("/v1/operator/raft/configuration").await?;
+    Ok(raft.servers.iter().any(|server| server.node == node.machine.name))
 }
