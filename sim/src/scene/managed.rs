@@ -52,17 +52,18 @@ pub const SCENARIO: Scenario = Scenario {
 
 /// The scenario, if this seed has it. It has a random stream of its own, so all other seeds draw as they would without it.
 pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Scenario> {
-    let is_drawn = Rng::named(seed, NAME).chance(PER_MILLE) && !small::asks_for_more(options, SCENARIO.faults);
-    is_drawn.then_some(&SCENARIO)
+    let fits = !small::asks_for_more(options, SCENARIO.faults) && !options.features.contains_key("gossip");
+    (fits && Rng::named(seed, NAME).chance(PER_MILLE)).then_some(&SCENARIO)
 }
 
 /// One server founds the cluster, and all others join it.
 fn shape(scene: &mut Scene) {
     let mut rng = Rng::named(scene.seed, "managed/shape");
     scene.spare += scene.founders - 1;
-    (scene.founders, scene.setup.founders, scene.setup.managed) = (1, 1, true);
+    (scene.founders, scene.setup.founders) = (1, 1);
+    (scene.setup.managed, scene.setup.gossip) = (true, true);
     scene.agents = rng.between(1, 3) as usize;
-    // A new server votes after this time. A host that is away stays a member, so that it must return by itself.
+    // A new server votes after this time.
     let stabilization = Duration::from_secs(2);
     scene.setup.autopilot = Some(Autopilot { cleanup: rng.chance(500), min_quorum: 3, stabilization });
     let registers = scene.the::<Registers>();
