@@ -19,6 +19,7 @@ mod dns;
 mod docker;
 mod doctor;
 mod durability;
+mod encrypted_backups;
 mod etcd;
 mod exec;
 mod files;

@@ -2,7 +2,10 @@
 //!
 //! A method of a public type would be public too, so such methods are in traits here.
 
+pub use crate::backup::reading::{BackupReader, Identity, ReadError};
+pub use crate::backup::writing::{Encryption, Receipt};
 pub use crate::config::init_file::InitFile;
+pub use crate::config::recipients::{RecipientError, Recipients};
 pub use crate::config::secrets::has_met_others;
 pub use crate::forward::cache::AnswerCacheExt;
 pub use crate::wan::found::find_instances;

@@ -89,6 +89,12 @@ pub const MIN_SEGMENT_BYTES: usize = 8 * MIB;
 pub(crate) const BACKUP_READ: usize = 256 * KIB;
 /// The bytes at the beginning of a backup that are searched for its description.
 pub(crate) const BACKUP_HEAD: usize = 16 * KIB;
+/// The recipients of one backup. The header of so many post-quantum ones fits into [`MAX_AGE_HEADER`].
+pub(crate) const MAX_RECIPIENTS: usize = 32;
+/// Largest header of an encrypted backup.
+pub(crate) const MAX_AGE_HEADER: usize = 64 * KIB;
+/// Largest file with the identities that decrypt a backup.
+pub(crate) const MAX_IDENTITY_FILE: usize = MIB;
 /// The default of `backup.interval`, as in Consul's snapshot agent, and its least value.
 pub(crate) const BACKUP_INTERVAL: Duration = Duration::from_secs(3600);
 pub(crate) const MIN_BACKUP_INTERVAL: Duration = Duration::from_secs(1);

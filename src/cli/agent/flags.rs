@@ -53,6 +53,7 @@ static TABLE: &[Flag] = &[
     flag("-init", "init", "Bootstrap a secure cluster, unless this server has data; writes admin.env into -data-dir"),
     flag("-init-file", "init_file", "Like -init, but take the secrets from this file, from quorate join-token prepare"),
     flag("-init-from", "init_from", "Like -init, but reuse the CA in this backup, to rebuild a cluster whose servers are lost"),
+    flag("-init-identity", "init_identity", "The file with the secret key that decrypts the backup of -init-from"),
     flag("-join", "start_join", "The same as -retry-join; can be repeated"),
     flag("-join-token", "join_token", "Join a cluster with this token, from quorate join-token create [env: QUORATE_JOIN_TOKEN]"),
     flag("-join-token-file", "join_token_file", "Like -join-token, but read the token from this file"),

@@ -1,6 +1,5 @@
 //! `quorate snapshot inspect`: shows the content of a backup.
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
@@ -8,7 +7,7 @@ use serde::Serialize;
 use serde_json::ser::{PrettyFormatter, Serializer};
 use uuid::Uuid;
 
-use super::Input;
+use super::Source;
 use crate::archive::{Purpose, Share, Summary};
 use crate::cli::context::Context;
 use crate::cli::table::columns;
@@ -35,8 +34,8 @@ pub struct Inspect {
     /// Only keys with this prefix
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true, requires = "kvdetails")]
     kvfilter: String,
-    /// A file from `snapshot save`
-    file: PathBuf,
+    #[command(flatten)]
+    source: Source,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -88,7 +87,7 @@ struct Kind {
 
 pub async fn run(cx: &mut Context, inspect: Inspect) -> anyhow::Result<ExitCode> {
     let summary = inspect.kvdetails.then(|| Summary::with_keys(&inspect.kvfilter, inspect.kvdepth));
-    let mut input = Input::open(cx, &inspect.file).await?;
+    let mut input = inspect.source.open(cx).await?;
     let shown = shown(input.check(cx, Purpose::Inspect(summary.unwrap_or_default()), |_| Ok(())).await?);
     match inspect.format {
         Format::Pretty => write!(cx.out, "{}", pretty(&shown))?,

@@ -7,21 +7,22 @@ mod restore;
 mod save;
 mod verify;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use super::context::Context;
 use crate::archive::Purpose;
 use crate::import::Decoded;
 use crate::limits;
-use quorate_agent::backup::{Decoder, Reader};
+use quorate_agent::backup::Decoder;
+use quorate_agent::internal::{BackupReader, Identity};
 
 /// Between two pictures of the spinner.
 const TICK: Duration = Duration::from_millis(100);
@@ -55,16 +56,36 @@ pub async fn run(cx: &mut Context, snapshot: Snapshot) -> anyhow::Result<ExitCod
     }
 }
 
+/// The arguments of every command that reads a backup.
+#[derive(Args)]
+struct Source {
+    /// The file with the secret key for an encrypted backup, from age-keygen
+    #[arg(long, value_name = "FILE")]
+    identity: Option<PathBuf>,
+    /// A file from `snapshot save`
+    file: PathBuf,
+}
+
+impl Source {
+    async fn open(&self, cx: &Context) -> anyhow::Result<Input<'_>> {
+        Input::open(cx, &self.file, self.identity.as_deref()).await
+    }
+}
+
 /// A file that a user has named.
 struct Input<'a> {
     path: &'a Path,
-    reader: Reader,
+    reader: BackupReader,
 }
 
 impl<'a> Input<'a> {
-    async fn open(cx: &Context, path: &'a Path) -> anyhow::Result<Input<'a>> {
-        let reader = Reader::open(&cx.world, path).await.with_context(|| format!("cannot read {}", path.display()))?;
-        Ok(Input { path, reader })
+    async fn open(cx: &Context, path: &'a Path, identity: Option<&Path>) -> anyhow::Result<Input<'a>> {
+        let opening = Box::pin(BackupReader::open(&cx.world, path, Identity { file: identity, option: "-identity" }));
+        Ok(Input { path, reader: opening.await.with_context(|| format!("cannot read {}", path.display()))? })
+    }
+
+    async fn rewind(&mut self) -> anyhow::Result<()> {
+        self.reader.rewind().await.with_context(|| format!("cannot read {}", self.path.display()))
     }
 
     async fn next(&mut self) -> anyhow::Result<Option<Bytes>> {
@@ -78,7 +99,7 @@ impl<'a> Input<'a> {
         purpose: Purpose,
         mut visit: impl FnMut(Bytes) -> crate::error::Result<()>,
     ) -> anyhow::Result<Decoded> {
-        let (bar, name) = (progress(cx, "Checking", self.reader.size)?, self.path.display().to_string());
+        let (bar, name) = (progress(cx, "Checking", self.reader.size())?, self.path.display().to_string());
         let mut decoder = Decoder::new(&cx.world, purpose);
         while let Some(piece) = self.next().await? {
             bar.inc(piece.len() as u64);

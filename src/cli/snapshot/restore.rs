@@ -1,13 +1,12 @@
 //! `quorate snapshot restore`: checks a backup before it sends it to an agent.
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
 use quorate_api::internal::{RestoreReport, RevivedToken};
 use quorate_client::internal::ReportedUpload;
 
-use super::Input;
+use super::Source;
 use crate::archive::{Capacity, Purpose};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
@@ -24,22 +23,23 @@ use crate::cli::http_flags::HttpFlags;
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate snapshot restore backup.snap\n  \
+    quorate snapshot restore -identity=key.txt backup.snap.age\n  \
     quorate snapshot restore -http-addr=10.0.0.2:8500 backup.snap")]
 pub struct Restore {
     /// Keep the token that runs this command, as a cluster created with -init always does
     #[arg(long)]
     keep_token: bool,
-    /// A file from `snapshot save`
-    file: PathBuf,
+    #[command(flatten)]
+    source: Source,
     #[command(flatten)]
     http: HttpFlags,
 }
 
 pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode> {
     let client = restore.http.client(cx).await?;
-    let mut input = Input::open(cx, &restore.file).await?;
+    let mut input = restore.source.open(cx).await?;
     // A pipe can be read only once, so it stays in memory.
-    let (is_pipe, mut piped, mut size) = (input.reader.size.is_none(), Vec::new(), 0);
+    let (is_pipe, mut piped, mut size) = (input.reader.size().is_none(), Vec::new(), 0);
     let checked = input.check(cx, Purpose::Verify, |piece| {
         size += piece.len() as u64;
         piped.extend(is_pipe.then_some(piece));
@@ -48,11 +48,13 @@ pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode>
     if let Some(report) = checked.await?.report {
         write!(cx.err, "{report}")?;
     }
+    if !is_pipe {
+        input.rewind().await?;
+    }
     let bar = super::progress(cx, "Sending", Some(size))?;
     let mut upload =
         ReportedUpload::begin(&client, size, restore.http.datacenter.as_deref(), restore.keep_token).await?;
     let mut piped = piped.into_iter();
-    input.reader.rewind();
     while let Some(piece) = if is_pipe { piped.next() } else { input.next().await? } {
         bar.inc(piece.len() as u64);
         upload.send(piece).await?;

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueEnum};
+use quorate_agent::internal::{Encryption, Receipt, Recipients};
 
 use super::Input;
 use crate::archive::{Meta, Purpose};
@@ -23,11 +24,15 @@ use crate::world::{FileType, OpenMode};
 #[command(after_help = "Examples:\n  \
     quorate snapshot save backup.snap\n  \
     quorate snapshot save -append-filename=version,dc backup.snap    to backup-VERSION-DC.snap\n  \
+    quorate snapshot save -recipient=age1... backup.snap.age         encrypted\n  \
     quorate snapshot save -stale backup.snap                         works even without a leader")]
 pub struct Save {
     /// Add these details to the file name, before the extension
     #[arg(long, value_name = "FACTS", value_delimiter = ',')]
     append_filename: Vec<Fact>,
+    /// Encrypt the backup for this public key from age-keygen; can be repeated
+    #[arg(long, value_name = "KEY")]
+    recipient: Vec<String>,
     /// The file for the backup
     file: PathBuf,
     #[command(flatten)]
@@ -43,12 +48,14 @@ enum Fact {
 }
 
 pub async fn run(cx: &mut Context, save: Save) -> anyhow::Result<ExitCode> {
+    let recipients = (!save.recipient.is_empty()).then(|| Recipients::parse(&save.recipient));
+    let recipients = recipients.transpose().context("-recipient")?;
     let client = save.http.client(cx).await?;
     let path = place(&save, &client).await?;
     check_replaceable(cx, &path).await?;
     let download = client.snapshot_download(save.http.stale, save.http.datacenter.as_deref());
     let download = super::waiting(cx, "The server measures the backup", None, download).await??;
-    let meta = keep(cx, &path, download).await?;
+    let meta = Box::pin(keep(cx, &path, download, recipients.as_ref())).await?;
     if meta.size > limits::MAX_ARCHIVE {
         let (size, most) = (meta.size, limits::MAX_ARCHIVE);
         writeln!(cx.err, "Warning: the data takes {size} bytes, and a restore accepts {most}. Delete data.")?;
@@ -104,7 +111,7 @@ fn extended(path: &Path, facts: &[String]) -> PathBuf {
 }
 
 /// Writes a backup, checks it, and renames it.
-async fn keep(cx: &Context, path: &Path, download: Download) -> anyhow::Result<Meta> {
+async fn keep(cx: &Context, path: &Path, download: Download, recipients: Option<&Recipients>) -> anyhow::Result<Meta> {
     let disk = &cx.world.disk;
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let prefix = format!("{}.unverified", path.file_name().unwrap_or_default().to_string_lossy());
@@ -114,8 +121,8 @@ async fn keep(cx: &Context, path: &Path, download: Download) -> anyhow::Result<M
     }
     let unverified = dir.join(format!("{prefix}-{:016x}", cx.world.entropy.u64()));
     let keeping = async {
-        write(cx, &unverified, download).await?;
-        let meta = Input::open(cx, &unverified).await?.check(cx, Purpose::Verify, |_| Ok(())).await?.archive.meta;
+        let receipt = write(cx, &unverified, download, recipients).await?;
+        let meta = read_back(cx, &unverified, receipt).await?;
         let renaming = async {
             disk.rename(&unverified, path).await?;
             disk.sync_dir(dir).await
@@ -137,17 +144,47 @@ fn is_temporary(name: &str, prefix: &str) -> bool {
     name.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.strip_prefix('-').is_some_and(is_number))
 }
 
-/// Writes a new file.
-async fn write(cx: &Context, path: &Path, mut download: Download) -> anyhow::Result<()> {
+async fn read_back(cx: &Context, path: &Path, receipt: Option<Receipt>) -> anyhow::Result<Meta> {
+    let Some(receipt) = receipt else {
+        return Ok(Input::open(cx, path, None).await?.check(cx, Purpose::Verify, |_| Ok(())).await?.archive.meta);
+    };
+    let matches =
+        super::waiting(cx, "Checking", Some(receipt.meta.size), receipt.matches(&cx.world, path, || {})).await?;
+    if !matches.with_context(|| format!("cannot read {}", path.display()))? {
+        bail!("{} was damaged when read back: check the disk", path.display());
+    }
+    Ok(receipt.meta)
+}
+
+/// Writes a new file. Only an encrypted one has a receipt.
+async fn write(
+    cx: &Context,
+    path: &Path,
+    mut download: Download,
+    recipients: Option<&Recipients>,
+) -> anyhow::Result<Option<Receipt>> {
+    let mut encryption = recipients.map(|recipients| Encryption::new(&cx.world, recipients)).transpose()?;
     let unwritten = || format!("cannot write {}", path.display());
     let file = cx.world.disk.open(path, OpenMode::Create).await.with_context(unwritten)?;
     let (bar, mut size) = (super::progress(cx, "Saving", download.size())?, 0);
     while let Some(piece) = download.next().await? {
-        file.write_at(size, piece.to_vec()).await.with_context(unwritten)?;
-        size += piece.len() as u64;
-        bar.set_position(size);
+        bar.inc(piece.len() as u64);
+        let bytes = match &mut encryption {
+            Some(encryption) => encryption.encrypt(piece).await?,
+            None => piece.to_vec(),
+        };
+        let len = bytes.len() as u64;
+        file.write_at(size, bytes).await.with_context(unwritten)?;
+        size += len;
     }
-    file.sync().await.with_context(unwritten)
+    let mut receipt = None;
+    if let Some(encryption) = encryption {
+        let (last, of_file) = encryption.finish().await?;
+        file.write_at(size, last).await.with_context(unwritten)?;
+        receipt = Some(of_file);
+    }
+    file.sync().await.with_context(unwritten)?;
+    Ok(receipt)
 }
 
 #[cfg(test)]

@@ -1,13 +1,12 @@
 //! `quorate snapshot verify`: compares the running cluster with a backup.
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
 use quorate_agent::backup::Decoder;
 use quorate_state::state::{Difference, Mismatch};
 
-use super::Input;
+use super::Source;
 use crate::archive::Purpose;
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
@@ -27,15 +26,15 @@ const DIFFERENT: u8 = 2;
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate snapshot verify consul.snap")]
 pub struct Verify {
-    /// A file from `snapshot save`
-    file: PathBuf,
+    #[command(flatten)]
+    source: Source,
     #[command(flatten)]
     http: HttpFlags,
 }
 
 pub async fn run(cx: &mut Context, verify: Verify) -> anyhow::Result<ExitCode> {
     let client = verify.http.client(cx).await?;
-    let mut input = Input::open(cx, &verify.file).await?;
+    let mut input = verify.source.open(cx).await?;
     let Decoded { archive, report, .. } = input.check(cx, Purpose::Load, |_| Ok(())).await?;
     drop(archive.chunks);
     // What the import leaves out is on neither side.

@@ -3,6 +3,8 @@
 //! A name is `DATACENTER-NODE-CLUSTER-TIME-REVISION.snap`. Only files with exactly such a name, of this node and this
 //! cluster, are ever removed. So servers can share a directory, and a cluster that was rebuilt or recovered keeps the
 //! backups of the old one.
+//!
+//! A server cannot read the cluster's id in an encrypted backup. So its name has the whole id, and ends in `.snap.age`.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,8 +14,10 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
 use uuid::Uuid;
 
+use super::writing::Encryption;
 use super::{Decoder, Encoder, Reader};
 use crate::archive::{self, Purpose};
+use crate::config::recipients::Recipients;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::store::Backup;
@@ -32,6 +36,8 @@ pub(super) struct Directory {
     /// `DATACENTER-NODE-CLUSTER`
     owner: String,
     cluster: Uuid,
+    /// Those of new backups. Retention counts both kinds, so the plain ones go away after a change.
+    recipients: Option<Recipients>,
 }
 
 /// One backup. The revision orders them, because the clock can go back.
@@ -40,6 +46,7 @@ pub(super) struct Entry {
     pub revision: u64,
     /// In whole seconds.
     pub time: WallTime,
+    pub is_encrypted: bool,
 }
 
 pub(super) struct Listing {
@@ -54,7 +61,11 @@ pub(super) struct Listing {
 impl Directory {
     pub fn new(world: &World, dir: &Path, datacenter: &str, node: &str, cluster: Uuid) -> Directory {
         let owner = format!("{datacenter}-{}-{:08x}", utf8_percent_encode(node, ESCAPED), cluster.as_fields().0);
-        Directory { world: world.clone(), dir: dir.into(), owner, cluster }
+        Directory { world: world.clone(), dir: dir.into(), owner, cluster, recipients: None }
+    }
+
+    pub fn with_recipients(self, recipients: Option<Recipients>) -> Directory {
+        Directory { recipients, ..self }
     }
 
     pub fn path(&self, entry: Entry) -> PathBuf {
@@ -63,7 +74,15 @@ impl Directory {
 
     fn name(&self, entry: Entry) -> String {
         let time = log::timestamp(entry.time).replace(['-', ':'], "").replace(".000", "");
-        format!("{}-{time}-{}.snap", self.owner, entry.revision)
+        let (prefix, suffix) = self.affixes(entry.is_encrypted);
+        format!("{prefix}{time}-{}{suffix}", entry.revision)
+    }
+
+    fn affixes(&self, is_encrypted: bool) -> (String, &'static str) {
+        match is_encrypted {
+            true => (format!("{}{}-", self.owner, &self.cluster.to_string()[8..]), ".snap.age"),
+            false => (format!("{}-", self.owner), ".snap"),
+        }
     }
 
     fn unverified(&self) -> String {
@@ -71,10 +90,12 @@ impl Directory {
     }
 
     fn parse(&self, name: &str) -> Option<Entry> {
-        let rest = name.strip_prefix(&self.owner)?.strip_prefix('-')?.strip_suffix(".snap")?;
+        let is_encrypted = name.ends_with(".age");
+        let (prefix, suffix) = self.affixes(is_encrypted);
+        let rest = name.strip_prefix(&prefix)?.strip_suffix(suffix)?;
         let (time, revision) = rest.split_once('-')?;
         let seconds = u64::try_from(OffsetDateTime::parse(time, &Iso8601::PARSING).ok()?.unix_timestamp()).ok()?;
-        let entry = Entry { revision: revision.parse().ok()?, time: WallTime(seconds * 1000) };
+        let entry = Entry { revision: revision.parse().ok()?, time: WallTime(seconds * 1000), is_encrypted };
         (self.name(entry) == name).then_some(entry)
     }
 
@@ -83,7 +104,8 @@ impl Directory {
         let (mut entries, mut unreadable) = (Vec::new(), None);
         for entry in names.iter().filter_map(|name| self.parse(name)) {
             let path = self.path(entry);
-            match self.is_of_this_cluster(&path).await {
+            let is_own = if entry.is_encrypted { Ok(true) } else { self.is_of_this_cluster(&path).await };
+            match is_own {
                 Ok(own) => entries.extend(own.then_some(entry)),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => unreadable = Some(self.failed("read", &path, &error)),
@@ -103,7 +125,8 @@ impl Directory {
     ///
     /// The directory is never created: if it is missing, its disk may not be mounted.
     pub async fn write(&self, backup: Box<Backup>, time: WallTime, progress: Progress<'_>) -> Result<(Entry, u64)> {
-        let entry = Entry { revision: backup.state.revision(), time: WallTime(time.0 / 1000 * 1000) };
+        let is_encrypted = self.recipients.is_some();
+        let entry = Entry { revision: backup.state.revision(), time: WallTime(time.0 / 1000 * 1000), is_encrypted };
         let (disk, unverified, path) = (&self.world.disk, self.dir.join(self.unverified()), self.path(entry));
         self.remove(&unverified).await?;
         let writing = async {
@@ -125,21 +148,35 @@ impl Directory {
         // The file comes first, so that the next process finds it if the work ends this one.
         let file = self.world.disk.open(path, OpenMode::Create).await.map_err(unwritten)?;
         let (mut encoder, mut size) = (Encoder::new(&self.world, backup, progress).await?, 0);
-        while let Some(piece) = encoder.next().await? {
+        let mut encryption = self.recipients.as_ref().map(|keys| Encryption::new(&self.world, keys)).transpose()?;
+        while let Some(mut piece) = encoder.next().await? {
+            if let Some(encryption) = &mut encryption {
+                piece = encryption.encrypt(piece.into()).await?;
+            }
             let len = piece.len() as u64;
             file.write_at(size, piece).await.map_err(unwritten)?;
             size += len;
             progress();
         }
+        drop(encoder);
+        let mut receipt = None;
+        if let Some(encryption) = encryption {
+            let (last, of_file) = encryption.finish().await?;
+            let len = last.len() as u64;
+            file.write_at(size, last).await.map_err(unwritten)?;
+            (size, receipt) = (size + len, Some(of_file));
+        }
         file.sync().await.map_err(unwritten)?;
-        drop((file, encoder));
-        self.verify(path, progress).await.map(|()| size)
+        drop(file);
+        let Some(receipt) = receipt else { return self.verify(path, progress).await.map(|()| size) };
+        let matches = receipt.matches(&self.world, path, progress).await;
+        let matches = matches.map_err(|error| self.failed("read", path, &error))?;
+        if matches { Ok(size) } else { Err(damaged(path, "it differs from what was written")) }
     }
 
     async fn verify(&self, path: &Path, progress: Progress<'_>) -> Result<()> {
         let unread = |error: io::Error| self.failed("read", path, &error);
-        let damaged =
-            |why| Error::Operator(format!("{} was damaged when read back; check the disk: {why}", path.display()));
+        let damaged = |why: Error| damaged(path, why);
         let mut reader = Reader::open(&self.world, path).await.map_err(unread)?;
         let mut decoder = Decoder::new(&self.world, Purpose::Verify);
         while let Some(piece) = reader.next().await.map_err(unread)? {
@@ -176,4 +213,8 @@ impl Directory {
         };
         Error::Operator(format!("cannot {verb} {}: {error}; {cure}", path.display()))
     }
+}
+
+fn damaged(path: &Path, why: impl std::fmt::Display) -> Error {
+    Error::Operator(format!("{} was damaged when read back; check the disk: {why}", path.display()))
 }

@@ -4,12 +4,16 @@
 //! broken directory shows at once, not when its server becomes the leader. Each backup is a linearizable read, so a
 //! server that is cut off cannot replace good backups with stale ones. A failure never stops the server.
 //!
-//! Start with [`start`]. `directory.rs` has the files. `steps.rs` also serves the API and the command line.
+//! Start with [`start`]. `directory.rs` has the files. `steps.rs` also serves the API and the command line, and so
+//! do `writing.rs`, which encrypts, and `reading.rs`, which decrypts.
 
+mod buffer;
 mod directory;
+pub(crate) mod reading;
 mod steps;
 #[cfg(test)]
 mod tests;
+pub(crate) mod writing;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -168,6 +172,7 @@ impl Backups {
     fn directory(&self, cluster: Uuid) -> Directory {
         let identity = self.store.identity();
         Directory::new(&self.world, &self.schedule.dir, &identity.datacenter, &identity.name, cluster)
+            .with_recipients(self.schedule.recipients.clone())
     }
 
     fn status(&self) -> MutexGuard<'_, Status> {

@@ -17,25 +17,25 @@ use crate::store::Backup;
 use crate::world::{File, OpenMode, World};
 
 /// A value that moves to a thread for blocking work and back.
-struct Stepper<T> {
+pub(super) struct Stepper<T> {
     world: World,
     /// `None` during a step, and after one that was lost.
     value: Option<Box<T>>,
 }
 
 impl<T: Send + 'static> Stepper<T> {
-    fn new(world: &World, value: T) -> Self {
+    pub fn new(world: &World, value: T) -> Self {
         Stepper { world: world.clone(), value: Some(Box::new(value)) }
     }
 
-    async fn step<R: Send + 'static>(&mut self, work: impl FnOnce(&mut T) -> R + Send + 'static) -> Result<R> {
+    pub async fn step<R: Send + 'static>(&mut self, work: impl FnOnce(&mut T) -> R + Send + 'static) -> Result<R> {
         let mut value = self.value.take().ok_or_else(stopped)?;
         let (result, value) = self.world.blocking(move || (work(&mut value), value)).await.map_err(|_| stopped())?;
         self.value = Some(value);
         Ok(result)
     }
 
-    async fn finish<R: Send + 'static>(self, work: impl FnOnce(T) -> Result<R> + Send + 'static) -> Result<R> {
+    pub async fn finish<R: Send + 'static>(self, work: impl FnOnce(T) -> Result<R> + Send + 'static) -> Result<R> {
         let value = self.value.ok_or_else(stopped)?;
         self.world.blocking(move || work(*value)).await.map_err(|_| stopped())?
     }
@@ -73,23 +73,34 @@ impl Encoder {
 }
 
 /// Checks a backup or a snapshot of Consul as it arrives.
-pub struct Decoder(Stepper<import::Decoder>);
+pub struct Decoder {
+    inner: Stepper<import::Decoder>,
+    has_begun: bool,
+}
 
 impl Decoder {
     pub fn new(world: &World, purpose: Purpose) -> Decoder {
-        Decoder(Stepper::new(world, import::Decoder::new(purpose)))
+        Decoder { inner: Stepper::new(world, import::Decoder::new(purpose)), has_begun: false }
     }
 
     pub async fn feed(&mut self, mut bytes: Bytes) -> Result<()> {
+        if !self.has_begun && bytes.starts_with(super::reading::MAGIC) {
+            return Err(Error::Request(
+                "this backup is encrypted, and servers have no key for it: use `quorate snapshot restore -identity \
+                 FILE`, or decrypt it with `age -d` first"
+                    .into(),
+            ));
+        }
         while !bytes.is_empty() {
+            self.has_begun = true;
             let input = bytes.clone();
-            bytes.advance(self.0.step(move |decoder| decoder.feed(&input)).await??);
+            bytes.advance(self.inner.step(move |decoder| decoder.feed(&input)).await??);
         }
         Ok(())
     }
 
     pub async fn finish(self) -> Result<Decoded> {
-        let now = self.0.world.clock.wall().0;
+        let now = self.inner.world.clock.wall().0;
         let finish = move |decoder: import::Decoder| {
             let mut decoded = decoder.finish(now)?;
             if let Some(report) = &mut decoded.report {
@@ -97,7 +108,7 @@ impl Decoder {
             }
             Ok(decoded)
         };
-        self.0.finish(finish).await
+        self.inner.finish(finish).await
     }
 }
 

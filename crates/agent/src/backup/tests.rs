@@ -1,17 +1,22 @@
 //! The directory of backups on disks that fail, and the schedule after a restart.
 
+#![allow(deprecated, reason = "keys of X25519 are the usual ones, see config/recipients.rs")]
+
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use age::secrecy::ExposeSecret;
 use async_trait::async_trait;
 use bytes::Bytes;
 use uuid::Uuid;
 
 use super::directory::{Directory, Entry, Listing};
 use super::first_pause;
+use super::reading::{BackupReader, Identity, ReadError};
 use crate::archive::{self, Origin};
+use crate::config::recipients::{RecipientError, Recipients};
 use crate::state::{self, Command, Key, LogTime, State};
 use crate::store::Backup;
 use crate::world::{Disk, File, Lock, MemoryDisk, OpenMode, WallTime, World, real};
@@ -191,7 +196,7 @@ fn retention_keeps_the_backups_from_before_a_recovery_and_those_that_it_cannot_r
         assert_eq!(directory.list().await.unwrap().entries, []);
 
         let [damaged, unreadable] =
-            [1000, 2000].map(|time| directory.path(Entry { revision: 0, time: WallTime(time) }));
+            [1000, 2000].map(|time| directory.path(Entry { revision: 0, time: WallTime(time), is_encrypted: false }));
         world.disk.open(&damaged, OpenMode::Create).await.unwrap();
         world.disk.create_dir_all(&unreadable).await.unwrap();
         for writes in 2..5 {
@@ -207,11 +212,95 @@ fn retention_keeps_the_backups_from_before_a_recovery_and_those_that_it_cannot_r
     run.unwrap();
 }
 
+fn some_recipients() -> Option<Recipients> {
+    Some(Recipients::Classic(vec![age::x25519::Identity::generate().to_public()]))
+}
+
+#[test]
+fn an_encrypted_backup_is_read_back_and_retained_by_its_name() {
+    let run = real::block_on(async |world| {
+        let (disk, time) = (MemoryDisk::default(), WallTime(MORNING));
+        let faulty = directory(&world, Faulty(disk.clone(), Fault::Full)).with_recipients(some_recipients());
+        assert!(faulty.write(backup(1), time, &|| {}).await.is_err());
+        let faulty = directory(&world, Faulty(disk.clone(), Fault::FlippedBit)).with_recipients(some_recipients());
+        let error = faulty.write(backup(1), time, &|| {}).await.unwrap_err().to_string();
+        assert!(error.contains("was damaged when read back"), "{error}");
+        assert_eq!(names(&disk).await, [""; 0]);
+
+        let world = World { disk: Arc::new(disk.clone()), ..world.clone() };
+        let of = |cluster| Directory::new(&world, Path::new("/b"), "dc1", "s1", cluster);
+        let lost = of(Uuid::from_u128(CLUSTER.as_u128() + 1)).with_recipients(some_recipients());
+        let (of_lost, _) = lost.write(backup(1), time, &|| {}).await.unwrap();
+        of(CLUSTER).write(backup(2), time, &|| {}).await.unwrap();
+        let directory = of(CLUSTER).with_recipients(some_recipients());
+        directory.write(backup(3), time, &|| {}).await.unwrap();
+        let (entry, size) = directory.write(backup(4), time, &|| {}).await.unwrap();
+        directory.prune(1, Some(entry)).await.unwrap();
+        let name = |cluster, entry: Entry| format!("dc1-s1-{cluster}-20270115T080000Z-{}.snap.age", entry.revision);
+        assert_eq!(names(&disk).await, [name(CLUSTER, entry), name(Uuid::from_u128(CLUSTER.as_u128() + 1), of_lost)]);
+        assert_eq!(disk.read_all(&directory.path(entry), 1 << 20).await.unwrap().len() as u64, size);
+    });
+    run.unwrap();
+}
+
+async fn decrypted(world: &World, file: &[u8], identity: &str) -> Result<Vec<u8>, ReadError> {
+    let world = World { disk: Arc::new(MemoryDisk::default()), ..world.clone() };
+    for (path, bytes) in [("/file", file), ("/key", identity.as_bytes())] {
+        world.disk.open(Path::new(path), OpenMode::Create).await?.write_at(0, bytes.into()).await?;
+    }
+    let identity = Identity { file: Some(Path::new("/key")), option: "-identity" };
+    let (mut reader, mut plain) = (BackupReader::open(&world, Path::new("/file"), identity).await?, Vec::new());
+    while let Some(piece) = reader.next().await? {
+        plain.extend_from_slice(&piece);
+    }
+    Ok(plain)
+}
+
+#[test]
+fn an_encrypted_file_is_read_to_its_true_end_or_refused() {
+    const CHUNK: usize = 64 * 1024;
+    let run = real::block_on(async |world| {
+        let key = age::x25519::Identity::generate();
+        let secret = key.to_string();
+        for len in [0, 1, CHUNK, 5 * CHUNK + 1] {
+            let plain = Vec::from_iter((0..len).map(|at| (at % 251) as u8));
+            let file = age::encrypt(&key.to_public(), &plain).unwrap();
+            assert!(decrypted(&world, &file, secret.expose_secret()).await.unwrap() == plain, "{len}");
+            // 17 bytes are a whole last chunk with one byte.
+            let cut = [30, file.len() - 17, file.len() - 1].map(|len| file[..len].to_vec());
+            for damaged in cut.into_iter().chain([[&file[..], b"x"].concat()]) {
+                let read = decrypted(&world, &damaged, secret.expose_secret()).await.map(|plain| plain.len());
+                assert!(matches!(read, Err(ReadError::Damaged)), "{len}, {}: {read:?}", damaged.len());
+            }
+        }
+    });
+    run.unwrap();
+}
+
+#[test]
+fn the_most_post_quantum_recipients_fit_into_the_header() {
+    let run = real::block_on(async |world| {
+        let key = age::pq::Identity::generate();
+        let mut texts = vec![key.to_public().to_string(); crate::limits::MAX_RECIPIENTS];
+        let disk = MemoryDisk::default();
+        let directory = directory(&world, disk.clone()).with_recipients(Some(Recipients::parse(&texts).unwrap()));
+        let (entry, size) = directory.write(backup(1), WallTime(MORNING), &|| {}).await.unwrap();
+        let file = disk.read_all(&directory.path(entry), size as usize).await.unwrap();
+        let plain = decrypted(&world, &file, key.to_string().expose_secret()).await.unwrap();
+        assert_eq!(archive::read(&mut &plain[..]).unwrap().meta.own.revision, entry.revision);
+
+        texts.push(age::x25519::Identity::generate().to_public().to_string());
+        assert_eq!(Recipients::parse(&texts), Err(RecipientError::TooMany));
+        assert_eq!(Recipients::parse(&texts[1..]), Err(RecipientError::Mixed));
+    });
+    run.unwrap();
+}
+
 #[test]
 fn a_restart_continues_the_schedule() {
     let minutes = |count: u64| Duration::from_secs(60 * count);
     let after = |last: Option<u64>, interrupted| {
-        let entries = Vec::from_iter(last.map(|time| Entry { revision: 1, time: WallTime(time) }));
+        let entries = Vec::from_iter(last.map(|time| Entry { revision: 1, time: WallTime(time), is_encrypted: false }));
         first_pause(&Listing { entries, interrupted, unreadable: None }, WallTime(MORNING), minutes(60))
     };
     assert_eq!(after(None, false), (None, minutes(0)));

@@ -3,12 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::recipients::Recipients;
 use super::rules::Read;
 use crate::error::Result;
 use crate::limits;
 
 const DIR: &str = "backup.dir";
 const INTERVAL: &str = "backup.interval";
+const RECIPIENTS: &str = "backup.recipients";
 const RETAIN: &str = "backup.retain";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,12 +20,14 @@ pub struct BackupSchedule {
     pub interval: Duration,
     /// The number of backups to keep, at least 1.
     pub retain: usize,
+    /// `None` for no encryption.
+    pub(crate) recipients: Option<Recipients>,
 }
 
 /// Reads the settings. `None` if this node writes no backups.
 pub(super) fn read(read: &Read, server: bool, data_dir: Option<&Path>) -> Result<Option<BackupSchedule>> {
     let Some(dir) = read.text(DIR).filter(|dir| !dir.is_empty()).map(PathBuf::from) else {
-        return match [INTERVAL, RETAIN].into_iter().find(|key| read.value(key).is_some()) {
+        return match [INTERVAL, RETAIN, RECIPIENTS].into_iter().find(|key| read.value(key).is_some()) {
             Some(key) => Err(read.wrong(key, "needs backup.dir, the directory for the backups")),
             None => Ok(None),
         };
@@ -44,5 +48,7 @@ pub(super) fn read(read: &Read, server: bool, data_dir: Option<&Path>) -> Result
         return Err(read.wrong(INTERVAL, format!("must be at least {:?}", limits::MIN_BACKUP_INTERVAL)));
     }
     let retain = read.number(RETAIN, limits::BACKUPS_RETAINED, 1, limits::MAX_BACKUPS_RETAINED)?;
-    Ok(Some(BackupSchedule { dir, interval, retain: retain.unsigned_abs() as usize }))
+    let recipients = read.value(RECIPIENTS).map(|_| Recipients::parse(&read.texts(RECIPIENTS)));
+    let recipients = recipients.transpose().map_err(|why| read.wrong(RECIPIENTS, why))?;
+    Ok(Some(BackupSchedule { dir, interval, retain: retain.unsigned_abs() as usize, recipients }))
 }

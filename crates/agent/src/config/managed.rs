@@ -32,6 +32,8 @@ pub struct Managed {
     pub init: bool,
     /// The backup with the CA for that cluster.
     pub init_from: Option<PathBuf>,
+    /// The file with the identity that decrypts that backup.
+    pub init_identity: Option<PathBuf>,
     pub join_token: Option<JoinToken>,
     /// Further names in the certificate of a server.
     pub extra_names: AutoEncrypt,
@@ -79,6 +81,10 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
     if init_from.is_some() && path(INIT_FILE).is_some() {
         return Err(read.wrong(INIT_FILE, "cannot be set together with init_from"));
     }
+    let init_identity = path("init_identity");
+    if init_identity.is_some() && init_from.is_none() {
+        return Err(read.wrong("init_identity", "needs init_from, the backup that it decrypts"));
+    }
     let init = read.flag("init", false) || init_from.is_some() || path(INIT_FILE).is_some();
     let token_keys = ["join_token", "join_token_file"].into_iter().filter(|key| path(key).is_some());
     let modes = Vec::from_iter(init.then_some("init").into_iter().chain(token_keys));
@@ -108,7 +114,7 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
     let join_token = join_token.or(read.parsed("join_token", |text| text.parse().map_err(String::from))?);
     let join_token = join_token.or_else(|| init_file.as_ref().map(|file| file.for_servers.clone()));
     let extra_names = certificates::extra_names(&read)?;
-    let managed = Managed { dir, init, init_from, join_token, extra_names, absent_host_ttl, init_file };
+    let managed = Managed { dir, init, init_from, init_identity, join_token, extra_names, absent_host_ttl, init_file };
 
     let identity = identity(&read, &managed, joined)?;
     let required = required(&managed.dir, &identity);

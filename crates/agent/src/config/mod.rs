@@ -30,6 +30,7 @@ mod merge;
 mod mesh;
 mod protocol;
 pub mod raw;
+pub(crate) mod recipients;
 mod repeated;
 mod rules;
 pub(crate) mod secrets;

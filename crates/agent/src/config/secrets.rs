@@ -40,7 +40,7 @@ pub(super) fn purpose(key: &Key) -> Option<Purpose> {
         "acl.tokens.initial_management" => Purpose::FirstToken,
         path if path.ends_with(".key_file") => Purpose::TlsKey,
         path if path.ends_with(".certificate_tokens") || path == zookeeper::USERS => Purpose::ClientToken,
-        path if path.starts_with("acl.tokens.") => Purpose::OwnToken,
+        path if path.starts_with("acl.tokens.") || path == "init_identity" => Purpose::OwnToken,
         _ if matches!(key.kind, Kind::Services | Kind::Checks | Kind::Watches) => Purpose::OwnToken,
         _ => return None,
     })

@@ -635,6 +635,10 @@ fn a_schedule_of_backups_is_honoured_or_refused() {
     assert_eq!((schedule.dir, schedule.interval.as_secs(), schedule.retain), ("/b".into(), 3600, 30));
     for (server, keys, refusal) in [
         (false, r#"dir = "/b""#, "backup.dir: only servers write backups"),
+        (true, r#"recipients = ["age1"]"#, "backup.recipients: needs backup.dir"),
+        (true, r#"dir = "/b", recipients = []"#, "backup.recipients: names no recipient"),
+        (true, r#"dir = "/b", recipients = """#, "backup.recipients: recipient 1 is empty"),
+        (true, r#"dir = "/b", recipients = ["age1"]"#, "backup.recipients: recipient 1 is not a public key"),
         (true, "retain = 3", "backup.retain: needs backup.dir"),
         (true, r#"dir = "/d/backups""#, "backup.dir: is inside data_dir"),
         (true, r#"dir = "/b", retain = 0"#, "backup.retain: 0 is not between 1 and"),

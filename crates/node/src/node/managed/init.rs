@@ -6,7 +6,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
-use quorate_agent::internal::InitFile;
+use quorate_agent::internal::{BackupReader, Identity, InitFile};
 use quorate_cluster::internal::StoreExt;
 use quorate_cluster::internal::hosts::Endorsements;
 use quorate_state::internal::SHARES_VERSION;
@@ -17,7 +17,7 @@ use super::credentials::Credentials;
 use super::messages::Compact;
 use super::{Host, messages, roll, write};
 use crate::archive::Purpose;
-use crate::backup::{Decoder, Reader};
+use crate::backup::Decoder;
 use crate::config::{Config, HostIdentity, Managed};
 use crate::error::{Error, Result};
 use crate::gossip::Keyring;
@@ -52,7 +52,7 @@ pub(super) async fn check_no_cluster(world: &World, config: &Config) -> Result<(
     // The scheduled backups report a directory that cannot be read.
     let names = world.disk.list(&backup.dir).await.unwrap_or_default();
     let prefix = format!("{}-", config.datacenter);
-    if names.iter().any(|name| name.strip_suffix(".snap").is_some_and(|stem| stem.starts_with(&prefix))) {
+    if names.iter().any(|name| name.starts_with(&prefix) && (name.ends_with(".snap") || name.ends_with(".snap.age"))) {
         return Err(Error::Operator(format!(
             "init would create an empty cluster, but {} has the backups of an earlier one. {CURE}. To restore a backup, \
              set init_from, or await_restore for a new CA. To begin empty, move the backups away",
@@ -71,7 +71,7 @@ pub(super) async fn create_credentials(
     let (Issued { certificate, key }, rebuild_key) = match &settings.init_from {
         None if let Some(file) = file => (Issued { certificate: file.ca.clone(), key: file.ca_key.0.clone() }, None),
         None => (cluster_ca::create(world)?, None),
-        Some(backup) => Box::pin(read_ca(world, backup))
+        Some(backup) => Box::pin(read_ca(world, backup, settings.init_identity.as_deref()))
             .await
             .map_err(|error| Error::Operator(format!("init_from: {}: {error}", backup.display())))?,
     };
@@ -88,8 +88,8 @@ pub(super) async fn create_credentials(
 }
 
 /// With the key by which the backup's client agents recognize a rebuilt cluster.
-async fn read_ca(world: &World, backup: &Path) -> anyhow::Result<(Issued, Option<HostKey>)> {
-    let mut reader = Reader::open(world, backup).await?;
+async fn read_ca(world: &World, backup: &Path, identity: Option<&Path>) -> anyhow::Result<(Issued, Option<HostKey>)> {
+    let mut reader = BackupReader::open(world, backup, Identity { file: identity, option: "-init-identity" }).await?;
     let mut decoder = Decoder::new(world, Purpose::Load);
     while let Some(piece) = reader.next().await? {
         decoder.feed(piece).await?;
