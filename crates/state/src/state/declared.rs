@@ -31,7 +31,7 @@ pub(super) trait Declared: Sync {
     fn saved(&self) -> Option<&dyn Insert> {
         None
     }
-    /// Writes the rows into a state in which the table is empty.
+    /// Writes the rows into a new state, after the tables with lower numbers.
     fn restore(&self, state: &mut State, at: &Restoring<'_>);
     /// Visits the keys whose rows differ between the restores of two backups. Returns the number of expected rows. A table
     /// that a restore does not take from the backup has none.
@@ -50,6 +50,8 @@ pub(super) trait Insert {
     /// Adds a stored row, with the revision of a restore if one is given. Returns the digest of the row as it was stored,
     /// less the digest that it has now.
     fn insert(&self, state: &mut State, key: Key, bytes: &[u8], revision: Option<u64>) -> Result<Digest>;
+    /// Whether its restore is [`Restore::Share`].
+    fn is_shared(&self) -> bool;
 }
 
 /// A [`Lifecycle`] without the type of its rows.
@@ -79,8 +81,10 @@ impl<R> Lifecycle<R> {
     pub fn decisions(&self, name: &'static str) -> Decisions {
         let Lifecycle { backup, ref restore, rebuild, import, replication, promotion, quota } = *self;
         let restore = match restore {
-            Restore::Replace(_) | Restore::Adopt { .. } => RestoreKind::Replace,
-            Restore::ReplaceUnless(..) => RestoreKind::ReplaceUnless,
+            Restore::Replace(_) | Restore::Adopt { .. } | Restore::Share { keeps_own: None, .. } => {
+                RestoreKind::Replace
+            }
+            Restore::ReplaceUnless(..) | Restore::Share { .. } => RestoreKind::ReplaceUnless,
             Restore::Clear => RestoreKind::Clear,
             Restore::Keep(_) => RestoreKind::Keep,
             Restore::Merge(_) => RestoreKind::Merge,
@@ -142,7 +146,12 @@ impl<R: Row> Declared for Rows<R> {
 
     fn compare(&self, expected: &Restoring<'_>, actual: &Restoring<'_>, visit: &mut dyn FnMut(&Key, Mismatch)) -> u64 {
         let renew = match self.lifecycle.restore {
-            Restore::ReplaceUnless(keeps_own, _) if keeps_own(expected) => return 0,
+            Restore::ReplaceUnless(keeps_own, _) | Restore::Share { keeps_own: Some(keeps_own), .. }
+                if keeps_own(expected) =>
+            {
+                return 0;
+            }
+            Restore::Share { renew, .. } => renew,
             Restore::Replace(renew) | Restore::Adopt { renew, .. } | Restore::ReplaceUnless(_, renew) => renew,
             Restore::Clear | Restore::Keep(_) | Restore::Merge(_) => return 0,
         };
@@ -172,6 +181,16 @@ impl<R: Row> Declared for Rows<R> {
             Restore::Replace(renew) | Restore::Adopt { renew, .. } | Restore::ReplaceUnless(_, renew) => {
                 (at.backup, renew)
             }
+            Restore::Share { keeps_own, share, renew, .. } => {
+                let source = if keeps_own.is_some_and(|keeps_own| keeps_own(at)) { at.own } else { at.backup };
+                share(state, source);
+                for (key, old) in (self.of)(source).prefix(b"", None) {
+                    if let Some(row) = renew(old, at).filter(|row| *row != **old) {
+                        (self.load)(state, key.clone(), row);
+                    }
+                }
+                return;
+            }
             Restore::Clear => return,
             Restore::Keep(write) | Restore::Merge(write) => return write(state, at),
         };
@@ -188,6 +207,7 @@ impl<R: Row> Insert for Rows<R> {
         let mut row: R = open(bytes)?;
         let stamp = match self.lifecycle.restore {
             Restore::Adopt { stamp, .. } => stamp.zip(revision),
+            Restore::Share { stamp, .. } => Some(stamp).zip(revision),
             _ => None,
         };
         let mut difference = Digest::default();
@@ -200,6 +220,10 @@ impl<R: Row> Insert for Rows<R> {
         }
         (self.load)(state, key, row);
         Ok(difference)
+    }
+
+    fn is_shared(&self) -> bool {
+        matches!(self.lifecycle.restore, Restore::Share { .. })
     }
 }
 

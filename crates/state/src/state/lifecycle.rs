@@ -54,7 +54,18 @@ pub(super) enum Restore<R> {
         /// Takes over the staged table and its indexes, with the result that `renew` would have.
         adopt: fn(&mut State, &Restoring<'_>),
     },
-    /// The same, unless the condition keeps those of the cluster.
+    /// The same for a table that can fill the quota, and whose rows own their data. A copy would be a third state in
+    /// memory. So the switch takes over the table, and writes only the rows that `renew` changes.
+    Share {
+        /// The condition that keeps the rows of the cluster.
+        keeps_own: Option<fn(&Restoring<'_>) -> bool>,
+        /// Takes over the table and its indexes from a state, without the rows that `renew` leaves out.
+        share: fn(&mut State, &State),
+        renew: Renew<R>,
+        /// Gives a row the revision of the restore while it is staged, so that `renew` need not change it.
+        stamp: fn(&mut R, u64),
+    },
+    /// The rows of the backup, unless the condition keeps those of the cluster.
     ReplaceUnless(fn(&Restoring<'_>) -> bool, Renew<R>),
     /// No rows.
     Clear,

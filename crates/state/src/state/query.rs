@@ -91,6 +91,13 @@ impl QueryTable {
         self.rows.insert(key, row);
     }
 
+    /// The queries that no session ends.
+    pub(super) fn without_sessions(&self) -> QueryTable {
+        let mut rest = self.clone();
+        self.by_session.iter().for_each(|(_, id)| drop(rest.remove(*id)));
+        rest
+    }
+
     fn remove(&mut self, id: Uuid) -> Option<Arc<QueryRow>> {
         let old = self.rows.remove(id.as_bytes())?;
         if let Some(label) = old.query.label() {

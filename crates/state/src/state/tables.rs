@@ -9,7 +9,9 @@ use super::config::ConfigRow;
 use super::declared::{Changes, Declared, Rows};
 use super::enrollment;
 use super::folder::tables as folder;
-use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring};
+use super::lifecycle::{
+    AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Renew, Replication, Restore, Restoring,
+};
 use super::users::tables as users;
 use super::zookeeper::tables as zookeeper;
 use super::{AuthorityRow, AutopilotRow, KvRow, QueryRow, RootRow, State, restore, sizing};
@@ -238,7 +240,12 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.queries.load(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::Replace(QueryRow::restored),
+            restore: Restore::Share {
+                keeps_own: None,
+                share: |state, source| state.queries = source.queries.without_sessions(),
+                renew: QueryRow::restored,
+                stamp: |row, revision| (row.create_index, row.modify_index) = (revision, revision),
+            },
             rebuild: Rebuild::Nobody,
             import: Import::Imported,
             replication: Replication::Local,
@@ -253,7 +260,12 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.acl.load_token(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::ReplaceUnless(keeps_acl, TokenRow::restored),
+            restore: Restore::Share {
+                keeps_own: Some(keeps_acl),
+                share: |state, source| state.acl = source.acl.clone(),
+                renew: TokenRow::restored,
+                stamp: |row, revision| (row.create_index, row.modify_index) = (revision, revision),
+            },
             rebuild: Rebuild::Servers,
             import: Import::Imported,
             replication: Replication::Copied(State::token_records),
@@ -268,9 +280,10 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.acl.load_policy(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::ReplaceUnless(keeps_acl, |row, at| {
-                Some(PolicyRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
-            }),
+            restore: shared_with_tokens(
+                |row, at| Some(PolicyRow { create_index: at.revision, modify_index: at.revision, ..row.clone() }),
+                |row, revision| (row.create_index, row.modify_index) = (revision, revision),
+            ),
             rebuild: Rebuild::Servers,
             import: Import::Imported,
             replication: Replication::Copied(State::policy_records),
@@ -285,9 +298,10 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.acl.load_role(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::ReplaceUnless(keeps_acl, |row, at| {
-                Some(RoleRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
-            }),
+            restore: shared_with_tokens(
+                |row, at| Some(RoleRow { create_index: at.revision, modify_index: at.revision, ..row.clone() }),
+                |row, revision| (row.create_index, row.modify_index) = (revision, revision),
+            ),
             rebuild: Rebuild::Nobody,
             import: Import::Imported,
             replication: Replication::Copied(State::role_records),
@@ -380,7 +394,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.acl.load_extension(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::ReplaceUnless(keeps_acl, |row, _| Some(row.clone())),
+            restore: shared_with_tokens(|row, _| Some(row.clone()), |_, _| {}),
             rebuild: Rebuild::Nobody,
             import: Import::Imported,
             replication: Replication::Copied(State::extension_records),
@@ -395,9 +409,10 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| drop(state.acl.auth_methods.insert(key, row)),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::ReplaceUnless(keeps_acl, |row, at| {
-                Some(Indexed { create_index: at.revision, modify_index: at.revision, ..row.clone() })
-            }),
+            restore: shared_with_tokens(
+                |row, at| Some(Indexed { create_index: at.revision, modify_index: at.revision, ..row.clone() }),
+                |row, revision| (row.create_index, row.modify_index) = (revision, revision),
+            ),
             rebuild: Rebuild::Nobody,
             import: Import::Imported,
             replication: Replication::Local,
@@ -412,9 +427,10 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.acl.load_binding_rule(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::ReplaceUnless(keeps_acl, |row, at| {
-                Some(Indexed { create_index: at.revision, modify_index: at.revision, ..row.clone() })
-            }),
+            restore: shared_with_tokens(
+                |row, at| Some(Indexed { create_index: at.revision, modify_index: at.revision, ..row.clone() }),
+                |row, revision| (row.create_index, row.modify_index) = (revision, revision),
+            ),
             rebuild: Rebuild::Nobody,
             import: Import::Imported,
             replication: Replication::Local,
@@ -459,9 +475,14 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.config.load(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::Replace(|row, at| {
-                Some(ConfigRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
-            }),
+            restore: Restore::Share {
+                keeps_own: None,
+                share: |state, source| state.config = source.config.clone(),
+                renew: |row, at| {
+                    Some(ConfigRow { create_index: at.revision, modify_index: at.revision, ..row.clone() })
+                },
+                stamp: |row, revision| (row.create_index, row.modify_index) = (revision, revision),
+            },
             rebuild: Rebuild::Servers,
             import: Import::Imported,
             replication: Replication::Copied(State::config_records),
@@ -510,7 +531,12 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| drop(state.etcd.leases.insert(key, row)),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::Replace(|lease, at| Some(lease.granted_at(at.revision))),
+            restore: Restore::Share {
+                keeps_own: None,
+                share: |state, source| state.etcd.leases = source.etcd.leases.clone(),
+                renew: |lease, at| Some(lease.granted_at(at.revision)),
+                stamp: |lease, revision| *lease = lease.granted_at(revision),
+            },
             rebuild: Rebuild::Nobody,
             import: Import::Skipped,
             replication: Replication::Local,
@@ -622,7 +648,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| drop(state.acl.identities.insert(key, row)),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::ReplaceUnless(keeps_acl, |row, _| Some(row.clone())),
+            restore: shared_with_tokens(|row, _| Some(row.clone()), |_, _| {}),
             rebuild: Rebuild::Nobody,
             import: Import::Skipped,
             replication: Replication::Copied(State::identity_records),
@@ -643,6 +669,11 @@ pub(super) static TABLES: &[&dyn Declared] = &[
 /// The tables of the catalog share their indexes.
 fn adopt_catalog(state: &mut State, at: &Restoring<'_>) {
     state.catalog = at.backup.catalog.clone();
+}
+
+/// For the tables of access control that follow the tokens, which have taken over all of them.
+const fn shared_with_tokens<R>(renew: Renew<R>, stamp: fn(&mut R, u64)) -> Restore<R> {
+    Restore::Share { keeps_own: Some(keeps_acl), share: |_, _| {}, renew, stamp }
 }
 
 /// A backup from before access control must not shut everybody out.

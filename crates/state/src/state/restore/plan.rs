@@ -17,7 +17,7 @@ use super::staged::saved_table;
 use super::{Jump, Rows, Staging, unpack, unreadable};
 use crate::codec::{Grown, Stored};
 use crate::limits::{MAX_ARCHIVE_DATA, MAX_CHECKPOINT_KEY, MAX_DRAFTS};
-use crate::state::cluster::KEPT_TOKEN_VERSION;
+use crate::state::cluster::{KEPT_TOKEN_VERSION, SHARES_VERSION};
 use crate::state::lifecycle::{Lifecycle, Restore};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{self, Row};
@@ -116,7 +116,9 @@ impl State {
                 rest.0.push((id, key, row));
                 continue;
             };
-            let difference = table.insert(self.staging.rows_mut(), Key::from(&key[..]), &row, Some(plan.revision));
+            // Servers of an earlier release stage the rows of these tables as they are, and must get the same digest.
+            let revision = (!table.is_shared() || self.cluster_version() >= SHARES_VERSION).then_some(plan.revision);
+            let difference = table.insert(self.staging.rows_mut(), Key::from(&key[..]), &row, revision);
             plan.digest_difference = plan.digest_difference.wrapping_add(difference.map_err(unreadable)?.0);
         }
         if self.staging.rows().draft_count() > 0 {

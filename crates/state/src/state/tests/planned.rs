@@ -117,6 +117,27 @@ fn the_backup_is_in_memory_once_and_the_switch_copies_no_key() {
 }
 
 #[test]
+fn the_switch_copies_no_policy_and_no_lease() {
+    let mut backup = empty();
+    for number in 1..=1_000 {
+        let policy = acl::Policy { name: format!("p{number}"), description: "d".repeat(KIB), ..Default::default() };
+        must(
+            &mut backup,
+            Command::Acl(acl::Change::SetPolicy { id: Uuid::from_u128(100 + number), new: true, policy }.into()),
+        );
+        must(&mut backup, Command::Etcd(etcd::Change::Grant { lease: number as i64, ttl: 60 }.into()));
+    }
+    let token = acl::Token { secret: crate::secret::Secret("secret".into()), ..Default::default() };
+    must(&mut backup, Command::Acl(acl::Change::SetToken { accessor: ID, new: true, token, life: None }.into()));
+    let (mut state, backup) = (backup.clone(), backup.backup());
+    steps(&backup, last_to_first(&backup), false).into_iter().for_each(|command| must(&mut state, command));
+    let (_published, switch) = (state.clone(), Measurement::start());
+    must(&mut state, step(Stage::Switch));
+    assert!(switch.peak() < 64 * KIB, "{}", switch.peak());
+    assert_eq!(state.acl().all_policies().filter(|(_, row)| row.modify_index == state.epoch()).count(), 1_000);
+}
+
+#[test]
 fn a_backup_that_does_not_fit_beside_the_data_is_refused_and_dropped() {
     let backup = small_keys();
     for (mut state, fits) in [(empty(), true), (backup.clone(), false)] {
