@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use openraft::async_runtime::WatchReceiver;
+use quorate_state::internal::check_loaded_version;
 use tokio::sync::Mutex;
 
 use super::Raft;
@@ -278,7 +279,8 @@ impl Drop for Loading {
     fn drop(&mut self) {
         let state = match (self.failed.take(), self.loader.take()) {
             (Some(error), _) => Err(error),
-            (None, Some(loader)) => loader.finish().map_err(|damage| Error::Operator(format!("{damage}. {CURE}"))),
+            (None, Some(loader)) => check_loaded_version(&loader)
+                .and_then(|()| loader.finish().map_err(|damage| Error::Operator(format!("{damage}. {CURE}")))),
             (None, None) => return,
         };
         // Nobody listens if the store has failed.

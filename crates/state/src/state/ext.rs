@@ -1,7 +1,16 @@
 //! The methods of [`State`](super::State) that only quorate's own crates call. `mod.rs` implements them.
 
 use super::refusal::TypedResponse;
-use super::{Command, Entry, Guard, Touched};
+use super::{Command, Entry, Guard, Loader, Touched};
+use crate::error::Result;
+
+/// Tells a state that is only too new for this program from a damaged one, before [`Loader::finish`] refuses either.
+///
+/// # Errors
+/// The cluster of the loaded rows has a newer version.
+pub fn check_loaded_version(loader: &Loader) -> Result<()> {
+    loader.check_version()
+}
 
 pub trait StateExt {
     /// Applies one log entry and appends the changed rows to `touched`. The same entries give the same state and the

@@ -269,6 +269,12 @@ impl Loader {
         rows
     }
 
+    /// Refuses the rows of a cluster that is newer than this program. [`Loader::finish`] does that too.
+    pub(super) fn check_version(&self) -> Result<()> {
+        let cluster = self.header.as_ref().and_then(|header| header.cluster);
+        State { cluster, ..State::default() }.check_version_up_to(self.format)
+    }
+
     /// Computes the digest of the rows and compares it with the stored one.
     ///
     /// # Errors
