@@ -202,6 +202,8 @@ pub(crate) const PROBE_HEAD: usize = MIB;
 
 /// Services and checks of one agent together. Further registrations are refused.
 pub const AGENT_ITEMS: usize = 100_000;
+/// Checks in one request that registers a service with an agent. They are stored and synced in one step.
+pub(crate) const REGISTERED_CHECKS: usize = 1_000;
 /// Each check of an agent has a copy of its service's tags. A request is refused if these copies would take more memory for
 /// one service.
 pub(crate) const COPIED_TAG_BYTES: usize = 8 * MIB;

@@ -471,15 +471,15 @@ impl Inner {
         };
         // If several callers wait here, the first one stores the changes of all.
         let unkept = self.local().unkept();
+        let (changes, numbers): (Vec<(Item, Option<Kept>)>, Vec<u64>) =
+            unkept.into_iter().map(|(item, kept, number)| ((item, kept), number)).unzip();
         if let Some(mut files) = files {
-            let changes: Vec<(Item, Option<Kept>)> =
-                unkept.iter().map(|(item, kept, _)| (item.clone(), kept.clone())).collect();
             let stored = files.keep(&changes, || self.local().all_kept()).await;
             self.world.problems().observe(ProblemKind::WriteFailed, "registrations", &stored);
             stored?;
         }
         let mut local = self.local();
-        unkept.iter().for_each(|(item, _, change)| local.kept(item, *change));
+        changes.iter().zip(numbers).for_each(|((item, _), number)| local.kept(item, number));
         Ok(())
     }
 

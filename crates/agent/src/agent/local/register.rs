@@ -58,6 +58,12 @@ impl Local {
         let source = origin.source();
         self.assign_port(&mut definition)?;
         let checks = take_checks(&mut definition);
+        if matches!(origin, Origin::New(Source::Program)) && checks.len() > limits::REGISTERED_CHECKS {
+            let most = limits::REGISTERED_CHECKS;
+            return Err(Refused::Invalid(format!(
+                "a request has at most {most} checks: register the others one by one"
+            )));
+        }
         let mut service = taken::service(&definition).map_err(Refused::Invalid)?;
         let id = service.id.to_ascii_lowercase();
         // A reload keeps the tags that others have set, unless the file has new ones.
@@ -219,6 +225,15 @@ mod tests {
     use serde_json::{from_value, json};
 
     use super::*;
+
+    #[test]
+    fn only_a_file_may_have_any_number_of_checks() {
+        let (mut local, now) = (Local::new("n".into(), Default::default()), Instant(0));
+        let checks = vec![json!({"TTL": "1h"}); limits::REGISTERED_CHECKS + 1];
+        let service = || from_value(json!({"Name": "db", "Checks": checks})).unwrap();
+        assert!(local.register(service(), Source::Program, false, now).is_err());
+        local.register(service(), Source::Configuration, false, now).unwrap();
+    }
 
     #[test]
     fn the_copies_of_tags_are_limited_in_whichever_order_they_come() {
