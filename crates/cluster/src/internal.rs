@@ -6,13 +6,14 @@ pub use crate::backstop::run as run_backstop;
 pub use crate::budget::charged::charged_bytes;
 pub use crate::budget::eviction::{KeptView, evicted, on_pressure};
 pub use crate::budget::ext::AccountExt;
-pub use crate::store::authorized::{AuthorizedStoreExt, Writer};
+pub use crate::store::authorized::{AuthorizedStoreExt, AuthorizedStreamExt, Writer};
 pub use crate::store::etcd::ext::EtcdStoreExt;
 pub use crate::store::etcd::lease::LeaseLeft;
 pub use crate::store::etcd::watch::{Changes, LongRevision};
 pub use crate::store::etcd::writer::EtcdWriter;
 pub use crate::store::ext::StoreExt;
 pub use crate::store::restore::{Restorer, restore_as};
+pub use crate::store::stream::{LongChanges, ScanBudget, Scanned};
 pub use crate::store::zookeeper::session::ZooKeeperSessionExt;
 pub use crate::turns::{Turn, Turns};
 

@@ -754,6 +754,8 @@ pub(crate) const ZOOKEEPER_ANONYMOUS_WINDOW: Duration = Duration::from_secs(10);
 pub(crate) const ZOOKEEPER_ANONYMOUS_ADDRESSES: usize = 4096;
 /// Watch events that a connection dequeues before it checks whether its client is reading.
 pub(crate) const ZOOKEEPER_EVENTS_AT_ONCE: usize = 64;
+/// Events that the table of watches examines, plus the watches that they fire, before other tasks run.
+pub(crate) const ZOOKEEPER_FIRED_AT_ONCE: usize = 1_000;
 /// Session renewals in one request to the leader, and how long a pending request delays the next request.
 pub(crate) const ZOOKEEPER_RENEWALS: usize = 4096;
 pub(crate) const ZOOKEEPER_RENEWAL_PAUSE: Duration = Duration::from_millis(50);

@@ -72,6 +72,10 @@ pub const HELD_WAIT: Duration = BUDGET_WAIT;
 /// Largest page size (`?limit=`). A larger number gets status 400. The server finds the end of a page before it sends
 /// the first byte.
 pub const MAX_PAGE: usize = 10_000;
+/// A transaction that writes is charged this multiple of what it reads: for the results, their stored form and the JSON.
+pub(crate) const TXN_RESULT_COPIES: usize = 4;
+/// Changes that an event stream examines before other tasks run. A background thread collects a revision with more.
+pub(crate) const STREAM_SCAN: usize = 1_000;
 /// Bytes of keys and values that one transaction may return. A transaction that reads more gets status 413.
 pub const MAX_TXN_ANSWER: usize = 32 * MIB;
 
@@ -344,6 +348,8 @@ pub(crate) const METRICS_WAIT: Duration = Duration::from_secs(1);
 
 /// A catalog read that visits more rows runs on a background thread. A smaller read costs less than switching threads.
 pub(crate) const INLINE_ROWS: usize = 100;
+/// The same for a list of keys, whose rows are cheaper.
+pub(crate) const INLINE_KEYS: usize = 1_000;
 /// A longer filter runs on a background thread, like one with a pattern, however few rows it tests.
 pub(crate) const INLINE_FILTER: usize = 256;
 /// Steps that patterns may take on a worker, a fraction of a millisecond. Work that needs more starts again on a
@@ -508,6 +514,8 @@ pub(crate) const ZOOKEEPER_REPLY: usize = 128 * MIB;
 /// A larger response, or one with more znodes, is sent in chunks. Other tasks run after this many of its znodes.
 pub(crate) const ZOOKEEPER_WHOLE_REPLY: usize = MIB;
 pub(crate) const ZOOKEEPER_LONG_LIST: usize = 2_000;
+/// Watches of an earlier connection that are set again before other tasks run.
+pub(crate) const ZOOKEEPER_RESUMED_AT_ONCE: usize = 500;
 /// Authenticated identities of one connection, and the longest `user:password`. Each log entry carries the identities.
 pub(crate) const ZOOKEEPER_IDENTITIES: usize = 16;
 pub(crate) const ZOOKEEPER_SECRET: usize = KIB;

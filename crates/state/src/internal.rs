@@ -7,10 +7,10 @@ pub use crate::acl::rights::RightsExt;
 pub use crate::state::catalog::ext::CatalogExt;
 pub use crate::state::cluster::{KEPT_TOKEN_VERSION, SHARES_VERSION};
 pub use crate::state::cursor::{
-    Cursor, child_names, ephemerals, etcd_changes, etcd_leases, etcd_timers_after, instances_after, keys_of_lease,
-    role_names, scanned, session_ids_after, user_names, zookeeper_timers_after,
+    Cursor, child_names, ephemerals, etcd_changes, etcd_leases, etcd_timers_after, instances_after, key_count,
+    keys_of_lease, role_names, scanned, session_ids_after, user_names, znode_events_after, zookeeper_timers_after,
 };
-pub use crate::state::ext::StateExt;
+pub use crate::state::ext::{StateExt, check_loaded_version};
 pub use crate::state::memory_plan::MemoryPlan;
 
 /// The keys by which hosts know each other.

@@ -137,6 +137,8 @@ pub(crate) const MAX_ROLE_BYTES: usize = 512 * KIB;
 pub(crate) const MAX_DESCRIPTION: usize = 16 * KIB;
 /// Longest text of a policy's rules, in bytes.
 pub const MAX_POLICY: usize = 128 * KIB;
+/// Stored policies that one request examines for a warning in the log. After a start or a restore, all are due.
+pub(crate) const POLICIES_AT_ONCE: usize = 8;
 /// A server's cache of compiled ACL rules, measured by the length of the policies' text.
 pub const COMPILED_RULES_BYTES: usize = 128 * MIB;
 /// A cache of compiled rules up to this size is not dropped under memory pressure.
@@ -163,6 +165,8 @@ pub(crate) const MAX_FILLED_TEMPLATE: usize = MIB;
 pub(crate) const TEMPLATE_STEPS: u64 = 4_000_000;
 /// Commands whose work is hard to count, such as changes of folders or policies, that one client may have in the log at once.
 pub(crate) const UNCOUNTED_AT_ONCE: usize = 8;
+/// The estimate of a write counts at most this many keys of a session or a lease. A write with more is admitted alone.
+pub(crate) const COUNTED_ROWS: usize = 2_000;
 /// Longest name of a node, service, check, session or query, in bytes. Far more than DNS allows.
 pub const MAX_NAME: usize = 512;
 /// Pairs of metadata or tagged addresses of one node or service. Consul's number for metadata.

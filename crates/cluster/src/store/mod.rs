@@ -17,7 +17,7 @@ mod members;
 mod query;
 pub(crate) mod restore;
 mod sessions;
-mod stream;
+pub(crate) mod stream;
 mod unlogged;
 mod watch;
 mod write_error;

@@ -6,15 +6,17 @@
 //!
 //! Start at [`Stream::ready`].
 
+use std::iter;
 use std::sync::Arc;
 
 use super::query::{Answer, ReadOptions};
 use super::watch::{Scope, Wait};
 use super::{Found, Store};
+use crate::acl::Authorizer;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::View;
-use crate::state::{Change, Key, KvTable, Subject, history};
+use crate::state::{Change, History, Key, KvTable, Subject, history};
 use crate::world::{FaultPoint, Instant};
 
 /// The history no longer reaches back to what was asked for.
@@ -48,6 +50,65 @@ pub enum Event {
         /// The revision of the restore.
         epoch: u64,
     },
+}
+
+/// What a reader finds within a bounded scan of the history.
+pub enum Scanned {
+    Event(Event),
+    /// The reader is behind this revision now, and owes its changes.
+    Long(Box<LongChanges>),
+    /// The scan has ended before the history. The reader goes on without a wait.
+    Paused,
+}
+
+/// The changes of a revision that has too many for one step.
+pub struct LongChanges {
+    pub revision: u64,
+    history: History,
+    prefix: Key,
+    pub(super) authorizer: Authorizer,
+}
+
+impl LongChanges {
+    /// The most memory that the result of [`LongChanges::collect`] takes.
+    pub fn memory(&self) -> usize {
+        let after = |revision| self.history.after(revision).size_hint().0;
+        (after(self.revision - 1) - after(self.revision)) * size_of::<Arc<Change>>()
+    }
+
+    /// As in [`Event::Changes`], but there may be none.
+    pub fn collect(self) -> Vec<Arc<Change>> {
+        let all = self.history.after(self.revision - 1).take_while(|change| change.revision == self.revision);
+        let mut changes = history::net(all.filter(|change| change.key.as_bytes().starts_with(self.prefix.as_bytes())));
+        changes.retain(|change| self.authorizer.key(change.key.as_bytes()));
+        changes.shrink_to_fit();
+        changes
+    }
+}
+
+/// Bounds the changes that a reader examines.
+pub struct ScanBudget {
+    most: usize,
+    left: usize,
+}
+
+impl ScanBudget {
+    /// A revision with more changes than this is [long](LongChanges).
+    pub fn new(most: usize) -> ScanBudget {
+        ScanBudget { most, left: most }
+    }
+
+    /// Call it after other tasks have run.
+    pub fn refill(&mut self) {
+        self.left = self.most;
+    }
+}
+
+impl Scanned {
+    /// For a scan without a bound, which finds only events.
+    pub(super) fn into_event(self) -> Option<Event> {
+        if let Scanned::Event(event) = self { Some(event) } else { None }
+    }
 }
 
 pub struct Stream {
@@ -147,7 +208,7 @@ impl Stream {
 
     /// The next event, if there is one now. No event follows [`Event::Gone`] or [`Event::Restored`].
     pub fn ready(&mut self) -> Option<Event> {
-        let event = self.next_event()?;
+        let event = self.scan(&mut ScanBudget::new(usize::MAX))?.into_event()?;
         if matches!(event, Event::Changes { .. }) {
             self.postpone_bookmark();
         }
@@ -155,7 +216,7 @@ impl Stream {
     }
 
     /// [`Stream::ready`] for a caller that may leave changes out. It postpones the bookmark for those that it delivers.
-    pub(super) fn next_event(&mut self) -> Option<Event> {
+    pub(super) fn scan(&mut self, budget: &mut ScanBudget) -> Option<Scanned> {
         if self.over {
             return None;
         }
@@ -167,17 +228,28 @@ impl Stream {
         if self.position < oldest {
             self.over = true;
             let (after, forgotten, epoch) = (self.position, Forgotten { oldest }, view.state.epoch());
-            return Some(match epoch == self.epoch {
+            return Some(Scanned::Event(match epoch == self.epoch {
                 true => Event::Gone { after, forgotten },
                 false => Event::Restored { after, forgotten, epoch },
-            });
+            }));
         }
-        while let Some(changes) = next_revision(table, self.prefix.as_bytes(), self.position) {
-            let revision = changes[0].revision;
+        let mut rest = table.history().after(self.position).peekable();
+        while let Some(revision) = rest.peek().map(|change| change.revision) {
+            if budget.left == 0 {
+                return Some(Scanned::Paused);
+            }
             self.position = revision;
-            let changes = history::net(&changes);
+            let mut count = 0;
+            let all = iter::from_fn(|| rest.next_if(|change| change.revision == revision));
+            let all = all.take(budget.most.saturating_add(1)).inspect(|_| count += 1);
+            let changes = history::net(all.filter(|change| change.key.as_bytes().starts_with(self.prefix.as_bytes())));
+            budget.left = budget.left.saturating_sub(count);
+            if count > budget.most {
+                let (history, prefix, authorizer) = (table.history().clone(), self.prefix.clone(), Authorizer::open());
+                return Some(Scanned::Long(LongChanges { revision, history, prefix, authorizer }.into()));
+            }
             if !changes.is_empty() {
-                return Some(Event::Changes { revision, changes });
+                return Some(Scanned::Event(Event::Changes { revision, changes }));
             }
         }
         self.position = self.position.max(view.state.revision());
@@ -185,7 +257,7 @@ impl Stream {
             return None;
         }
         self.rest();
-        Some(Event::Bookmark(self.position))
+        Some(Scanned::Event(Event::Bookmark(self.position)))
     }
 
     /// Waits until there may be an event.
@@ -211,12 +283,4 @@ impl Stream {
     fn rest(&mut self) {
         self.bookmark = self.store.inner.world.clock.now() + limits::BOOKMARK_INTERVAL;
     }
-}
-
-/// The changes under a prefix in the next revision that has any.
-fn next_revision(table: &KvTable, prefix: &[u8], position: u64) -> Option<Vec<Arc<Change>>> {
-    let mut changes = table.history().after(position).filter(|change| change.key.as_bytes().starts_with(prefix));
-    let first = changes.next()?;
-    let rest = changes.take_while(|change| change.revision == first.revision);
-    Some([first].into_iter().chain(rest).cloned().collect())
 }

@@ -31,7 +31,7 @@ use crate::limits;
 use crate::serve::{ImplicitToken, view};
 use crate::state::zookeeper::{self, Code, Identity, Op};
 use crate::store::Caller;
-use crate::store::zookeeper::{Lease, Query, Read, Session};
+use crate::store::zookeeper::{Lease, Query, Read, Resumed, Session};
 use crate::world::{BoxStream, Instant, World};
 
 /// A request that waits for its turn.
@@ -276,6 +276,9 @@ impl<'a> Pipeline<'a> {
 
     async fn send_events(&mut self, zxid: u64) -> Result<(), Closed> {
         while let Some(events) = self.session.events(zxid)? {
+            if events.is_empty() {
+                tokio::task::yield_now().await;
+            }
             events.iter().for_each(|event| replies::event(&mut self.output.frames, event));
             self.output.stats.send_events(events.len());
             self.service.counters.send_events(events.len());
@@ -326,6 +329,9 @@ impl<'a> Pipeline<'a> {
     /// Answers the request at the head of the queue, which is no write.
     async fn answer(&mut self) -> Result<(), Closed> {
         let Some((to, body, begun)) = self.begin() else { return Ok(()) };
+        if changes_watches(&body) {
+            self.session.catch_up().await;
+        }
         let status = match body {
             Body::Reads(reads) => self.read(to, &reads).await?,
             Body::Sync(path) => {
@@ -356,7 +362,7 @@ impl<'a> Pipeline<'a> {
             }
             Body::ResumeWatches(resumed) => {
                 // More parts can follow, whose events are not sent yet. So the reply promises nothing new.
-                let zxid = self.session.resume_watches(&resumed)?;
+                let zxid = Box::pin(self.resume_watches(*resumed)).await?;
                 self.send_events(zxid).await?;
                 self.reply(&to, Ok(()))
             }
@@ -379,6 +385,28 @@ impl<'a> Pipeline<'a> {
             Box::pin(self.end_after_refused_login()).await?;
         }
         Ok(())
+    }
+
+    /// Sets the watches in parts, as if the client had sent several requests.
+    async fn resume_watches(&mut self, mut rest: Resumed) -> Result<u64, Closed> {
+        loop {
+            let mut room = self.service.world.entropy.portion(limits::ZOOKEEPER_RESUMED_AT_ONCE);
+            let Resumed { zxid, data, missing, children, persistent, recursive } = &mut rest;
+            let lists = [data, children, missing, persistent, recursive];
+            let is_last = lists.iter().map(|paths| paths.len()).sum::<usize>() <= room;
+            let [data, children, missing, persistent, recursive] = lists.map(|paths| {
+                let part = Vec::from_iter(paths.drain(..room.min(paths.len())));
+                room -= part.len();
+                part
+            });
+            let part = Resumed { zxid: *zxid, data, missing, children, persistent, recursive };
+            let zxid = self.session.resume_watches(&part)?;
+            if is_last {
+                return Ok(zxid);
+            }
+            tokio::task::yield_now().await;
+            self.session.catch_up().await;
+        }
     }
 
     fn reply(&mut self, to: &ReplyTo, status: Result<(), Code>) -> Result<(), Code> {
@@ -423,6 +451,13 @@ impl<'a> Pipeline<'a> {
             self.output.flush_if_full().await?;
         }
         Ok(Ok(()))
+    }
+}
+
+fn changes_watches(body: &Body) -> bool {
+    match body {
+        Body::Reads(reads) => reads.iter().any(|read| read.watch),
+        other => matches!(other, Body::AddWatch(..) | Body::FindWatch(..) | Body::ResumeWatches(_)),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use uuid::Uuid;
@@ -10,8 +10,11 @@ use uuid::Uuid;
 use super::compiled::Compiled;
 use super::secondary::{Resolution, Secondary, TokenResolver};
 use crate::acl::{Access, Authorizer, Bearer, Denied, Filtered, Resource, Rights, Rules};
+use crate::limits::POLICIES_AT_ONCE;
 use crate::secret::Secret;
-use crate::state::acl::{ANONYMOUS, Change, Grants, INITIAL_TOKEN, MANAGEMENT, Policy, READ_ONLY, Token, TokenRow};
+use crate::state::acl::{
+    ANONYMOUS, Change, Grants, INITIAL_TOKEN, MANAGEMENT, Policy, PolicyRow, READ_ONLY, Token, TokenRow,
+};
 use crate::state::{AclMode, State, Subject};
 
 /// The rules of a policy that gives the same access to everything.
@@ -118,6 +121,8 @@ pub struct AccessControl {
     compiled: Compiled,
     /// The index up to which the stored policies have been checked.
     checked: AtomicU64,
+    /// While many are due: the last one that was checked, and the index up to which all will be.
+    checking: Mutex<Option<(Uuid, u64)>>,
     /// Set on servers.
     pub(super) secondary: OnceLock<Secondary>,
     /// The same.
@@ -144,6 +149,7 @@ impl AccessControl {
             primary: None,
             compiled: Compiled::default(),
             checked: AtomicU64::new(0),
+            checking: Mutex::default(),
             secondary: OnceLock::new(),
             cluster: OnceLock::new(),
             resolver: OnceLock::new(),
@@ -289,12 +295,30 @@ impl AccessControl {
         if self.checked.load(Ordering::Relaxed) >= index {
             return;
         }
-        let checked = self.checked.fetch_max(index, Ordering::Relaxed);
-        for (id, row) in state.acl().policies_since(checked) {
+        for (id, row) in self.next_unchecked(state, index) {
             if let Some(reason) = Rules::warning(&row.policy.rules) {
                 tracing::warn!(policy = row.policy.name, %id, %reason, "rewrite this policy with quorate acl policy update");
             }
         }
+    }
+
+    /// Takes a few of the policies that have changed since they were checked.
+    fn next_unchecked<'a>(&self, state: &'a State, index: u64) -> Vec<(Uuid, &'a Arc<PolicyRow>)> {
+        let Ok(mut checking) = self.checking.try_lock() else { return Vec::new() };
+        let checked = self.checked.load(Ordering::Relaxed);
+        let (last, mut until) = checking.take().unwrap_or((Uuid::nil(), index));
+        let mut due = Vec::from_iter(state.acl().policies_since(checked).take(POLICIES_AT_ONCE + 1));
+        if due.len() > POLICIES_AT_ONCE {
+            due = state.acl().policies_after(last).take(POLICIES_AT_ONCE).collect();
+            *checking = due.get(POLICIES_AT_ONCE - 1).map(|(id, _)| (*id, until));
+            due.retain(|(_, row)| checked < row.modify_index && row.modify_index <= until);
+        } else {
+            until = index;
+        }
+        if checking.is_none() {
+            self.checked.fetch_max(until, Ordering::Relaxed);
+        }
+        due
     }
 }
 
@@ -314,6 +338,20 @@ mod tests {
     fn token(secret: &str, grants: Grants) -> Change {
         let token = Token { secret: Secret(secret.into()), grants, ..Token::default() };
         Change::SetToken { accessor: Uuid::from_u128(secret.len() as u128 * 100), new: true, token, life: None }
+    }
+
+    #[test]
+    fn many_policies_are_checked_in_steps_and_each_once() {
+        let (mut state, control) = (State::default(), AccessControl::new(Access::Deny, false, "dc1"));
+        for numbers in [1..=30, 31..=32, 33..=50] {
+            for number in numbers.clone() {
+                let policy = Policy { name: format!("p{number}"), ..Policy::default() };
+                apply(&mut state, 0, Change::SetPolicy { id: Uuid::from_u128(100 + number), new: true, policy });
+            }
+            let steps = [(); 10].map(|()| control.next_unchecked(&state, state.index_of(Subject::Acl)));
+            assert!(steps.iter().all(|step| step.len() <= POLICIES_AT_ONCE));
+            assert!(steps.iter().flatten().map(|(id, _)| id.as_u128() - 100).eq(numbers));
+        }
     }
 
     #[test]

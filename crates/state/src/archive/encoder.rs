@@ -137,7 +137,10 @@ impl Iterator for Encoder {
                 };
                 self.sum.update(length(&part));
                 self.sum.update(&part);
-                Some(self.gzip.part(&part))
+                let mut piece = self.gzip.part(&part);
+                // A connection buffers pieces by their length, which can be a thousandth of their capacity.
+                piece.shrink_to_fit();
+                Some(piece)
             }
             Stage::Done => None,
         }

@@ -404,6 +404,11 @@ impl Acl {
         self.policies.newer(b"", revision).map(|(key, row)| (id_of(key), row))
     }
 
+    /// The policies behind one, which need not exist any more.
+    pub(crate) fn policies_after(&self, last: Uuid) -> impl Iterator<Item = (Uuid, &Arc<PolicyRow>)> {
+        self.policies.prefix(b"", Some(last.as_bytes())).map(|(key, row)| (id_of(key), row))
+    }
+
     /// All roles, by id.
     pub fn all_roles(&self) -> impl Iterator<Item = (Uuid, &Arc<RoleRow>)> {
         rows(&self.roles)

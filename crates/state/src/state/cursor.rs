@@ -15,7 +15,7 @@ use super::history::History;
 use super::table::{Row, Table};
 use super::users::Users;
 use super::zookeeper::{self, Children, Namespace};
-use super::{Catalog, Key, State};
+use super::{Catalog, Key, KvTable, State};
 use crate::limits::CURSOR_PAGE;
 
 pub trait Cursor<T>: Iterator<Item = T> + Clone + Send + 'static {}
@@ -48,6 +48,20 @@ pub fn instances_after<'a>(
     last: Key,
 ) -> impl Iterator<Item = (&'a Key, &'a Arc<ServiceRow>)> + use<'a> {
     catalog.instances_after(name, last)
+}
+
+/// The number of keys with a prefix. It visits none of them.
+pub fn key_count(table: &KvTable, prefix: &[u8]) -> usize {
+    table.rows.count(prefix)
+}
+
+/// [`Namespace::events_after`] without its first events.
+pub fn znode_events_after(
+    namespace: &Namespace,
+    zxid: u64,
+    skipped: usize,
+) -> Option<impl Iterator<Item = &zookeeper::Event>> {
+    namespace.events_skipping(zxid, skipped)
 }
 
 pub fn etcd_leases(keys: &KeySpace) -> impl Cursor<Lease> + use<> {

@@ -9,7 +9,7 @@ use super::catalog::{Check, Node, Service, Status, inner_key};
 use super::folder::FolderChange;
 use super::txn::{CatalogVerb, KvVerb, Operation};
 use super::{Command, Entry, Key, State, acl, etcd, zookeeper};
-use crate::limits::{DUE_ZNODES, ETCD_COMPACTION_GRACE, UNCOUNTED_AT_ONCE};
+use crate::limits::{COUNTED_ROWS, DUE_ZNODES, ETCD_COMPACTION_GRACE, UNCOUNTED_AT_ONCE};
 
 const UNBOUNDED: usize = usize::MAX;
 /// Copying tags that take so much memory is as much work as changing a row.
@@ -114,7 +114,8 @@ impl Estimate<'_> {
     }
 
     fn count(&self, rows: impl Iterator) -> usize {
-        rows.take(self.most).count()
+        let limit = if self.is_own { self.most.min(COUNTED_ROWS) } else { self.most };
+        Some(rows.take(limit).count()).filter(|count| *count < limit).unwrap_or(UNBOUNDED)
     }
 
     /// A change of so many keys.

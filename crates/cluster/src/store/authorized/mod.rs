@@ -38,7 +38,7 @@ use crate::sync::Mutex;
 
 pub use caller::{Caller, Confirm};
 pub use group::CallerGroup;
-pub use stream::AuthorizedStream;
+pub use stream::{AuthorizedStream, AuthorizedStreamExt};
 pub use validate::WriteOptions;
 pub(super) use write::attempts_exhausted;
 pub use write::{AuthorizedStoreExt, Writer};

@@ -6,6 +6,7 @@ use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::Authorizer;
 use crate::error::Error;
 use crate::state::Key;
+use crate::store::stream::{ScanBudget, Scanned};
 use crate::store::{Consistency, Event, Forgotten, ReadOptions, Stream};
 
 /// A [`Stream`] without the changes that its caller may not see.
@@ -46,18 +47,18 @@ impl AuthorizedStore {
     }
 }
 
-impl AuthorizedStream {
-    /// See [`Stream::position`].
-    pub fn position(&self) -> u64 {
-        self.stream.position()
-    }
+/// The methods of [`AuthorizedStream`] that only quorate's own crates call.
+pub trait AuthorizedStreamExt {
+    /// [`AuthorizedStream::ready`] within a budget, for a thread that also serves others.
+    fn scan(&mut self, budget: &mut ScanBudget) -> Option<Scanned>;
+}
 
-    /// The next event that the caller may see, if there is one now.
-    pub fn ready(&mut self) -> Option<Event> {
+impl AuthorizedStreamExt for AuthorizedStream {
+    fn scan(&mut self, budget: &mut ScanBudget) -> Option<Scanned> {
         while !self.revoked {
-            let event = self.stream.next_event()?;
+            let found = self.stream.scan(budget)?;
             if self.stream.is_over() {
-                return Some(event);
+                return Some(found);
             }
             // This server's state is at least as new as the event, so its rights apply.
             let may_list = |it: &Authorizer| {
@@ -68,17 +69,35 @@ impl AuthorizedStream {
                 self.revoked = true;
                 break;
             };
-            let Event::Changes { revision, mut changes } = event else {
+            let (revision, mut changes) = match found {
+                Scanned::Event(Event::Changes { revision, changes }) => (revision, changes),
                 // A bookmark says that the client is up to date.
-                return self.is_fresh().then_some(event);
+                Scanned::Event(_) => return self.is_fresh().then_some(found),
+                Scanned::Long(mut long) => {
+                    long.authorizer = authorizer;
+                    return Some(Scanned::Long(long));
+                }
+                Scanned::Paused => return Some(found),
             };
             changes.retain(|change| authorizer.key(change.key.as_bytes()));
             if !changes.is_empty() {
                 self.stream.postpone_bookmark();
-                return Some(Event::Changes { revision, changes });
+                return Some(Scanned::Event(Event::Changes { revision, changes }));
             }
         }
         None
+    }
+}
+
+impl AuthorizedStream {
+    /// See [`Stream::position`].
+    pub fn position(&self) -> u64 {
+        self.stream.position()
+    }
+
+    /// The next event that the caller may see, if there is one now.
+    pub fn ready(&mut self) -> Option<Event> {
+        self.scan(&mut ScanBudget::new(usize::MAX))?.into_event()
     }
 
     /// Whether this server is as fresh as the caller has asked for.

@@ -33,6 +33,10 @@ pub struct Session {
 pub trait ZooKeeperSessionExt {
     /// The paths of its ephemeral nodes in the newest state of this server, and the zxid of that state.
     fn ephemerals(&self) -> Result<(u64, impl Cursor<String> + use<Self>)>;
+
+    /// Fires the watches of all connections for the events so far, in steps. A call that changes watches would do that at
+    /// once.
+    fn catch_up(&self) -> impl Future<Output = ()> + Send;
 }
 
 impl ZooKeeperSessionExt for Session {
@@ -40,6 +44,10 @@ impl ZooKeeperSessionExt for Session {
         let view = self.store.store().inner.raft.view();
         let namespace = self.reader(&view.state)?.namespace;
         Ok((namespace.zxid(), ephemerals(namespace, self.row.id)))
+    }
+
+    fn catch_up(&self) -> impl Future<Output = ()> + Send {
+        self.watcher.catch_up()
     }
 }
 
@@ -196,10 +204,7 @@ impl Session {
 
     /// Takes the next events up to a zxid, without those that the client may not read. `None` if there are no more.
     pub fn events(&mut self, zxid: u64) -> Result<Option<Vec<Event>>> {
-        let mut events = self.watcher.take(zxid)?;
-        if events.is_empty() {
-            return Ok(None);
-        }
+        let Some(mut events) = self.watcher.take(zxid)? else { return Ok(None) };
         let view = self.store.store().inner.raft.view();
         let reader = self.reader_after_end(&view.state)?;
         reader.rights.confirmed()?;

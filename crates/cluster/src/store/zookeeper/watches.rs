@@ -3,6 +3,8 @@
 //! A watch is set under the table's lock, after the table has reached the state that answers the read. So it gets exactly
 //! the events after that answer. Events wait in the table until their connection takes them.
 //!
+//! The table follows the state in bounded steps, because one entry can have any number of events.
+//!
 //! A fleet watches the same paths, so the table stores each path once. The oldest connection that watches it pays for it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -11,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
+use quorate_state::internal::znode_events_after;
 use tokio::sync::Notify;
 
 use crate::budget::{Account, Permit, Resource};
@@ -58,6 +61,8 @@ pub(super) struct WatchTable {
 struct Inner {
     /// All events up to this zxid are with their connections.
     position: u64,
+    /// The state that the table is on its way to, and how many of its events after `position` have been fired.
+    backlog: Option<(Arc<View>, usize)>,
     last_id: u64,
     paths: BTreeMap<Key, Watchers>,
     /// Those that have set a watch. One that is missing later has lost events.
@@ -172,10 +177,10 @@ impl WatchTable {
                     Ok(wait) => break wait,
                     Err(error) => tracing::warn!(%error, "the watches of ZooKeeper's clients are late"),
                 }
-                self.advance(&mut self.lock());
+                self.catch_up().await;
                 self.store.world().sleep(limits::FULL_DISK_RETRY).await;
             };
-            while self.advance_if_used() {
+            while self.advance_if_used().await {
                 self.store.world().stall_point(FaultPoint::ZooKeeperWatchWait).await;
                 tokio::select! {
                     biased;
@@ -186,29 +191,62 @@ impl WatchTable {
         }
     }
 
-    fn advance_if_used(&self) -> bool {
-        let mut inner = self.lock();
-        self.advance(&mut inner);
-        !inner.connections.is_empty()
+    async fn advance_if_used(&self) -> bool {
+        self.catch_up().await;
+        !self.lock().connections.is_empty()
     }
 
-    /// Goes to the newest state, and returns it. Under the lock, no later call gets an older one.
-    fn advance(&self, inner: &mut Inner) -> Arc<View> {
-        let view = self.store.inner.raft.view();
-        let namespace = view.state.zookeeper();
-        if inner.len > 0 && inner.position < namespace.zxid() {
-            match namespace.events_after(inner.position) {
-                Some(events) => events.for_each(|event| inner.fire(event)),
-                None => Vec::from_iter(inner.connections.keys().copied()).into_iter().for_each(|id| inner.evict(id)),
-            }
+    /// Goes to a state that is at least as new as the call, and lets other tasks run meanwhile.
+    async fn catch_up(&self) {
+        let zxid = self.store.here(|state| state.zookeeper().zxid());
+        let step = || {
+            let mut inner = self.lock();
+            self.advance(&mut inner).is_some() || inner.position >= zxid
+        };
+        while !step() {
+            tokio::task::yield_now().await;
         }
-        inner.position = namespace.zxid();
-        view
+    }
+
+    /// Takes one step towards the newest state, and returns that once it is reached. Under the lock, no later call gets an
+    /// older one.
+    fn advance(&self, inner: &mut Inner) -> Option<Arc<View>> {
+        let mut work = self.store.world().entropy.portion(limits::ZOOKEEPER_FIRED_AT_ONCE);
+        if let Some((older, fired)) = inner.backlog.take()
+            && !inner.fire_events(&older, fired, &mut work)
+        {
+            return None;
+        }
+        let view = self.store.inner.raft.view();
+        inner.fire_events(&view, 0, &mut work).then_some(view)
     }
 }
 
 impl Inner {
-    fn fire(&mut self, event: &Event) {
+    /// Fires the events of a state, and takes them and their watches off `work`. Returns whether it has reached the state.
+    fn fire_events(&mut self, view: &Arc<View>, mut fired: usize, work: &mut usize) -> bool {
+        let namespace = view.state.zookeeper();
+        if self.len > 0 && self.position < namespace.zxid() {
+            match znode_events_after(namespace, self.position, fired) {
+                Some(events) => {
+                    for event in events {
+                        if *work == 0 {
+                            self.backlog = Some((view.clone(), fired));
+                            return false;
+                        }
+                        *work = work.saturating_sub(1 + self.fire(event));
+                        fired += 1;
+                    }
+                }
+                None => Vec::from_iter(self.connections.keys().copied()).into_iter().for_each(|id| self.evict(id)),
+            }
+        }
+        self.position = namespace.zxid();
+        true
+    }
+
+    /// Returns the number of connections that get the event.
+    fn fire(&mut self, event: &Event) -> usize {
         let (path, fired) = (event.path.as_bytes(), Watches::fired_by(event.kind));
         let watching = |path: &[u8], wanted: u8| self.paths.get(path).into_iter().flat_map(move |own| own.with(wanted));
         let mut ids = Vec::from_iter(watching(path, fired));
@@ -219,12 +257,13 @@ impl Inner {
         // One event serves all watches of a connection.
         ids.sort_unstable();
         ids.dedup();
-        for id in ids {
+        for &id in &ids {
             self.remove(id, &event.path, fired & Watches::ONCE);
             if self.push(id, event.clone()).is_err() {
                 self.evict(id);
             }
         }
+        ids.len()
     }
 
     fn push(&mut self, id: u64, event: Event) -> Result<(), Code> {
@@ -308,10 +347,19 @@ pub(super) struct Locked<'a> {
 }
 
 impl Watcher {
-    /// Locks the table at the newest state.
+    /// See [`WatchTable::catch_up`].
+    pub async fn catch_up(&self) {
+        self.table.catch_up().await;
+    }
+
+    /// Locks the table at the newest state. That takes only a moment after [`Watcher::catch_up`].
     pub fn lock(&self, account: &Account) -> Result<(Arc<View>, Locked<'_>)> {
         let mut inner = self.table.lock();
-        let view = self.table.advance(&mut inner);
+        let view = loop {
+            if let Some(view) = self.table.advance(&mut inner) {
+                break view;
+            }
+        };
         if !self.has_joined.swap(true, Relaxed) {
             let memory = Memory { account: account.clone(), used: 0, permits: Vec::new() };
             let (paths, events) = Default::default();
@@ -323,14 +371,19 @@ impl Watcher {
         Ok((view, Locked { inner, id: self.id }))
     }
 
-    /// Takes some of the events up to a zxid of this server.
-    pub fn take(&self, zxid: u64) -> Result<Vec<Event>> {
+    /// Takes some of the events up to a zxid of this server. `None` if there are no more. After an empty list, the caller
+    /// should let other tasks run.
+    pub fn take(&self, zxid: u64) -> Result<Option<Vec<Event>>> {
         if !self.has_joined.load(Relaxed) {
-            return Ok(Vec::new());
+            return Ok(None);
         }
         let mut inner = self.table.lock();
-        if inner.position < zxid {
-            self.table.advance(&mut inner);
+        let is_idle = inner.connections.get(&self.id).ok_or_else(lost)?.events.is_empty();
+        if is_idle && inner.position < zxid {
+            let is_newest = self.table.advance(&mut inner).is_some();
+            if !is_newest && inner.position < zxid {
+                return Ok(Some(Vec::new()));
+            }
         }
         let Connection { events, memory, .. } = inner.connections.get_mut(&self.id).ok_or_else(lost)?;
         let due = events.iter().take(limits::ZOOKEEPER_EVENTS_AT_ONCE).take_while(|event| event.zxid <= zxid).count();
@@ -338,7 +391,7 @@ impl Watcher {
         if events.is_empty() {
             events.shrink_to(limits::ZOOKEEPER_EVENTS_AT_ONCE);
         }
-        Ok(taken)
+        Ok((due > 0).then_some(taken))
     }
 
     pub async fn ready(&self) {

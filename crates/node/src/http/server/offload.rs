@@ -93,6 +93,11 @@ impl Offload {
         Ok(Box::pin(self.in_turn(timeout, work)).await?)
     }
 
+    /// [`Offload::run`] without a timeout, for a stream: it is delayed, and never refused.
+    pub async fn run_eventually<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+        Box::pin(self.in_turn(pending(), work)).await.ok()
+    }
+
     /// [`Offload::run`] if the work `is_long`, or the request has a costly filter. Otherwise it runs on this thread.
     ///
     /// # Errors

@@ -312,8 +312,9 @@ async fn get(call: ServerCall) -> Outcome {
 async fn replace(call: &ServerCall, old: Option<Selector>, new: Intention) -> Result<(), Failure> {
     let (destination, source) = new.into_source().map_err(Failure::bad_request)?;
     // It takes the way of a config entry, so that both have the same rules.
-    let entry = ConfigEntry::read(json!({"Kind": SERVICE_INTENTIONS, "Name": destination, "Sources": [source]}))?;
-    let new = Some(entry.fields["Sources"][0].to_string());
+    let entry = json!({"Kind": SERVICE_INTENTIONS, "Name": destination, "Sources": [source]});
+    drop(source);
+    let new = Some(ConfigEntry::read(entry)?.fields["Sources"][0].to_string());
     write(call, ConfigChange::Intention { destination, old, new }).await?.then_some(()).ok_or_else(missing)
 }
 

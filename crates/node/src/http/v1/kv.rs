@@ -233,16 +233,17 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
         }
         None => return Ok(reply::empty(StatusCode::NOT_FOUND, headers)),
     };
-    let end = limit.and_then(|limit| selection.page_end(&table, limit));
-    if let Some(end) = &end {
+    let is_long = selection.visits(&table, limit) > call.edge.world.entropy.portion(limits::INLINE_KEYS);
+    let cut = move || Page { end: limit.and_then(|limit| selection.page_end(&table, limit)), selection, table };
+    let page = Box::pin(async { call.offload().run_if(is_long && limit.is_some(), cut).await }).await?;
+    if let Some(end) = &page.end {
         let next = HeaderValue::try_from(percent_encode(end, ESCAPED).to_string());
         headers.insert(reply::NEXT, next.expect("percent-encoding is ASCII"));
     }
-    let page = Page { selection, table, end };
     let own = page.clone();
-    let response = call.respond(headers, false, sharing, move || Ok(own.clone())).await?;
+    let response = call.respond(headers, is_long, sharing, move || Ok(own.clone())).await?;
     // The chunks would tell only after the headers that a key is hidden.
-    if response.body().size_hint().exact().is_none() && !call.caller.filtered().get() && page.may_hide() {
+    if response.body().size_hint().exact().is_none() && !call.caller.filtered().get() && page.selection.may_hide() {
         Box::pin(call.offload().run(move || page.authorize())).await?;
     }
     Ok(response)

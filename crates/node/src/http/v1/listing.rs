@@ -2,6 +2,8 @@
 //!
 //! The table is a snapshot, so the whole list shows one moment, even if it is sent slowly.
 
+use quorate_state::internal::key_count;
+
 use crate::acl::{Access, Authorizer, Resource};
 use crate::api::json::{Style, Writer};
 use crate::api::kv::KvEntryRef;
@@ -86,6 +88,17 @@ impl Selection {
         now.as_of_between(revision, self.prefix.as_bytes(), after.unwrap_or_default(), before)
     }
 
+    /// Whether the client lacks the right to some key that could be in it.
+    pub fn may_hide(&self) -> bool {
+        !self.sight.is_open() && !self.sight.rights().allows_all(Resource::Key, self.prefix.as_bytes(), Access::Read)
+    }
+
+    /// The most keys that a page looks at. Hidden keys do not count towards its limit.
+    pub fn visits(&self, table: &KvTable, limit: Option<usize>) -> usize {
+        let all = key_count(table, self.prefix.as_bytes());
+        limit.filter(|_| !self.may_hide()).map_or(all, |limit| limit.min(all))
+    }
+
     /// The last name of a page, if more names follow.
     pub fn page_end(&self, table: &KvTable, limit: usize) -> Option<Vec<u8>> {
         let mut rest = self.elements(table, self.start_after.as_deref()).skip(limit - 1);
@@ -113,12 +126,6 @@ pub struct Page {
 }
 
 impl Page {
-    /// Whether the client lacks the right to some key that could be in it.
-    pub fn may_hide(&self) -> bool {
-        let Selection { prefix, sight, .. } = &self.selection;
-        !sight.is_open() && !sight.rights().allows_all(Resource::Key, prefix.as_bytes(), Access::Read)
-    }
-
     /// Shows the authorizer all keys that the chunks will.
     pub fn authorize(&self) {
         let elements = self.selection.elements(&self.table, self.selection.start_after.as_deref());

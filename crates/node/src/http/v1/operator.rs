@@ -14,9 +14,9 @@ use crate::http::parameters::{FRESH, WAIT, flag, text};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply;
 use crate::http::server::reply::Failure;
-use crate::http::server_call::whole;
+use crate::http::server_call::{no_state, whole};
 use crate::http::{Outcome, ServerCall};
-use crate::state::{State, Subject};
+use crate::state::{Catalog, State, Subject};
 use crate::store::{Found, Server};
 
 pub static ROUTES: &[Route] = &[
@@ -147,16 +147,17 @@ pub async fn usage(call: ServerCall) -> Outcome {
     let subjects = [Subject::Service, Subject::Node];
     let look = |state: &State, _: &Authorizer| {
         let index = subjects.iter().map(|subject| state.index_of(*subject)).fold(0, u64::max);
-        Ok(Found { value: Some(counts(state)), index })
+        Ok(Found { value: Some(state.catalog().clone()), index })
     };
     let answer = call.read_any(&call.query.read_options()?, &subjects.map(whole), look).await?;
     let (origin, headers) = (super::query::origin(&answer), reply::discovered(&answer));
-    let usage = BTreeMap::from([(call.edge.identity.datacenter.clone(), answer.value.unwrap_or_default())]);
+    let catalog = answer.value.ok_or_else(no_state)?;
+    let counts = call.offload().run_if(call.is_long(catalog.counts().instances), move || counts(&catalog)).await?;
+    let usage = BTreeMap::from([(call.edge.identity.datacenter.clone(), counts)]);
     Ok(reply::json(&call.head.headers, headers, json::to_vec(&Usage { usage, origin }, call.style())))
 }
 
-fn counts(state: &State) -> Counts {
-    let catalog = state.catalog();
+fn counts(catalog: &Catalog) -> Counts {
     let mut in_mesh = BTreeMap::from(CONNECT.map(|kind| (kind.to_string(), 0)));
     let mut billable = 0;
     for service in catalog.all_services().map(|row| &row.service) {

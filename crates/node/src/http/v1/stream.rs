@@ -9,14 +9,15 @@ use std::sync::Arc;
 use axum::body::Body;
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method};
-use quorate_cluster::internal::KeptView;
+use quorate_cluster::internal::{AuthorizedStreamExt, KeptView, LongChanges, ScanBudget, Scanned};
 
 use super::listing;
 use crate::api::json::{Style, Writer};
-use crate::budget::{Account, Resource};
+use crate::budget::{Account, Permit, Resource};
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, duration, flag, number, text};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::offload::Offload;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Edge, Outcome, ServerCall};
 use crate::limits;
@@ -66,7 +67,10 @@ pub async fn get(call: ServerCall) -> Outcome {
     let text = Text {
         stream,
         shape,
+        budget: ScanBudget::new(call.edge.world.entropy.portion(limits::STREAM_SCAN)),
+        offload: call.offload(),
         record: None,
+        permit: Permit::default(),
         kept: None,
         writer: Writer::new(Style::Compact),
         stopped: Box::pin(call.edge.stopped()),
@@ -115,8 +119,12 @@ impl Shape {
 struct Text {
     stream: AuthorizedStream,
     shape: Shape,
+    budget: ScanBudget,
+    offload: Offload,
     /// The remaining changes of the current record.
     record: Option<std::vec::IntoIter<Arc<Change>>>,
+    /// For those of a long revision.
+    permit: Permit,
     /// A record that spans chunks keeps its values after the history has dropped them, so the backstop must know of it.
     kept: Option<KeptView>,
     writer: Writer,
@@ -133,7 +141,20 @@ impl Text {
             // One change wakes all streams of a client at once.
             self.account.room(Resource::Answers).await;
             let size = self.edge.world.entropy.portion(limits::LIST_CHUNK);
-            while self.writer.len() < size && self.write() {}
+            while self.writer.len() < size {
+                if self.write_change() {
+                    continue;
+                }
+                match self.stream.scan(&mut self.budget) {
+                    Some(Scanned::Event(event)) => self.write_event(event),
+                    Some(Scanned::Long(long)) => Box::pin(self.collect(*long)).await?,
+                    Some(Scanned::Paused) => {
+                        tokio::task::yield_now().await;
+                        self.budget.refill();
+                    }
+                    None => break,
+                }
+            }
             if self.record.is_some() {
                 // An eviction closes the connection, which drops the record.
                 self.kept.get_or_insert_with(|| KeptView::new(&self.account, || {}));
@@ -152,38 +173,52 @@ impl Text {
         }
     }
 
-    /// Writes the next change, or begins the next record. Returns false if there is nothing to write.
-    fn write(&mut self) -> bool {
-        if let Some(changes) = &mut self.record {
-            match changes.next() {
-                Some(change) => change_object(&change, self.shape.prev, &mut self.writer),
-                None => {
-                    (self.record, self.kept) = (None, None);
-                    self.writer.end(b']');
-                    self.end();
-                }
-            }
-            return true;
+    /// Begins the record of a long revision. `None` if that fails, and then the stream must end.
+    async fn collect(&mut self, long: LongChanges) -> Option<()> {
+        let (revision, _kept) = (long.revision, KeptView::new(&self.account, || {}));
+        let permit = self.account.acquire_eventually(Resource::Decoded, long.memory()).await;
+        let changes = self.offload.run_eventually(move || long.collect()).await?;
+        if !changes.is_empty() {
+            self.permit = permit;
+            self.write_event(Event::Changes { revision, changes });
         }
-        match self.stream.ready() {
-            None => return false,
-            Some(Event::Changes { revision, changes }) => {
+        Some(())
+    }
+
+    /// Writes the next change of the current record, or its end. Returns false if there is no record.
+    fn write_change(&mut self) -> bool {
+        let Some(changes) = &mut self.record else { return false };
+        match changes.next() {
+            Some(change) => change_object(&change, self.shape.prev, &mut self.writer),
+            None => {
+                (self.record, self.kept, self.permit) = (None, None, Permit::default());
+                self.writer.end(b']');
+                self.end();
+            }
+        }
+        true
+    }
+
+    /// Writes a record, or begins it if it has changes.
+    fn write_event(&mut self, event: Event) {
+        match event {
+            Event::Changes { revision, changes } => {
                 self.begin("changes", revision);
                 self.writer.field("Changes");
                 self.writer.begin(b'[');
                 self.record = Some(changes.into_iter());
             }
-            Some(Event::Bookmark(revision)) => {
+            Event::Bookmark(revision) => {
                 self.begin("bookmark", revision);
                 self.end();
             }
-            Some(Event::Gone { after, forgotten }) => {
+            Event::Gone { after, forgotten } => {
                 self.begin("gone", after);
                 self.writer.field("Oldest");
                 self.writer.number(forgotten.oldest);
                 self.end();
             }
-            Some(Event::Restored { after, forgotten, epoch }) => {
+            Event::Restored { after, forgotten, epoch } => {
                 self.begin("epoch", after);
                 self.writer.field("Oldest");
                 self.writer.number(forgotten.oldest);
@@ -192,7 +227,6 @@ impl Text {
                 self.end();
             }
         }
-        true
     }
 
     fn begin(&mut self, kind: &str, index: u64) {

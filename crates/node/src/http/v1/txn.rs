@@ -102,7 +102,8 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let (seen, plan) = call.glance(&here, look).await?.value.ok_or_else(no_state)?;
     let size = measure(&call, seen, plan).await?.size;
     // The answer is owed once the transaction is done, so its room comes first.
-    let _reserved = call.account.acquire(Resource::Answers, size.min(limits::MAX_TXN_RESULTS)).await?;
+    let memory = size.min(limits::MAX_TXN_RESULTS) * limits::TXN_RESULT_COPIES;
+    let _reserved = call.account.acquire(Resource::Answers, memory).await?;
     let command = Command::Txn(operations.clone());
     let reply = match call.writer()?.with_options(&call.write_options()?).write(command).await {
         // The write has seen a newer state, in which a right is gone.

@@ -4,6 +4,8 @@
 //! each of its children, and nobody can read nodes as they were. After a restart or a snapshot, clients set their watches
 //! again, and the Stats tell what they have missed.
 
+use std::cmp::Ordering::{Greater, Less};
+
 use imbl::Vector;
 
 use super::Acl;
@@ -53,11 +55,16 @@ impl Events {
         Events { floor, ..Events::default() }
     }
 
-    pub fn after(&self, zxid: u64) -> Option<impl Iterator<Item = &Event>> {
-        // A reader pays for these events anyway, and is usually only a few behind.
-        let newer = self.events.iter().rev().map(|(event, ..)| event).take_while(move |event| event.zxid > zxid);
-        (zxid >= self.floor)
-            .then(|| Vec::from_iter(newer.inspect(|_| quorate_base::visits::record())).into_iter().rev())
+    pub fn after(&self, zxid: u64, skipped: usize) -> Option<impl Iterator<Item = &Event>> {
+        let search = || {
+            let order = |(event, ..): &(Event, _, _)| if event.zxid <= zxid { Less } else { Greater };
+            self.events.binary_search_by(order).unwrap_or_else(|start| start)
+        };
+        // Most readers are only a few events behind.
+        let behind = self.events.iter().rev().take(16).position(|(event, ..)| event.zxid <= zxid);
+        let start = behind.map_or_else(search, |behind| self.events.len() - behind) + skipped;
+        let newer = (start..).map_while(|position| self.events.get(position)).map(|(event, ..)| event);
+        (zxid >= self.floor).then(|| newer.inspect(|_| quorate_base::visits::record()))
     }
 
     /// Counts a new access list, which events can keep in memory. It counts once, however many events share it.

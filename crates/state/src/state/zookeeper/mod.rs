@@ -174,7 +174,11 @@ impl Namespace {
 
     /// The events of the writes after a zxid, in order. `None` if some of them are forgotten.
     pub fn events_after(&self, zxid: u64) -> Option<impl Iterator<Item = &Event>> {
-        self.events.after(zxid)
+        self.events_skipping(zxid, 0)
+    }
+
+    pub(super) fn events_skipping(&self, zxid: u64, skipped: usize) -> Option<impl Iterator<Item = &Event>> {
+        self.events.after(zxid, skipped)
     }
 
     /// Whether [`Change::Reap`] would delete a node at this time.
