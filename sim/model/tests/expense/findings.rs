@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::script;
 
-/// For each item, such as `memory of GET /v1/kv/{*key}`, the size and the description of its worst case.
+/// For each item, such as `memory of GET /v1/kv/{*key}`, the size (in KiB or visits) and the description of its worst case.
 #[derive(Default)]
 pub struct Findings(BTreeMap<String, (u64, String)>);
 
@@ -19,8 +19,14 @@ impl Findings {
         let mut errors = Vec::new();
         for line in script::section("exceptions.txt", section) {
             let (item, _reason) = line.split_once(": ").expect("an exception has a reason");
-            if self.0.remove(item).is_none() && script::only().is_none() {
-                errors.push(format!("{item}: nothing is found, so remove this line from exceptions.txt"));
+            let (item, most) =
+                item.split_once(" up to ").map_or((item, 0), |(item, most)| (item, most.parse().unwrap()));
+            match self.0.get(item) {
+                Some((size, _)) if *size <= most => drop(self.0.remove(item)),
+                None if script::only().is_none() => {
+                    errors.push(format!("{item}: nothing is found, so remove this line from exceptions.txt"));
+                }
+                _ => {}
             }
         }
         errors.extend(self.0.iter().map(|(item, (_, description))| format!("{item}: {description}")));

@@ -18,6 +18,8 @@ use quorate_node::world::{Abort, BoxTask, Pool, Spawn};
 use quorate_testkit::hold;
 use quorate_testkit::memory::{Measurement, uncounted};
 
+/// Of each server. The backstop goes by the limit of the process, and not by `limits.memory`.
+pub const MEMORY: u64 = 1 << 30;
 /// An entry may visit so many rows and entries of indexes for each row of `State::work`, and so many more.
 const VISITS_PER_ROW: u64 = 32;
 const VISITS_PER_ENTRY: u64 = 1_000;
@@ -91,6 +93,10 @@ impl Spawn for Threads {
 
     fn blocking(&self, work: Box<dyn FnOnce() + Send>) {
         aside(work);
+    }
+
+    fn memory_limit(&self) -> Option<u64> {
+        Some(MEMORY)
     }
 
     fn memory_used(&self, _limit: u64) -> Option<u64> {

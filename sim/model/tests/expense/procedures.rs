@@ -22,6 +22,8 @@ const BATCH_DIVISOR: usize = 16;
 const STEP_TOLERANCE: u64 = 200;
 /// For buffers that N rows do not fill, of the servers and of the network.
 const SLACK: usize = 4 * MIB;
+/// What decoding one part of a backup takes for a moment. It does not grow further, but N rows do not fill a part.
+const DECODED_PART: usize = 9 * MIB;
 
 struct Run {
     /// The name, the cost, and how many more copies of the state all servers together may hold.
@@ -77,8 +79,7 @@ async fn run_with(site: &Arc<Site>, tenths: usize) -> Run {
         ("a snapshot", snapshot, 1.25),
         ("a new leader", new_leader, 0.25),
         ("a backup", backup, 0.0),
-        // Each of three servers has the backup as a second state, and in its log.
-        ("a restore", restore, 3.0 * 1.75),
+        ("a restore", restore, 3.0 * 1.25),
     ];
     Run { procedures, state, rows }
 }
@@ -109,7 +110,8 @@ pub fn run() -> Findings {
         if many > STEP_VISITS.min(2 * few + STEP_TOLERANCE) {
             findings.add(format!("step of {name}"), many, step);
         }
-        if large.peak > small.peak + (more_state as f64 * copies) as usize + SLACK {
+        let slack = SLACK + if large.commands.contains("Restore") { DECODED_PART } else { 0 };
+        if large.peak > small.peak + (more_state as f64 * copies) as usize + slack {
             findings.add(format!("memory of {name}"), 0, format!("{memory}, for {} KiB more state", more_state >> 10));
         }
         if let Some((visits, estimate, command)) = &large.underestimated {

@@ -277,7 +277,7 @@ impl Search<'_> {
         ];
         for (kind, used, allowed) in limits.into_iter().filter(|(_, used, allowed)| used > allowed) {
             let what = format!("{} KiB, and {} are allowed, for {request}", used >> 10, allowed >> 10);
-            self.findings.add(format!("{kind} of {operation}"), used as u64, what);
+            self.findings.add(format!("{kind} of {operation}"), used as u64 >> 10, what);
         }
         if let (visits, thread) = cost.step
             && visits > STEP_VISITS + (input / BYTES_PER_VISIT) as u64

@@ -12,7 +12,7 @@ use quorate_node::world::World;
 use quorate_testkit::machine::{Machine, Site};
 
 use crate::doubles::{Choices, UncountedCheckpoint, UncountedDisk};
-use crate::meter::{Entries, MEMORY_USED, Threads};
+use crate::meter::{Entries, MEMORY, MEMORY_USED, Threads};
 
 pub const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
 const SETTINGS: &str = r#"
@@ -21,7 +21,7 @@ const SETTINGS: &str = r#"
     retry_interval = "1s"
     ports { dns = -1, etcd = 2379, zookeeper = 2181 }
     zookeeper { max_session_timeout = "1h" }
-    limits { http_max_conns_per_client = -1, memory = "1GiB", sessions_per_client = 100000 }
+    limits { http_max_conns_per_client = -1, sessions_per_client = 100000 }
     raft_logstore { wal { segment_size_mb = 8 } }
     acl {
         enabled = true
@@ -84,7 +84,7 @@ impl Server {
 
     /// Shows the backstop just enough pressure that it drops the caches.
     pub async fn drop_caches(&self) {
-        MEMORY_USED.set((1 << 30) / 100 * 82);
+        MEMORY_USED.set(MEMORY / 100 * 82);
         self.sleep(1.1).await;
         MEMORY_USED.set(0);
         self.sleep(1.1).await;
