@@ -31,7 +31,7 @@ pub enum JoinToken {
     List(HttpFlags),
     /// Writes the secrets and join tokens of a future cluster, so that all its hosts can start at once
     Prepare(prepare::Prepare),
-    /// Revokes a join token, or a host that has joined
+    /// Revokes a join token, or a host or a datacenter that has joined
     Revoke(Revoke),
 }
 
@@ -39,6 +39,7 @@ pub enum JoinToken {
 #[command(after_help = "Examples:\n  \
     quorate join-token create                       for any number of client agents, within an hour\n  \
     quorate join-token create -server -uses=2\n  \
+    quorate join-token create -server -datacenter=dc2        for the servers of a further datacenter\n  \
     quorate join-token create -ttl=720h -address=servers.example.com")]
 pub struct Create {
     /// Create a token for servers instead of client agents. Anyone with this token can read and change all data
@@ -65,8 +66,11 @@ pub struct Revoke {
     /// Revoke the host with this node name
     #[arg(long, value_name = "NAME", conflicts_with = "id")]
     host: Option<String>,
+    /// Revoke this secondary datacenter with all its servers
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["id", "host"])]
+    whole_datacenter: Option<String>,
     /// The ID from join-token list, or the join token itself
-    #[arg(required_unless_present = "host")]
+    #[arg(required_unless_present_any = ["host", "whole_datacenter"])]
     id: Option<String>,
     #[command(flatten)]
     http: HttpFlags,
@@ -75,9 +79,14 @@ pub struct Revoke {
 pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCode> {
     let role = |server| if server { "server" } else { "client" }.to_owned();
     let output = match command {
-        JoinToken::Create(Create { server, ttl, uses, address, http }) => {
+        JoinToken::Create(Create { server, ttl, uses, address, mut http }) => {
+            // That datacenter may not exist yet, so the request cannot go there.
+            let path = match http.datacenter.take_if(|name| server && !name.is_empty()) {
+                Some(name) => format!("join-token?for-datacenter={}", utf8_percent_encode(&name, NON_ALPHANUMERIC)),
+                None => "join-token".into(),
+            };
             let body = serde_json::to_vec(&CreateJoinTokenRequest { server, ttl, uses, addresses: address })?;
-            let created: JoinTokenInfo = send(cx, &http, Method::PUT, "join-token", body).await?;
+            let created: JoinTokenInfo = send(cx, &http, Method::PUT, &path, body).await?;
             created.token.unwrap_or_default() + "\n"
         }
         JoinToken::Prepare(prepare) => prepare::run(cx, prepare).await?,
@@ -91,6 +100,11 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
             let hosts: Vec<EnrolledHost> = send(cx, &http, Method::GET, "hosts", Vec::new()).await?;
             let rows = hosts.into_iter().map(|it| [it.node, role(it.server), it.join_time, it.accessor_id.to_string()]);
             table(["Node", "Role", "Joined", "AccessorID"], rows)
+        }
+        JoinToken::Revoke(Revoke { whole_datacenter: Some(name), http, .. }) => {
+            let path = format!("datacenter/{}", utf8_percent_encode(&name, NON_ALPHANUMERIC));
+            send::<bool>(cx, &http, Method::DELETE, &path, Vec::new()).await?;
+            format!("Revoked {name}\n")
         }
         JoinToken::Revoke(Revoke { host: Some(name), http, .. }) => revoke_host(cx, &http, &name).await?,
         JoinToken::Revoke(Revoke { id, http, .. }) => {

@@ -10,6 +10,7 @@ mod closed;
 mod datacenters;
 mod expiry;
 mod failover;
+mod federation;
 mod forgotten;
 mod gossip;
 mod hosts;

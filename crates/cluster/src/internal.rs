@@ -22,5 +22,5 @@ pub mod hosts {
     pub use crate::gossip::roll::GossipExt;
     pub use crate::rpc::enrollment::enroll_host;
     pub use crate::rpc::guard::GuardExt;
-    pub use crate::rpc::hosts::{Endorsements, Hosts, Notice, Registrar, is_rebuilt_from, server_in};
+    pub use crate::rpc::hosts::{Endorsements, Federation, Hosts, Notice, Registrar, is_rebuilt_from, server_in};
 }

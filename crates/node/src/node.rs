@@ -225,6 +225,7 @@ async fn launch(
     let guard = &cluster.identity().guard;
     let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, guard).await?;
     host.iter().try_for_each(|host| host.guard(guard, &keyring))?;
+    host.iter().try_for_each(|host| host.guard_wan(&protection.wan))?;
     observers.extend(host.as_deref().map(Host::observer));
     let bound = server::bind(&world, &workers, &config, cluster).await?;
     let identity = own(&config, id, bound.port());

@@ -13,6 +13,13 @@ pub use crate::state::cursor::{
 pub use crate::state::ext::{StateExt, check_loaded_version};
 pub use crate::state::memory_plan::MemoryPlan;
 
+/// The datacenters that have joined with a token.
+pub mod datacenters {
+    pub use crate::state::enrollment::datacenters::{
+        Datacenter, DatacenterChange, DatacenterRow, Datacenters, DatacentersExt, Directory, Report,
+    };
+}
+
 /// The keys by which hosts know each other.
 pub mod roll {
     pub use crate::state::enrollment::roll::{

@@ -325,6 +325,10 @@ pub const MAX_CHECKPOINT_KEY: usize = 32 * KIB;
 pub(crate) const MAX_JOIN_TOKENS: usize = 2_000;
 /// The revoked hosts that all hosts know by their ids, and keep out of gossip. An older one is listed again if it returns.
 pub(crate) const MAX_REVOKED_HOSTS: usize = 256;
+/// The other datacenters that have joined with a token. A report about all of them must fit into 64 KiB.
+pub(crate) const MAX_DATACENTERS: usize = 24;
+/// The servers that are joining one other datacenter at the same time.
+pub(crate) const MAX_TICKETS: usize = 64;
 /// The present and former tokens of `admin.env` that a cluster remembers, so that no restore changes them.
 pub(crate) const MAX_ADMIN_TOKENS: usize = 256;
 /// Former CAs whose clients still work. Hosts send all of them in each handshake.

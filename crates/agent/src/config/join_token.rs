@@ -34,6 +34,17 @@ impl JoinToken {
     }
 }
 
+/// Makes a token for the servers of another datacenter. Its addresses and its CA stay those of the one that has issued it,
+/// whose name goes into the secret.
+pub fn with_primary(token: JoinToken, datacenter: String) -> JoinToken {
+    JoinToken { secret: Secret(format!("{}@{}", token.secret.0, token.datacenter)), datacenter, ..token }
+}
+
+/// The datacenter that has issued a token, if the token is for another one.
+pub fn primary_of(token: &JoinToken) -> Option<&str> {
+    token.secret.0.split_once('@').map(|(_, primary)| primary)
+}
+
 impl FromStr for JoinToken {
     /// It never repeats the text, which is a secret.
     type Err = &'static str;

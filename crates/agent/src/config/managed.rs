@@ -116,6 +116,7 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
     let extra_names = certificates::extra_names(&read)?;
     let managed = Managed { dir, init, init_from, init_identity, join_token, extra_names, absent_host_ttl, init_file };
 
+    let founds = managed.init && joined.is_none();
     let identity = identity(&read, &managed, joined)?;
     let required = required(&managed.dir, &identity);
     for (key, value) in &required {
@@ -130,7 +131,7 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
             return Err(read.wrong(key, format!("init or the join token makes this {value}: {cure} the setting")));
         }
     }
-    check_unsupported(&read, &identity)?;
+    check_unsupported(&read, &identity, founds)?;
     let defaults = defaults(&read, &managed.dir, identity.server)?;
     // An empty variable in a template must not turn a protection off. Only backups are turned off in that way.
     let is_unset = |key: &str| read.value(key).is_none_or(|value| value == "" && key != "backup.dir");
@@ -214,7 +215,7 @@ fn required(dir: &Path, identity: &HostIdentity) -> Settings {
     ]
 }
 
-fn check_unsupported(read: &Read, identity: &HostIdentity) -> Result<()> {
+fn check_unsupported(read: &Read, identity: &HostIdentity, founds: bool) -> Result<()> {
     let is_set = |key| read.value(key).is_some_and(|value| value != "" && *value != json!([]));
     let is_off = |key| read.value(key).is_some_and(|port| port == -1);
     let is_secondary = super::acl::other_primary(read, &identity.datacenter.to_ascii_lowercase()).is_some();
@@ -225,8 +226,9 @@ fn check_unsupported(read: &Read, identity: &HostIdentity) -> Result<()> {
     refuse(&["encrypt"], &is_set, "the cluster provides the gossip key")?;
     refuse(&["tls.defaults.ca_path", "tls.internal_rpc.ca_path"], &is_set, "nodes trust only the cluster's CA")?;
     refuse(&["ports.serf_lan", "ports.server"], &is_off, "hosts need this port")?;
-    refuse(&["retry_join_wan", "start_join_wan"], &is_set, "a cluster has one datacenter")?;
-    refuse(&["primary_datacenter"], &|_| is_secondary, "a cluster has one datacenter")?;
+    let further = "a further datacenter begins with a join token of the primary one";
+    refuse(&["retry_join_wan", "start_join_wan"], &|key| founds && is_set(key), further)?;
+    refuse(&["primary_datacenter"], &|_| founds && is_secondary, further)?;
     let names = ["auto_encrypt.dns_san", "auto_encrypt.ip_san"];
     refuse(&names, &|key| !identity.server && is_set(key), "only servers choose the names in their certificates")
 }

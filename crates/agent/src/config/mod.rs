@@ -20,7 +20,7 @@ mod etcd;
 mod files;
 mod gossip;
 pub(crate) mod init_file;
-mod join_token;
+pub(crate) mod join_token;
 pub mod keys;
 mod listeners;
 mod managed;
@@ -32,7 +32,7 @@ mod protocol;
 pub mod raw;
 pub(crate) mod recipients;
 mod repeated;
-mod rules;
+pub(crate) mod rules;
 pub(crate) mod secrets;
 mod server_only;
 #[doc(hidden)]

@@ -255,7 +255,7 @@ fn datacenter(read: &Read) -> Result<String> {
     datacenter_name(read.text("datacenter").unwrap_or("dc1")).map_err(|why| read.wrong("datacenter", why))
 }
 
-pub(super) fn datacenter_name(text: &str) -> Result<String, String> {
+pub fn datacenter_name(text: &str) -> Result<String, String> {
     let name = text.to_ascii_lowercase();
     let fine = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     if name.is_empty() || !name.chars().all(fine) {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_state::internal::datacenters::DatacentersExt;
 
 use super::lineage;
 use super::messages::{Description, Message, Newest, SourcePosition, Subscription, parts, receive, send};
@@ -148,6 +149,10 @@ impl Source {
         }
         if *dataset == Dataset::Config && state.replicas().get(dataset).is_some() {
             return Err(Error::Retry(format!("{name} has no config entries of its own")));
+        }
+        // The subscriber has proven that it is a server, and a revocation ends its connection. A token would outlive that.
+        if state.is_federated() {
+            return Ok(());
         }
         let refused = |why: String| Error::Operator(format!("{name} refuses acl.tokens.replication: {why}"));
         let rights = access.rights(state, &token.0).map_err(|unknown| refused(unknown.to_string()))?;

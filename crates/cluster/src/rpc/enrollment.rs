@@ -84,10 +84,18 @@ pub(super) async fn serve(
 ) -> io::Result<()> {
     let request = receive(&mut stream).await?;
     let of_host = unjudged.filter(|(_, proof)| proof.attachment.is_some());
+    let federation =
+        of_host.as_ref().and_then(|(hosts, proof)| Some((hosts.shared().federation.get()?.upgrade()?, proof)));
+    let answered = match federation {
+        Some((federation, proof)) => federation.answer(proof, &request).await,
+        None => None,
+    };
+    let of_host = of_host.filter(|(hosts, _)| !hosts.is_for_wan());
     let registrar = of_host.and_then(|(hosts, proof)| Some((hosts.shared().registrar.get()?.upgrade()?, proof.key)));
-    let response = match registrar {
-        Some((registrar, key)) => registrar.enroll(source.ip(), key, &request).await,
-        None => service.enroll_from(source, &request).await,
+    let response = match (answered, registrar) {
+        (Some(response), _) => response,
+        (None, Some((registrar, key))) => registrar.enroll(source.ip(), key, &request).await,
+        (None, None) => service.enroll_from(source, &request).await,
     };
     send(&mut stream, &response).await?;
     stream.shutdown().await

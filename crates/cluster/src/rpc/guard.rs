@@ -404,7 +404,8 @@ impl Made {
             Ok((server, client.into(), Some(AsHost { hosts, certificate, of_clients, of_servers })))
         };
         let (mut server, client, host) = configure().map_err(|error| failed(&error))?;
-        server.alpn_protocols.extend(keyed_clients.then(|| ENROLLMENT.to_vec()));
+        let enrolls = keyed_clients || host.as_ref().is_some_and(|host| host.hosts.is_for_wan());
+        server.alpn_protocols.extend(enrolls.then(|| ENROLLMENT.to_vec()));
         let enrolling =
             mutual::client_of(world, Side { shows: keys.clone(), believes: believes(only_out)? }, name.clone());
         let mut enrolling = Arc::unwrap_or_clone(enrolling.map_err(|error| failed(&error))?);

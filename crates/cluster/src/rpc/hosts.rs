@@ -2,12 +2,14 @@
 //!
 //! A server looks each peer up in its state. A client agent knows the servers and the revoked hosts, and admits other
 //! client agents by the gossip key. A node whose roll is old accepts a newer server by its [`Endorsements`]. Until a node has
-//! a roll, the CA decides. Start with [`Hosts`].
+//! a roll, the CA decides. The WAN port admits only servers, also those in the rolls of other datacenters.
+//! Start with [`Hosts`].
 
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock, Weak};
 
 use async_trait::async_trait;
+use quorate_state::internal::datacenters::Datacenters;
 use quorate_state::internal::roll::{HostKeys, PublicKey, Roll, RollExt};
 use quorate_world::internal::host::{HostKey, Proof, is_signed_by};
 use serde::{Deserialize, Serialize};
@@ -103,6 +105,13 @@ pub trait Registrar: Send + Sync {
     async fn enroll(&self, source: IpAddr, key: PublicKey, request: &[u8]) -> Vec<u8>;
 }
 
+/// Answers the servers of other datacenters, on the connections for enrollments.
+#[async_trait]
+pub trait Federation: Send + Sync {
+    /// `None` for another kind of request. Nobody has judged the proof yet.
+    async fn answer(&self, proof: &Proof, request: &[u8]) -> Option<Vec<u8>>;
+}
+
 /// A server's call to fetch a version of the roll, and all else that the cluster issues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Notice {
@@ -112,16 +121,24 @@ pub struct Notice {
 
 /// What one node knows of the hosts of its cluster. Clones share it.
 #[derive(Clone, Default)]
-pub struct Hosts(Arc<Shared>);
+pub struct Hosts(Arc<Shared>, Port);
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Port {
+    #[default]
+    Lan,
+    Wan,
+}
 
 #[derive(Default)]
 pub(crate) struct Shared {
-    /// Wakes its receivers only if the roll changes, so a new client agent costs the other connections nothing.
+    /// Wakes its receivers only if a roll changes, so a new client agent costs the other connections nothing.
     known: watch::Sender<Known>,
     pub(crate) notice: watch::Sender<Option<Notice>>,
     /// The version of the roll with which this host has last enrolled.
     pub(crate) enrolled: watch::Sender<u64>,
     pub(crate) registrar: OnceLock<Weak<dyn Registrar>>,
+    pub(crate) federation: OnceLock<Weak<dyn Federation>>,
 }
 
 #[derive(Default)]
@@ -132,6 +149,7 @@ struct Known {
     applied: Option<Arc<Roll>>,
     /// `None` on a client agent.
     keys: Option<HostKeys>,
+    datacenters: Datacenters,
 }
 
 /// Why a peer is refused.
@@ -157,6 +175,16 @@ pub(super) enum Role {
 impl Known {
     fn roll(&self) -> Option<&Arc<Roll>> {
         self.issued.iter().chain(&self.applied).max_by_key(|roll| roll.version)
+    }
+
+    fn judge_at(&self, port: Port, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
+        let mut others = self.datacenters.admitted().map(|row| &row.datacenter.roll);
+        match self.judge(id, proof) {
+            verdict if port == Port::Lan => verdict,
+            Ok(role) if role != Role::Client => Ok(role),
+            _ if others.any(|roll| server_in(roll, proof) == Some(id)) => Ok(Role::Server),
+            verdict => verdict.and(Err(Exclusion::Unknown)),
+        }
     }
 
     fn judge(&self, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
@@ -185,6 +213,15 @@ impl Hosts {
         hosts
     }
 
+    /// The same knowledge, for the guard of the WAN port.
+    pub fn for_wan(&self) -> Hosts {
+        Hosts(self.0.clone(), Port::Wan)
+    }
+
+    pub(super) fn is_for_wan(&self) -> bool {
+        self.1 == Port::Wan
+    }
+
     pub fn roll(&self) -> Option<Arc<Roll>> {
         self.0.known.borrow().roll().cloned()
     }
@@ -204,20 +241,26 @@ impl Hosts {
     pub fn set_state(&self, state: &State) {
         self.change(|known| {
             (known.applied, known.keys) = (state.roll().map(|row| row.roll.clone()), Some(state.host_keys()));
+            known.datacenters = Datacenters::of(state);
         });
     }
 
     fn change(&self, change: impl FnOnce(&mut Known)) {
         self.0.known.send_if_modified(|known| {
-            let before = known.roll().cloned();
+            let before = (known.roll().cloned(), known.datacenters.clone());
             change(known);
-            known.roll() != before.as_ref()
+            known.roll() != before.0.as_ref() || known.datacenters != before.1
         });
     }
 
     /// Lets the port for servers answer enrollments, for as long as the registrar exists.
     pub fn set_registrar(&self, registrar: Weak<dyn Registrar>) {
         let _ = self.0.registrar.set(registrar);
+    }
+
+    /// The same for the requests of other datacenters.
+    pub fn set_federation(&self, federation: Weak<dyn Federation>) {
+        let _ = self.0.federation.set(federation);
     }
 
     /// The last notice, and each later one.
@@ -235,12 +278,13 @@ impl Hosts {
     }
 
     pub(super) fn judge(&self, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
-        self.0.known.borrow().judge(id, proof)
+        self.0.known.borrow().judge_at(self.1, id, proof)
     }
 
     /// Waits until a peer is refused, or has lost the role of a server.
     pub(super) async fn demoted(&self, id: Uuid, proof: &Proof, is_server: bool) {
-        let is_demoted = |known: &Known| known.judge(id, proof).map_or(true, |role| is_server && role == Role::Client);
+        let is_demoted =
+            |known: &Known| known.judge_at(self.1, id, proof).map_or(true, |role| is_server && role == Role::Client);
         let _ = self.0.known.subscribe().wait_for(is_demoted).await;
     }
 }

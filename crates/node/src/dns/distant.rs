@@ -5,12 +5,13 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use domain::base::MessageBuilder;
+use quorate_state::internal::datacenters::DatacentersExt;
 use serde::{Deserialize, Serialize};
 
 use super::answer::{Aliases, Better, Reply};
 use super::outside::records;
 use super::question::{Question, Way};
-use super::resolver::{Request, Resolver};
+use super::resolver::{HOST_TOKEN, Request, Resolver};
 use super::settings::{Fingerprint, Settings, SettingsCache};
 use super::wire::{Name, Record};
 use crate::codec::{Grown, Stored, stored};
@@ -20,6 +21,7 @@ use crate::forward::{Forwarder, Retry};
 use crate::limits;
 use crate::rpc::{Call, CallKind};
 use crate::secret::Secret;
+use crate::state::State;
 
 /// The number of this call in [`rpc`](crate::rpc).
 pub const CALL: u8 = CallKind::Dns.number();
@@ -174,6 +176,8 @@ impl Resolver<'_> {
             .map(|(of, all)| Ok((name(of)?, records(&all).unwrap_or_default())))
             .collect::<Result<Aliases>>()?;
         let query = query.map(|query| serde_json::from_str(&query)).transpose().map_err(unreadable)?;
+        let own = |state: &State| state.host_token(self.store.identity().id).filter(|_| state.is_federated()).cloned();
+        let token = if token.0 == HOST_TOKEN { self.store.here(own).unwrap_or_default() } else { token };
         let (message, agent, token, query) = (&message, (&*node, &*datacenter), &token.0, query.as_ref());
         let request = Request { message, question, settings, agent, client, token, seed, now, aliases, query };
         let Reply { alone, better } = self.resolve(request, &request.caller()).await?;

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use domain::base::Header;
 use domain::base::header::HeaderCounts;
 use domain::base::iana::Rcode;
+use quorate_state::internal::datacenters::DatacentersExt;
 
 use super::answer::{Aliases, Better, Facts, Reply, answer};
 use super::question::Question;
@@ -23,6 +24,9 @@ use crate::store::{AuthorizedStore, Caller, Consistency, ReadOptions, Store};
 use crate::wan::Wan;
 use crate::wan::query::resolve_token;
 use crate::world::ProblemKind;
+
+/// Stands for the token of an enrolled host, which is valid only in its own datacenter. The server that answers uses its own.
+pub(super) const HOST_TOKEN: &str = "\0host";
 
 /// A question, with everything but the state that its answer depends on.
 #[derive(Clone, Copy)]
@@ -97,7 +101,11 @@ impl<'a> Resolver<'a> {
     }
 
     async fn ask(&self, wan: &Wan, link: &Forwarder, request: Request<'_>) -> Result<Reply> {
-        let token = if wan.is_local_token(self.access, request.token) { "" } else { request.token };
+        let token = match request.token {
+            token if self.store.here(|state| state.is_federated() && state.is_host_token(token)) => HOST_TOKEN,
+            token if wan.is_local_token(self.access, token) => "",
+            token => token,
+        };
         distant::ask(link, Request { token, ..request }).await
     }
 

@@ -62,6 +62,8 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         tokens.set_issued(&host.agent_token());
         if let Some((server, gossip)) = server.as_ref().zip(gossip.as_ref()) {
             Box::pin(host.commit_init(&server.store)).await?;
+            Box::pin(host.commit_founding(&server.store)).await?;
+            wan.iter().for_each(|wan| host.federate(config, &server.store, wan, &protection.keyring));
             server.service.issuer.get_or_init(|| host.start_issuer(&server.store, gossip, &protection.keyring));
         }
     }

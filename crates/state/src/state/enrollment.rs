@@ -3,6 +3,7 @@
 //! The state has only hashes of the secrets of join tokens and hosts. One entry uses a join token, records the host and
 //! creates its ACL token, so no crash leaves half a host. Start with [`Change`]. `roll.rs` has the hosts' public keys.
 
+pub(crate) mod datacenters;
 pub(crate) mod roll;
 pub(crate) mod rotation;
 #[cfg(test)]
@@ -124,6 +125,8 @@ pub(super) struct Tables {
     tokens: Table<JoinTokenRow>,
     /// By name in lower case.
     hosts: Table<HostRow>,
+    /// By name.
+    datacenters: Table<datacenters::DatacenterRow>,
     /// By node id.
     keys: Table<HostKeyRow>,
     /// At most one row, with the empty key.
@@ -276,9 +279,7 @@ impl State {
     /// only the backup has is revoked or foreign.
     fn merge_hosts(&mut self, at: &Restoring<'_>) {
         let own_ca = at.own.cluster_ca();
-        let is_rebuilt =
-            |(own, saved): (&CaRow, &CaRow)| own.certificate == saved.certificate && own.admin != saved.admin;
-        if own_ca.zip(at.backup.cluster_ca()).is_none_or(is_rebuilt) {
+        if is_rebuilt(at) {
             tables(self).hosts = at.backup.enrollment.hosts.clone();
             let is_decided = |host: &&HostRow| {
                 let revocation = at.own.roll().and_then(|row| row.roll.revocation(host.id));
@@ -314,6 +315,12 @@ impl State {
         self.acl.load_token(Key::from(&accessor.as_bytes()[..]), row);
         self.acl.extend(owner, at.own.acl.extension(owner).map(|it| Extension::clone(it)).unwrap_or_default());
     }
+}
+
+/// Also if either side has no CA.
+fn is_rebuilt(at: &Restoring<'_>) -> bool {
+    let cas = at.own.cluster_ca().zip(at.backup.cluster_ca());
+    cas.is_none_or(|(own, saved)| own.certificate == saved.certificate && own.admin != saved.admin)
 }
 
 fn tables(state: &mut State) -> &mut Tables {

@@ -122,6 +122,7 @@ pub(super) mod id {
     pub const ROLL: u8 = 92;
     /// One row with the last rotation of secrets.
     pub const ROTATION: u8 = 93;
+    pub const DATACENTERS: u8 = 94;
 }
 
 pub(super) trait Row: Stored + Eq {

@@ -664,6 +664,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &enrollment::roll::HOST_KEYS,
     &enrollment::roll::ROLL,
     &enrollment::rotation::ROTATION,
+    &enrollment::datacenters::DATACENTERS,
 ];
 
 /// The tables of the catalog share their indexes.

@@ -175,7 +175,7 @@ pub async fn init_replaces_no_cluster(t: &Testbed) -> Checked {
 }
 
 /// Starts a new machine that loses power after so many calls to its disk. Returns whether the start was over by then.
-async fn start_and_lose_power(t: &Testbed, node: &'static str, settings: &[&str], calls: u64) -> bool {
+pub async fn start_and_lose_power(t: &Testbed, node: &'static str, settings: &[&str], calls: u64) -> bool {
     t.destroy(node).await;
     let disk = t.mount_disks(&[node]).remove(node).unwrap();
     disk.prepare("/data".as_ref());

@@ -135,6 +135,13 @@ impl Testbed {
         self.hosts.borrow_mut().entry(name).or_insert_with(create).clone()
     }
 
+    /// A machine that has not started yet loses the settings that name other nodes.
+    pub fn forget_addresses(&self, name: &'static str) {
+        for settings in self.host(name).settings.borrow_mut().iter_mut() {
+            *settings = Vec::from_iter(settings.lines().filter(|line| !line.starts_with("retry_join"))).join("\n");
+        }
+    }
+
     /// Changes the world of a machine that has not started yet.
     pub fn change_world(&self, name: &'static str, change: impl FnOnce(&mut World)) {
         self.host(name);

@@ -3,7 +3,7 @@
 pub mod login;
 mod lookup;
 pub(crate) mod oidc;
-mod primary;
+pub(super) mod primary;
 mod shown;
 pub mod templates;
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use http::{HeaderMap, Method};
+use quorate_state::internal::datacenters::Datacenters;
 
 use crate::api::datacenter::{Federation, Link, Replica};
 use crate::api::metrics::Labels;
@@ -70,6 +71,14 @@ async fn federation(call: ServerCall) -> Outcome {
         (link.reachable, link.queued_requests) = (reachable, queued);
         link.round_trip_seconds = round_trip.as_ref().map(Duration::as_secs_f64);
         shown.links.push(link);
+    }
+    // A datacenter that has joined with a token can connect, also while gossip does not know it.
+    for row in call.store.unchecked().here(Datacenters::of).admitted() {
+        if shown.links.iter().all(|link| link.datacenter != row.datacenter.name) {
+            let mut link = Link::default();
+            (link.datacenter, link.servers) = (row.datacenter.name.clone(), row.datacenter.roll.servers.len() as u64);
+            shown.links.push(link);
+        }
     }
     for status in replicas(&call.edge) {
         let mut replica = Replica::default();

@@ -1,11 +1,14 @@
-//! `/v1/operator/join-token` and `/v1/operator/host`: the tokens that add hosts, and the hosts that they have added.
+//! `/v1/operator/join-token`, `host` and `datacenter`: the tokens that add hosts, and what they have added.
 
 use axum::body::Body;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use quorate_agent::internal::{datacenter_name, with_primary};
 use quorate_cluster::internal::AuthorizedStoreExt;
+use quorate_state::internal::datacenters::DatacenterChange;
 use quorate_state::internal::roll::{RollExt, RollRow};
 use uuid::Uuid;
 
+use super::acl::primary;
 use crate::acl::Authorizer;
 use crate::api::decode::Unknown;
 use crate::api::duration::GoDuration;
@@ -15,8 +18,9 @@ use crate::api::time::date;
 use crate::budget::Account;
 use crate::config::JoinToken;
 use crate::error::Error;
-use crate::http::parameters::FRESH;
-use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::middleware::datacenter::InSecondary;
+use crate::http::parameters::{FRESH, text};
+use crate::http::routes::{Access, By, Content, Handler, Owner, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -33,6 +37,8 @@ use crate::tls::cluster_ca;
 /// Says that the host can still connect, because not all servers are upgraded.
 const PENDING: HeaderName = HeaderName::from_static("x-quorate-revocation-pending");
 
+const FOR_DATACENTER: &str = "for-datacenter";
+
 const READ: &[Right] = &[Right::Acl(Access::Read)];
 const WRITE: &[Right] = &[Right::Acl(Access::Write)];
 
@@ -41,11 +47,14 @@ pub static ROUTES: &[Route] = &[
         method: Method::PUT,
         path: "/v1/operator/join-token",
         docs: "Creates a join token, whose secret appears only in this response.",
-        parameters: &[],
+        parameters: &[&[text(
+            FOR_DATACENTER,
+            "The datacenter of the new servers. The first of them creates it if it is new.",
+        )]],
         body: Content::Json("`Server`, `TTL`, `Uses` and `Addresses`, all optional."),
         needs: WRITE,
         by: By::Server,
-        handler: Handler::Server(|call, body| boxed(create(call, body))),
+        handler: Handler::Primary(issuing_datacenter, |call, body| boxed(create(call, body))),
     },
     Route::summary("/v1/operator/join-tokens", "Lists the valid join tokens.", &[FRESH], READ, |call, _| {
         boxed(list_tokens(call))
@@ -77,7 +86,36 @@ pub static ROUTES: &[Route] = &[
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(revoke_host(call))),
     },
+    Route {
+        method: Method::DELETE,
+        path: "/v1/operator/datacenter/{*name}",
+        docs: "Revokes a datacenter that has joined with a token: the other datacenters refuse all its servers.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Primary(primary::always, |call, _| boxed(revoke_datacenter(call))),
+    },
 ];
+
+/// Only the primary datacenter admits others.
+fn issuing_datacenter(request: &InSecondary<'_>) -> Result<Owner, Failure> {
+    let named = request.incoming.query.text(FOR_DATACENTER);
+    let is_other = named.is_some_and(|name| !name.eq_ignore_ascii_case(&request.edge.identity.datacenter));
+    Ok(if is_other { Owner::Primary { awaits_copy: false } } else { Owner::Here })
+}
+
+/// The datacenter that a join token is for, unless it is this one.
+fn other_datacenter(call: &ServerCall, server: bool) -> Result<Option<String>, Failure> {
+    let name = call.query.text(FOR_DATACENTER).map(|name| datacenter_name(&name)).transpose();
+    match name.map_err(Failure::bad_request)?.filter(|name| *name != call.edge.identity.datacenter) {
+        Some(_) if !server => Err(Failure::bad_request("for-datacenter needs Server. For client agents, use dc")),
+        Some(_) if call.store.unchecked().here(|state| state.roll().is_none()) => {
+            Err(Failure::bad_request("A further datacenter needs cluster version 11: upgrade and start all servers"))
+        }
+        other => Ok(other),
+    }
+}
 
 async fn create(call: ServerCall, body: Body) -> Outcome {
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
@@ -109,6 +147,10 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
         fingerprint: cluster_ca::fingerprint(&ca)?,
         secret: Secret(call.edge.world.entropy.uuid().simple().to_string()),
         addresses: if addresses.is_empty() { advertised.collect() } else { addresses },
+    };
+    let token = match other_datacenter(&call, server)? {
+        Some(datacenter) => with_primary(token, datacenter),
+        None => token,
     };
     let text =
         token.encode().ok_or_else(|| Failure::bad_request("The join token is too long: name fewer addresses"))?;
@@ -160,6 +202,14 @@ async fn revoke_token(call: ServerCall) -> Outcome {
     match call.write(Command::Enrollment(Change::RevokeToken(id).into())).await? {
         Reply::Done(true) => Ok(reply::done(true)),
         _ => Err(Failure::new(StatusCode::NOT_FOUND, "There is no such join-token")),
+    }
+}
+
+async fn revoke_datacenter(call: ServerCall) -> Outcome {
+    let name = extract::rest(&call.head.uri, "/v1/operator/datacenter/")?.to_ascii_lowercase();
+    match call.write(DatacenterChange::Revoke(name).into()).await? {
+        Reply::Done(true) => Ok(reply::done(true)),
+        _ => Err(Failure::new(StatusCode::NOT_FOUND, "No such secondary datacenter has joined with a token")),
     }
 }
 

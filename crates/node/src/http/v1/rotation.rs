@@ -9,10 +9,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, Method, StatusCode};
 use quorate_cluster::internal::AuthorizedStoreExt;
+use quorate_state::internal::datacenters::Datacenters;
 use quorate_state::internal::roll::RollExt;
 use quorate_state::internal::rotation::{Action, FormerCa, NextCa, Plan, ROTATION_NAMES, RotationRow};
 use quorate_world::internal::succession;
 
+use super::acl::primary;
 use crate::acl::{self, Authorizer};
 use crate::api::decode::Unknown;
 use crate::api::json;
@@ -62,7 +64,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: WRITE,
         by: By::Server,
-        handler: Handler::Server(|call, _| boxed(create_admin(call))),
+        handler: Handler::Primary(primary::always, |call, _| boxed(create_admin(call))),
     },
     Route {
         method: Method::DELETE,
@@ -72,7 +74,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Nothing,
         needs: WRITE,
         by: By::Server,
-        handler: Handler::Server(|call, _| boxed(delete_former_admins(call))),
+        handler: Handler::Primary(primary::always, |call, _| boxed(delete_former_admins(call))),
     },
 ];
 
@@ -107,6 +109,12 @@ fn remaining(state: &State, row: &RotationRow) -> Vec<String> {
     if has_own_mesh_root(state) {
         secrets.push("the service mesh's root, whose key you have set: set another, and then rotate again".into());
     }
+    secrets.extend(Datacenters::of(state).admitted().map(|row| {
+        format!(
+            "the CA and the hosts' tokens of {}: rotate there too, or revoke it if you do not know it",
+            row.datacenter.name
+        )
+    }));
     let most = limits::REMAINING_SECRETS;
     let methods = state.acl().all_auth_methods().take(most).filter(|method| method.value.kind != "jwt");
     secrets.extend(methods.map(|method| format!("the credentials in the auth method {:?}", method.value.name)));

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorate_cluster::internal::hosts::Endorsements;
+use quorate_state::internal::datacenters::Report;
 use quorate_state::internal::roll::Roll;
 use quorate_state::internal::rotation::OtherCas;
 use quorate_world::internal::host::HostKey;
@@ -40,6 +41,10 @@ pub(super) struct Credentials {
     pub ca_key: Option<Secret>,
     /// The accessor id and the secret of the first ACL token, until `-init` has finished.
     pub admin: Option<(Uuid, Secret)>,
+    /// The primary datacenter, if it is another one.
+    pub primary: Option<String>,
+    /// What that has told the first server of this datacenter, until it is in the log.
+    pub first_report: Option<Compact<Report>>,
     /// The other servers, as last seen.
     pub servers: Vec<SocketAddr>,
     /// The address for which a client agent has requested its certificate.
@@ -77,6 +82,8 @@ impl Credentials {
             fingerprints: Vec::new(),
             ca_key: None,
             admin: None,
+            primary: None,
+            first_report: None,
             servers: Vec::new(),
             address: None,
             key: Some(Secret(HostKey::generate(world).pem())),

@@ -30,11 +30,16 @@ struct Inner {
     passport: Arc<Passport>,
     /// Those of the port for servers and of gossip. `None` until the node has made them.
     ports: Option<[Guard; 2]>,
+    wan: Option<Guard>,
 }
 
 impl Guards {
     pub fn new(world: &World, hosts: Hosts, passport: Passport) -> Guards {
-        Guards { world: world.clone(), hosts, inner: Mutex::new(Inner { passport: passport.into(), ports: None }) }
+        Guards {
+            world: world.clone(),
+            hosts,
+            inner: Mutex::new(Inner { passport: passport.into(), ports: None, wan: None }),
+        }
     }
 
     pub fn passport(&self) -> Arc<Passport> {
@@ -49,10 +54,17 @@ impl Guards {
         self.change(|inner| inner.ports = Some([server, gossip]))
     }
 
+    pub fn set_wan_port(&self, guard: Guard) -> Result<()> {
+        self.change(|inner| inner.wan = Some(guard))
+    }
+
     /// Gossip trusts no CA, so without a roll it could verify no host's certificate.
     fn change(&self, change: impl FnOnce(&mut Inner)) -> Result<()> {
         let mut inner = self.inner.locked();
         change(&mut inner);
+        if let Some(guard) = &inner.wan {
+            guard.set_host(&self.world, &self.hosts.for_wan(), &inner.passport.certificate)?;
+        }
         let mut guards = inner.ports.iter().flatten().take(if self.hosts.roll().is_some() { 2 } else { 1 });
         guards.try_for_each(|guard| guard.set_host(&self.world, &self.hosts, &inner.passport.certificate))
     }

@@ -172,7 +172,7 @@ impl Host {
 }
 
 /// Repeats an idempotent write until this new server leads and has raised the cluster version.
-async fn commit(store: &Store, command: Command) -> Result<()> {
+pub(super) async fn commit(store: &Store, command: Command) -> Result<()> {
     let attempts = async {
         loop {
             if store.here(State::cluster_version) >= command.first_version() {

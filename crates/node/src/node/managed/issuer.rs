@@ -34,6 +34,7 @@ pub(in crate::node) struct Issuer {
     members: watch::Receiver<Members>,
     keyring: Keyring,
     domain: String,
+    primary: Option<String>,
     guards: Arc<Guards>,
 }
 
@@ -73,6 +74,7 @@ impl Issuer {
             members: gossip.follow(),
             keyring: keyring.clone(),
             domain: host.domain.clone(),
+            primary: host.credentials.primary.clone(),
             guards: host.guards.clone(),
         })
     }
@@ -117,7 +119,17 @@ impl Issuer {
             Grant::Client { certificate }
         };
         let (ca, keyring, roll) = (ca.certificate, self.keyring.export()?, roll.map(Compact));
-        Ok(EnrollResponse { ca, other_cas, grant, keyring, servers, roll, agent_token, endorsements })
+        Ok(EnrollResponse {
+            ca,
+            other_cas,
+            grant,
+            primary: self.primary.clone(),
+            keyring,
+            servers,
+            roll,
+            agent_token,
+            endorsements,
+        })
     }
 
     /// Succeeds if the host is enrolled in the role that it claims, or has been enrolled now.

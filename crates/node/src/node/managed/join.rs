@@ -44,8 +44,8 @@ impl Host {
         let started = world.clock.now();
         let timeout = join.retry_interval.saturating_mul(join.retry_max);
         loop {
-            match self.enroll(&keyring, Via::Servers(None)).await {
-                Ok(_) => break,
+            match Box::pin(self.try_to_join(&keyring)).await {
+                Ok(()) => break,
                 Err(EnrollError::Unavailable(why))
                     if timeout.is_zero() || world.clock.now().since(started) < timeout =>
                 {
@@ -88,6 +88,7 @@ impl Host {
             credentials.agent_token = response.agent_token;
             credentials.used_join_token = token.or(credentials.used_join_token);
             credentials.token_addresses = token_addresses;
+            credentials.primary = response.primary.or(credentials.primary.take());
             credentials.roll = response.roll.or(credentials.roll.take());
             // The first ones lead back furthest.
             if !is_endorsed {

@@ -36,6 +36,8 @@ pub(super) struct EnrollResponse {
     #[serde(default)]
     pub other_cas: OtherCas,
     pub grant: Grant,
+    /// The primary datacenter, if it is another one.
+    pub primary: Option<String>,
     /// As [`Keyring::export`](crate::gossip::Keyring::export) makes it.
     pub keyring: Vec<u8>,
     pub servers: Vec<SocketAddr>,

@@ -5,12 +5,14 @@
 //!
 //! Start with [`Host::open`]. `init.rs` creates a cluster, `join.rs` and `issuer.rs` are the two sides of an enrollment,
 //! and `renewal.rs` keeps a running host's credentials current. `guards.rs` admits the peers of the roll. The leader makes
-//! the cluster follow the roll (`roll.rs`), and tells the hosts of each new one (`notices.rs`).
+//! the cluster follow the roll (`roll.rs`), and tells the hosts of each new one (`notices.rs`). `federation` adds other
+//! datacenters.
 
 mod cas;
 mod certificate;
 mod credentials;
 mod expiry;
+mod federation;
 mod guards;
 mod init;
 mod issuer;
@@ -34,6 +36,7 @@ use uuid::Uuid;
 
 pub(super) use self::certificate::server_name;
 use self::credentials::Credentials;
+use self::federation::Federator;
 use self::guards::Guards;
 pub(super) use self::init::ADMIN_ENV;
 pub(super) use self::issuer::Issuer;
@@ -64,6 +67,7 @@ pub(super) struct Host {
     guards: Arc<Guards>,
     /// That of this server, once it runs.
     issuer: Option<Arc<Issuer>>,
+    federator: Option<Arc<Federator>>,
 }
 
 impl Host {
@@ -100,6 +104,7 @@ impl Host {
                 world: world.clone(),
                 guards: Guards::new(world, hosts, certificate::passport(&credentials, &chain)?).into(),
                 issuer: None,
+                federator: None,
                 credentials,
                 settings,
                 id: *id,
@@ -112,6 +117,7 @@ impl Host {
             } else if host.credentials.ca.is_none() || (!config.server && host.validity().await.is_none()) {
                 host.join(&config.join).await?;
             }
+            host.configure_datacenter(config);
             // Its addresses may have changed. A full disk does not stop a server that has a certificate.
             if let Err(error) = host.sign_own_certificate().await {
                 host.validity().await.ok_or_else(|| error.clone())?;
@@ -132,6 +138,11 @@ impl Host {
         self.guards.set_ports(server.clone(), keyring.guard())
     }
 
+    /// The same for the WAN port of a server.
+    pub fn guard_wan(&self, guard: &Guard) -> Result<()> {
+        self.guards.set_wan_port(guard.clone())
+    }
+
     /// Lets the guards of a server follow its state.
     pub fn observer(&self) -> Arc<dyn Observer> {
         self.guards.clone()
@@ -148,13 +159,19 @@ impl Host {
     pub async fn run(self: Box<Self>, gossip: Gossip, keyring: Keyring, context: Arc<Context>) {
         let (store, guards, notices) = (context.backend.store(), self.guards.clone(), Notices::default());
         let expiry = store.zip(self.settings.absent_host_ttl);
+        let federator = self.federator.clone();
         tokio::join!(
             Box::pin(self.renew(gossip.clone(), keyring, context.tokens.clone())),
             Box::pin(guards.follow(&gossip)),
             OptionFuture::from(expiry.map(|(store, ttl)| Box::pin(expiry::run(store.clone(), ttl)))),
             OptionFuture::from(store.map(|store| Box::pin(roll::run(store, &gossip)))),
             OptionFuture::from(store.map(|store| Box::pin(notices.run(store, &gossip)))),
-            OptionFuture::from(store.map(|store| Box::pin(rotation::run(store, &gossip, &notices)))),
+            OptionFuture::from(
+                store
+                    .zip(federator.as_deref())
+                    .map(|(store, federator)| Box::pin(rotation::run(store, &gossip, &notices, federator)))
+            ),
+            OptionFuture::from(federator.as_deref().map(|federator| Box::pin(federator.run(&gossip)))),
         );
     }
 

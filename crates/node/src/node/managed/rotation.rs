@@ -9,12 +9,12 @@ use quorate_state::internal::roll::RollExt;
 use quorate_state::internal::rotation::{Action, Progress, ROTATION_NAMES, RotationRow};
 use uuid::Uuid;
 
+use super::federation::Federator;
 use super::notices::Notices;
 use crate::api::rotation::RotationStep;
 use crate::error::{Error, Result};
 use crate::gossip::{Gossip, KeyStep, Life};
 use crate::limits;
-use crate::secret::Secret;
 use crate::state::State;
 use crate::store::{ReadOptions, Store};
 use crate::world::Instant;
@@ -26,6 +26,8 @@ struct Wait {
     began: Instant,
     /// The members whose gossip keys are not yet those of the step. `None` before the first look.
     without_keys: Option<BTreeSet<Uuid>>,
+    /// The other datacenters that may have such members.
+    datacenters: Option<Vec<String>>,
     /// When the wait for the hosts has ended. Hosts that start later do not prolong it, because they enroll by themselves.
     ended: Option<Instant>,
 }
@@ -34,11 +36,12 @@ struct Driver<'a> {
     store: &'a Store,
     gossip: &'a Gossip,
     notices: &'a Notices,
+    federator: &'a Federator,
 }
 
 /// Runs until it is dropped.
-pub(super) async fn run(store: &Store, gossip: &Gossip, notices: &Notices) {
-    let (driver, mut wait) = (Driver { store, gossip, notices }, None);
+pub(super) async fn run(store: &Store, gossip: &Gossip, notices: &Notices, federator: &Federator) {
+    let (driver, mut wait) = (Driver { store, gossip, notices, federator }, None);
     loop {
         store.world().sleep(limits::ROTATION_POLL).await;
         let Some(term) = store.raft().leads_in() else { continue };
@@ -70,12 +73,23 @@ impl Driver<'_> {
             return Ok(());
         }
         wait.take_if(|wait| wait.position != position);
-        let wait = wait.get_or_insert_with(|| Wait { position, began: clock.now(), without_keys: None, ended: None });
-        if let Some(key) = &row.plan.gossip_key
-            && wait.ended.is_none()
-            && wait.without_keys.as_ref().is_none_or(|members| !members.is_empty())
-        {
-            wait.without_keys = Some(self.spread_key(row.step, key).await?);
+        let wait = wait.get_or_insert_with(|| Wait {
+            position,
+            began: clock.now(),
+            without_keys: None,
+            datacenters: None,
+            ended: None,
+        });
+        if let Some(key) = row.plan.gossip_key.as_ref().filter(|_| wait.ended.is_none()) {
+            let key =
+                quorate_api::text::decode_base64(&key.0).map_err(|_| Error::Bug("a gossip key is damaged".into()))?;
+            if wait.without_keys.as_ref().is_none_or(|members| !members.is_empty()) {
+                wait.without_keys = Some(self.spread_key(row.step, &key).await?);
+            }
+            if wait.datacenters.as_ref().is_none_or(|names| !names.is_empty()) {
+                let is_complete = |held: &Vec<Vec<u8>>| key_changes(row.step, &key, held).is_empty();
+                wait.datacenters = Some(self.federator.datacenters_without_keys(is_complete).await);
+            }
         }
 
         let progress = self.progress(&state, roll.version, wait);
@@ -99,6 +113,7 @@ impl Driver<'_> {
         let mut behind = BTreeSet::from_iter(self.notices.waiting_for(&members, version).iter().map(|it| it.id));
         behind.extend(wait.without_keys.iter().flatten());
         let mut progress = Progress::default();
+        progress.waiting_for.extend(wait.datacenters.iter().flatten().map(|name| format!("datacenter {name}")));
         for host in state.enrolled_hosts() {
             progress.hosts += 1;
             if alive.contains(&host.id) && !behind.contains(&host.id) {
@@ -111,19 +126,18 @@ impl Driver<'_> {
     }
 
     /// Gives this server the keys of a step, and sends them to all members. Returns those that did not have them yet.
-    async fn spread_key(&self, step: RotationStep, key: &Secret) -> Result<BTreeSet<Uuid>> {
-        let key = quorate_api::text::decode_base64(&key.0).map_err(|_| Error::Bug("a gossip key is damaged".into()))?;
+    async fn spread_key(&self, step: RotationStep, key: &[u8]) -> Result<BTreeSet<Uuid>> {
         let all = self.gossip.keys().await;
         let own = all.iter().find(|(member, _)| member.id == self.store.identity().id).map(|(_, held)| held);
         let Some(Ok(own)) = own else { return Err(Error::Retry("this server is no member of gossip yet".into())) };
-        for (change, key) in key_changes(step, &key, own) {
+        for (change, key) in key_changes(step, key, own) {
             match self.gossip.change_keys(change, key).await {
                 // Some members have not answered.
                 Ok(()) | Err(Error::Retry(_)) => {}
                 Err(error) => return Err(error),
             }
         }
-        let is_complete = |held: &Vec<Vec<u8>>| key_changes(step, &key, held).is_empty();
+        let is_complete = |held: &Vec<Vec<u8>>| key_changes(step, key, held).is_empty();
         Ok(all.iter().filter(|(_, held)| !held.as_ref().is_ok_and(is_complete)).map(|(member, _)| member.id).collect())
     }
 }

@@ -116,17 +116,31 @@ pub enum RollChange {
     /// From now on, hosts are admitted by their rows.
     Start(RebuildKey),
     /// [`Change::Join`] of a host that has proven its key.
-    Join { token: SecretHash, host: NewHost, replaces: Option<Uuid>, key: PublicKey },
+    Join {
+        token: SecretHash,
+        host: NewHost,
+        replaces: Option<Uuid>,
+        key: PublicKey,
+    },
     /// Records the node id of the host with this name and secret, and its key unless it has another.
-    Identify { name: String, hash: SecretHash, id: Uuid, key: Option<PublicKey> },
+    Identify {
+        name: String,
+        hash: SecretHash,
+        id: Uuid,
+        key: Option<PublicKey>,
+    },
     /// Gives a host the accessor and the ACL token of `host`, if it still has the accessor `replaces`.
-    ReplaceToken { host: NewHost, replaces: Uuid },
+    ReplaceToken {
+        host: NewHost,
+        replaces: Uuid,
+    },
     /// Takes a leaving server out of the roll.
     Dismiss(Uuid),
     /// Lists those of these members as revoked that have no row.
     Exclude(Vec<Uuid>),
     /// Does nothing while a server is leaving, because that server may still receive the log.
     SetRebuildKey(RebuildKey),
+    Datacenter(Box<super::datacenters::DatacenterChange>),
 }
 
 /// Keeps a [`RollChange`] out of the public API.
@@ -200,6 +214,7 @@ impl State {
             }
             RollChange::Identify { name, hash, id, key } => return self.identify_host(name, hash, *id, key.as_ref()),
             RollChange::ReplaceToken { host, replaces } => return self.replace_agent_token(host, *replaces, step),
+            RollChange::Datacenter(change) => return self.change_datacenters(change),
             RollChange::Dismiss(id) => {
                 let Some(&by_operator) = self.roll().and_then(|row| row.leaving.get(id)) else { return Ok(false) };
                 self.edit_roll(|row, roll| {

@@ -190,6 +190,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         host_key,
         roll,
         enrollment::rotation::tests::command(mark),
+        enrollment::datacenters::tests::command(mark),
         (id::POLICIES, acl(Change::SetPolicy { id, new, policy: Policy { name: name.clone(), ..Policy::default() } })),
         (id::ROLES, acl(Change::SetRole { id, new, role: Role { name: name.clone(), ..Role::default() } })),
         (id::AUTH_METHODS, acl(Change::SetAuthMethod(AuthMethod { name: name.clone(), ..AuthMethod::default() }))),

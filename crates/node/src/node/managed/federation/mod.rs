@@ -1,0 +1,217 @@
+//! Several datacenters by join token. Each is a managed cluster of its own, with its own roll and CA.
+//!
+//! A server with the token of a new datacenter applies at the primary one (`founding.rs`, answered by `admission.rs`). The
+//! first such server creates the datacenter, and the others are referred to it. From then on, each leader reports its roll
+//! and the gossip keys to all other datacenters (`reports.rs`). Both exchanges are enrollments: they need only host keys, so
+//! they also work after any time apart. Start with [`Federator`].
+
+mod admission;
+mod founding;
+mod reports;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use quorate_cluster::internal::hosts::{Federation, GossipExt};
+use quorate_state::internal::datacenters::{DatacenterRow, Datacenters, DatacentersExt, Report};
+use quorate_world::internal::host::Proof;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::Host;
+use super::guards::Guards;
+use super::messages::{Compact, EnrollError};
+use crate::config::Config;
+use crate::gossip::{Gossip, Keyring, Life};
+use crate::limits;
+use crate::secret::Secret;
+use crate::state::State;
+use crate::state::enrollment::SecretHash;
+use crate::store::{ReadOptions, Store};
+use crate::sync::Mutex;
+use crate::wan::Wan;
+use crate::wan::keyring::PoolKeys;
+use crate::world::Instant;
+
+#[derive(Serialize, Deserialize)]
+enum Request {
+    /// To the port for servers of the primary datacenter.
+    Apply(Application),
+    /// To a WAN port. The keys are as [`Keyring::export`] makes them.
+    Report(Compact<(Report, Vec<u8>)>),
+}
+
+#[derive(Serialize, Deserialize)]
+struct Application {
+    datacenter: String,
+    id: Uuid,
+    join_secret: Secret,
+    /// The hash of the join token that this server will use in its datacenter, unless it is the first.
+    ticket: SecretHash,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Response {
+    /// The applicant is the first server. It gets its first report, with the gossip keys.
+    Found(Compact<(Report, Vec<u8>)>),
+    Referred {
+        servers: Vec<String>,
+        ca: [u8; 32],
+    },
+    Stored,
+    /// The receiver of a report has this newer version of the sender's roll.
+    Outdated(u64),
+}
+
+/// A server's part in the exchanges between datacenters.
+pub(super) struct Federator {
+    store: Store,
+    wan: Wan,
+    keyring: Keyring,
+    guards: Arc<Guards>,
+    /// `None` in the primary datacenter.
+    primary: Option<String>,
+    /// When a known server of the primary datacenter has last reported, or this server has started.
+    heard_from_primary: Mutex<Instant>,
+}
+
+#[async_trait]
+impl Federation for Federator {
+    async fn answer(&self, proof: &Proof, request: &[u8]) -> Option<Vec<u8>> {
+        let response = match serde_json::from_slice(request).ok()? {
+            Request::Apply(application) => self.admit(proof, application).await,
+            Request::Report(Compact((report, keys))) => self.hear(proof, report, &keys).await,
+        };
+        serde_json::to_vec(&response).ok()
+    }
+}
+
+impl Host {
+    /// Lets this server take part.
+    pub(in crate::node) fn federate(&mut self, config: &Config, store: &Store, wan: &Wan, keyring: &Keyring) {
+        let federator = Arc::new(Federator {
+            store: store.clone(),
+            wan: wan.clone(),
+            keyring: keyring.clone(),
+            guards: self.guards.clone(),
+            primary: config.other_primary.clone(),
+            heard_from_primary: Mutex::new(store.world().clock.now()),
+        });
+        self.guards.hosts.set_federation(Arc::downgrade(&(federator.clone() as Arc<dyn Federation>)));
+        self.federator = Some(federator);
+    }
+}
+
+impl Federator {
+    /// Runs until it is dropped.
+    pub(super) async fn run(&self, lan: &Gossip) {
+        tokio::join!(self.report(), self.join_pool(), self.exclude_revoked(), self.spread_keys(lan));
+    }
+
+    fn datacenters(&self) -> Datacenters {
+        self.store.here(Datacenters::of)
+    }
+
+    /// A state that the leader has confirmed, because an older one may still have a revoked server.
+    async fn newest_state(&self) -> Result<State, EnrollError> {
+        let state = self.store.glance(&ReadOptions::default(), State::clone).await?.value;
+        state.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))
+    }
+
+    fn now(&self) -> u64 {
+        self.store.raft().world_with_cluster_time().clock.wall().0
+    }
+
+    async fn wait_until_federated(&self) {
+        loop {
+            self.store.world().sleep(limits::FEDERATION_POLL).await;
+            if self.store.here(State::is_federated) {
+                return;
+            }
+        }
+    }
+
+    /// Opens the WAN port, and joins each datacenter of which no server is alive there.
+    async fn join_pool(&self) {
+        loop {
+            self.wait_until_federated().await;
+            let pool = match self.wan.open().await {
+                Ok(pool) => pool,
+                Err(error) => {
+                    tracing::error!(%error, "other datacenters cannot reach this server");
+                    self.store.world().sleep(limits::HOST_REFRESH).await;
+                    continue;
+                }
+            };
+            let (members, datacenters) = (pool.members(), self.datacenters());
+            let is_missing = |row: &&DatacenterRow| {
+                !members.iter().any(|it| it.life == Life::Alive && row.datacenter.roll.servers.contains_key(&it.id))
+            };
+            let joins =
+                Vec::from_iter(datacenters.admitted().filter(is_missing).map(|it| pool.join(&it.datacenter.wan)));
+            for error in join_all(joins).await.into_iter().filter_map(Result::err) {
+                tracing::debug!(%error, "cannot join another datacenter");
+            }
+            self.store.world().sleep(limits::REPORT_RETRY).await;
+        }
+    }
+
+    async fn exclude_revoked(&self) {
+        let mut excluded = None;
+        loop {
+            self.store.world().sleep(limits::FEDERATION_POLL).await;
+            let Some(pool) = self.wan.pool() else { continue };
+            let known = (self.guards.hosts.roll(), self.datacenters());
+            if excluded.as_ref() != Some(&known) {
+                let mut ids = BTreeSet::from_iter(known.0.iter().flat_map(|roll| &roll.revoked).map(|it| it.id));
+                ids.extend(known.1.all().flat_map(|row| &row.former));
+                pool.exclude(ids).await;
+                excluded = Some(known);
+            }
+        }
+    }
+
+    /// The leader passes on the gossip keys that a report has brought.
+    async fn spread_keys(&self, lan: &Gossip) {
+        let mut spread = None;
+        loop {
+            self.wait_until_federated().await;
+            let keys = self.keyring.export().ok();
+            if self.store.raft().is_leader() && keys != spread {
+                lan.keys().await;
+                spread = keys;
+            }
+        }
+    }
+
+    /// Sends this server's gossip keys to all datacenters. Returns those that have not answered, or in which a live member's
+    /// keys are not complete.
+    pub(super) async fn datacenters_without_keys(&self, is_complete: impl Fn(&Vec<Vec<u8>>) -> bool) -> Vec<String> {
+        let mut names = Vec::from_iter(self.datacenters().admitted().map(|row| row.datacenter.name.clone()));
+        if names.is_empty() {
+            return names;
+        }
+        let links = self.wan.status();
+        let is_down = |name: &&String| !links.iter().any(|link| link.datacenter == **name && link.reachable);
+        let down = Vec::from_iter(names.iter().filter(is_down).cloned());
+        if !down.is_empty() {
+            return down;
+        }
+        let is_done = |pool: &PoolKeys| pool.0.iter().all(&is_complete);
+        match self.store.world().timeout(limits::COMPROMISED_STEP_WAIT, Box::pin(self.wan.keys())).await {
+            Some(Ok(Some((servers, others)))) if is_done(&servers) => {
+                names.retain(|name| !others.iter().any(|(other, pool)| other == name && is_done(pool)));
+            }
+            Some(Err(error)) => tracing::debug!(%error, "not all datacenters have the gossip keys yet"),
+            _ => {}
+        }
+        names
+    }
+}
+
+fn decode(response: Result<Vec<u8>, String>) -> Result<Response, EnrollError> {
+    let decode = |bytes: Vec<u8>| serde_json::from_slice(&bytes).map_err(|_| "it is not ready".to_owned());
+    response.and_then(decode).map_err(EnrollError::Unavailable)?
+}

@@ -1,0 +1,310 @@
+//! The other datacenters of a managed cluster: a copy of each one's roll, by which the WAN port admits their servers.
+//!
+//! The primary datacenter decides which datacenters there are, and each datacenter decides which servers it has. Both
+//! arrive in a [`Report`]. The proposer has checked who sent it. Start with [`DatacenterChange`].
+
+#[cfg(test)]
+pub(in crate::state) mod tests;
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::roll::{Roll, RollChange, RollExt};
+use super::{HostRow, JoinTokenRow, SecretHash, is_rebuilt, saved, tables};
+use crate::codec::stored;
+use crate::limits::{MAX_DATACENTERS, MAX_REVOKED_HOSTS, MAX_TICKETS};
+use crate::secret::Secret;
+use crate::state::cluster::SHARES_VERSION;
+use crate::state::declared::Rows;
+use crate::state::lifecycle::{Restore, Restoring};
+use crate::state::refusal::{Refusal, Result};
+use crate::state::table::{self, Row, Table};
+use crate::state::{Command, Key, State};
+
+/// What datacenters know of each other.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Datacenter {
+    pub name: String,
+    /// The node id of its first server, which tells it from a revoked one with the same name. Nil for the primary one.
+    pub founder: Uuid,
+    /// Without the revoked hosts. It has version 0 until the first report, and no servers after a revocation.
+    pub roll: Arc<Roll>,
+    /// The addresses of its WAN ports.
+    pub wan: Vec<String>,
+    /// Where further servers enroll, and the fingerprint of the CA that they find there.
+    pub servers: Vec<String>,
+    pub ca: [u8; 32],
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DatacenterRow {
+    pub datacenter: Datacenter,
+    /// The servers that have left its roll, the newest last. They only take a server out of gossip.
+    pub former: Vec<Uuid>,
+    /// The *tickets* that the primary datacenter has issued for this one: join tokens for one further server each.
+    pub issued: Vec<JoinTokenRow>,
+    /// Those in its last report, so that a repeated report revives none.
+    received: Vec<JoinTokenRow>,
+}
+
+impl DatacenterRow {
+    pub fn is_revoked(&self) -> bool {
+        self.datacenter.roll.servers.is_empty()
+    }
+
+    fn with(&self, mut datacenter: Datacenter) -> DatacenterRow {
+        let servers = &datacenter.roll.servers;
+        let known = self.former.iter().chain(self.datacenter.roll.servers.keys());
+        let mut former = Vec::from_iter(known.copied().filter(|id| !servers.contains_key(id)));
+        former.drain(..former.len().saturating_sub(MAX_REVOKED_HOSTS));
+        // A leader whose own WAN port is closed knows no addresses.
+        if datacenter.wan.is_empty() && datacenter.founder == self.datacenter.founder {
+            datacenter.wan.clone_from(&self.datacenter.wan);
+        }
+        DatacenterRow { datacenter, former, ..self.clone() }
+    }
+
+    fn revoked(&self) -> DatacenterRow {
+        let empty = Datacenter { name: self.datacenter.name.clone(), ..Datacenter::default() };
+        DatacenterRow { issued: Vec::new(), ..self.with(empty) }
+    }
+}
+
+/// What the leader of a datacenter tells another datacenter.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    pub sender: Datacenter,
+    /// Only from the primary datacenter.
+    pub directory: Option<Directory>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Directory {
+    /// All but the sender and the receiver. Any other is revoked.
+    pub others: Vec<Datacenter>,
+    pub tickets: Vec<JoinTokenRow>,
+}
+
+/// The rows of one state.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Datacenters(Table<DatacenterRow>);
+
+impl Datacenters {
+    pub fn of(state: &State) -> Datacenters {
+        Datacenters(state.enrollment.datacenters.clone())
+    }
+
+    /// Also the revoked ones.
+    pub fn all(&self) -> impl Iterator<Item = &DatacenterRow> {
+        self.0.prefix(b"", None).map(|(_, row)| &**row)
+    }
+
+    pub fn admitted(&self) -> impl Iterator<Item = &DatacenterRow> {
+        self.all().filter(|row| !row.is_revoked())
+    }
+
+    /// `None` if it is revoked.
+    pub fn get(&self, name: &str) -> Option<&DatacenterRow> {
+        self.0.get(name.as_bytes()).map(|row| &**row).filter(|row| !row.is_revoked())
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.admitted().count() >= MAX_DATACENTERS
+    }
+
+    fn replaced(&self, datacenter: Datacenter) -> DatacenterRow {
+        match self.0.get(datacenter.name.as_bytes()) {
+            Some(row) => row.with(datacenter),
+            None => DatacenterRow { datacenter, ..DatacenterRow::default() },
+        }
+    }
+
+    /// The rows that a report changes, the revoked ones first.
+    pub fn changed_by(&self, Report { sender, directory }: &Report) -> Vec<DatacenterRow> {
+        let founder = self.get(&sender.name).map_or(sender.founder, |row| row.datacenter.founder);
+        let (mut own, mut rows) = (self.replaced(Datacenter { founder, ..sender.clone() }), Vec::new());
+        if let Some(Directory { others, tickets }) = directory {
+            own.received = tickets.iter().take(MAX_TICKETS).cloned().collect();
+            let is_listed = |name: &String| *name == sender.name || others.iter().any(|other| other.name == *name);
+            rows.extend(self.admitted().filter(|row| !is_listed(&row.datacenter.name)).map(DatacenterRow::revoked));
+            let is_news = |other: &&Datacenter| {
+                let known = self.get(&other.name).map(|row| &row.datacenter);
+                known.is_none_or(|known| known.founder != other.founder || known.roll.version < other.roll.version)
+            };
+            rows.extend(others.iter().filter(is_news).map(|other| self.replaced(other.clone())));
+        }
+        rows.push(own);
+        rows.retain(|row| self.get(&row.datacenter.name) != Some(row));
+        rows
+    }
+}
+
+/// The reply is `false` if the table has changed since the proposer read it. Add new changes at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DatacenterChange {
+    /// Uses a join token for the first server of a datacenter.
+    Found {
+        token: SecretHash,
+        now: u64,
+        datacenter: Datacenter,
+    },
+    /// Uses a join token for a further server, whose ticket has this hash.
+    Admit {
+        token: SecretHash,
+        now: u64,
+        name: String,
+        ticket: SecretHash,
+    },
+    /// `seen` is the version of the sender's roll here. It is `None` for the first report that a new datacenter gets.
+    Hear {
+        report: Report,
+        seen: Option<u64>,
+        now: u64,
+    },
+    Revoke(String),
+    /// Raises the version of the own roll above this one, which another datacenter has from before a recovery.
+    Overtake(u32),
+}
+
+impl From<DatacenterChange> for Command {
+    fn from(change: DatacenterChange) -> Command {
+        RollChange::Datacenter(change.into()).into()
+    }
+}
+
+/// The methods of [`State`] about other datacenters.
+pub trait DatacentersExt {
+    /// Whether other datacenters have joined by token. Then the WAN port admits only the servers of the rolls.
+    fn is_federated(&self) -> bool;
+
+    /// The join token with this hash.
+    ///
+    /// # Errors
+    /// It admits no server at this time.
+    fn authorize_server(&self, token: &SecretHash, now: u64) -> Result<&JoinTokenRow>;
+
+    /// Whether this is the ACL token that the cluster has issued to one of its hosts.
+    fn is_host_token(&self, secret: &str) -> bool;
+
+    /// That token of the host with this node id.
+    fn host_token(&self, id: Uuid) -> Option<&Secret>;
+}
+
+/// A server of another datacenter, which takes no name here.
+fn applicant(token: &SecretHash, now: u64) -> HostRow {
+    HostRow { name: String::new(), id: Uuid::nil(), server: true, hash: *token, accessor: Uuid::nil(), joined: now }
+}
+
+impl DatacentersExt for State {
+    fn is_federated(&self) -> bool {
+        self.roll().is_some() && Datacenters::of(self).admitted().next().is_some()
+    }
+
+    fn authorize_server(&self, token: &SecretHash, now: u64) -> Result<&JoinTokenRow> {
+        self.authorize_join(token, &applicant(token, now))
+    }
+
+    fn is_host_token(&self, secret: &str) -> bool {
+        let Some((accessor, row)) = self.acl.borne(secret) else { return false };
+        let host = row.token.grants.nodes.first().and_then(|node| self.host_row(&node.name));
+        let former = host.and_then(|host| self.key_row_of(host)?.former_token);
+        host.is_some_and(|host| host.accessor == accessor) || former == Some(accessor)
+    }
+
+    fn host_token(&self, id: Uuid) -> Option<&Secret> {
+        let host = self.host_row(&self.host_key(id)?.name)?;
+        Some(&self.acl.token(host.accessor)?.token.secret)
+    }
+}
+
+impl State {
+    pub(super) fn change_datacenters(&mut self, change: &DatacenterChange) -> Result<bool> {
+        let known = Datacenters::of(self);
+        let row = match change {
+            DatacenterChange::Found { datacenter, .. } if known.get(&datacenter.name).is_some() || known.is_full() => {
+                return Ok(false);
+            }
+            DatacenterChange::Found { token, now, datacenter } => {
+                self.use_join_token(token, &applicant(token, *now))?;
+                known.replaced(datacenter.clone())
+            }
+            DatacenterChange::Admit { token, now, name, ticket } => {
+                let row = known.get(name).filter(|row| row.issued.iter().all(|issued| issued.hash != *ticket));
+                let Some(mut row) = row.cloned() else { return Ok(false) };
+                let expires = self.authorize_server(token, *now)?.expires;
+                self.use_join_token(token, &applicant(token, *now))?;
+                row.issued.retain(|issued| *now < issued.expires);
+                row.issued.drain(..(row.issued.len() + 1).saturating_sub(MAX_TICKETS));
+                row.issued.push(JoinTokenRow { hash: *ticket, server: true, expires, uses_left: Some(1) });
+                row
+            }
+            DatacenterChange::Revoke(name) => match known.get(name) {
+                Some(row) => row.revoked(),
+                None => return Ok(false),
+            },
+            DatacenterChange::Hear { report, seen, now } => return self.hear_report(report, *seen, *now),
+            DatacenterChange::Overtake(version) => {
+                self.edit_roll(|_, roll| roll.version = roll.version.max(u64::from(*version) + 1));
+                return Ok(true);
+            }
+        };
+        self.set_datacenter(row);
+        // The version orders the directories too.
+        self.edit_roll(|_, roll| roll.version += 1);
+        Ok(true)
+    }
+
+    fn hear_report(&mut self, report: &Report, seen: Option<u64>, now: u64) -> Result<bool> {
+        let known = Datacenters::of(self);
+        let sender = known.get(&report.sender.name);
+        if sender.map(|row| row.datacenter.roll.version) != seen {
+            return Ok(false);
+        }
+        let tickets = report.directory.iter().flat_map(|directory| &directory.tickets).take(MAX_TICKETS);
+        for ticket in tickets.filter(|it| now < it.expires && sender.is_none_or(|row| !row.received.contains(it))) {
+            match self.create_join_token(ticket, now) {
+                // That must not hold up a revocation in the same report.
+                Ok(_) | Err(Refusal::TooManyJoinTokens) => {}
+                Err(refusal) => return Err(refusal),
+            }
+        }
+        known.changed_by(report).into_iter().for_each(|row| self.set_datacenter(row));
+        Ok(true)
+    }
+
+    /// In a full table, a new datacenter takes the place of a revoked one.
+    fn set_datacenter(&mut self, row: DatacenterRow) {
+        let (known, name) = (Datacenters::of(self), Key::from(&*row.datacenter.name));
+        if known.0.len() >= MAX_DATACENTERS && known.0.get(name.as_bytes()).is_none() {
+            let Some(revoked) = known.all().find(|row| row.is_revoked()) else { return };
+            tables(self).datacenters.remove(revoked.datacenter.name.as_bytes());
+        }
+        tables(self).datacenters.insert(name, row);
+    }
+
+    /// As with hosts, only a rebuilt cluster adds those of the backup. Their tickets may have been used since.
+    fn merge_datacenters(&mut self, at: &Restoring<'_>) {
+        tables(self).datacenters = at.own.enrollment.datacenters.clone();
+        for row in Datacenters::of(at.backup).all().filter(|_| is_rebuilt(at)) {
+            if self.enrollment.datacenters.get(row.datacenter.name.as_bytes()).is_none() {
+                self.set_datacenter(DatacenterRow { issued: Vec::new(), ..row.clone() });
+            }
+        }
+    }
+}
+
+stored!(DatacenterRow, "other datacenter", version SHARES_VERSION);
+
+impl Row for DatacenterRow {
+    const TABLE: u8 = table::id::DATACENTERS;
+}
+
+pub(in crate::state) static DATACENTERS: Rows<DatacenterRow> = Rows {
+    name: "rolls of other datacenters",
+    kind: "Datacenter",
+    of: |state| &state.enrollment.datacenters,
+    load: |state, key, row| drop(tables(state).datacenters.insert(key, row)),
+    lifecycle: saved(Restore::Merge(State::merge_datacenters)),
+};
