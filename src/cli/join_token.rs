@@ -1,4 +1,4 @@
-//! `quorate join-token`: the tokens that add hosts to a cluster of `quorate agent -init`.
+//! `quorate join-token`: the tokens that add hosts to a cluster, and the move of a running cluster to them.
 
 mod prepare;
 
@@ -14,7 +14,9 @@ use super::http_flags::HttpFlags;
 use super::table::columns;
 use crate::api::duration::GoDuration;
 use crate::client::http::Request;
-use quorate_api::api::join_token::{CreateJoinTokenRequest, EnrolledHost, JoinTokenInfo};
+use quorate_api::api::join_token::{
+    CreateJoinTokenRequest, EnrolledHost, EnrollmentRequest, EnrollmentStatus, JoinTokenInfo,
+};
 
 #[derive(Subcommand)]
 #[command(after_help = "Examples:\n  \
@@ -23,7 +25,13 @@ use quorate_api::api::join_token::{CreateJoinTokenRequest, EnrolledHost, JoinTok
 pub enum JoinToken {
     /// Prints a new join token, for quorate agent -join-token
     Create(Create),
-    /// Lists the hosts that have joined
+    /// Begins to move a running cluster to join tokens
+    #[command(after_help = "Examples:\n  quorate join-token enable")]
+    Enable(HttpFlags),
+    /// Ends that move: from now on, the cluster admits only hosts that have joined with a token
+    #[command(after_help = "Examples:\n  quorate join-token enforce")]
+    Enforce(HttpFlags),
+    /// Lists the hosts that have joined, and during a move those that have not
     #[command(after_help = "Examples:\n  quorate join-token hosts")]
     Hosts(HttpFlags),
     /// Lists the valid join tokens, without their secrets
@@ -89,6 +97,8 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
             let created: JoinTokenInfo = send(cx, &http, Method::PUT, &path, body).await?;
             created.token.unwrap_or_default() + "\n"
         }
+        JoinToken::Enable(http) => change_enrollment(cx, &http, false).await?,
+        JoinToken::Enforce(http) => change_enrollment(cx, &http, true).await?,
         JoinToken::Prepare(prepare) => prepare::run(cx, prepare).await?,
         JoinToken::List(http) => {
             let tokens: Vec<JoinTokenInfo> = send(cx, &http, Method::GET, "join-tokens", Vec::new()).await?;
@@ -99,7 +109,10 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
         JoinToken::Hosts(http) => {
             let hosts: Vec<EnrolledHost> = send(cx, &http, Method::GET, "hosts", Vec::new()).await?;
             let rows = hosts.into_iter().map(|it| [it.node, role(it.server), it.join_time, it.accessor_id.to_string()]);
-            table(["Node", "Role", "Joined", "AccessorID"], rows)
+            // Older servers lack this endpoint, and cannot be moving.
+            let status = send::<EnrollmentStatus>(cx, &http, Method::GET, "enrollment", Vec::new()).await.ok();
+            let advice = status.filter(|it| it.enabled && !it.enforced).map(|it| format!("\n{}", next_step(&it)));
+            table(["Node", "Role", "Joined", "AccessorID"], rows) + &advice.unwrap_or_default()
         }
         JoinToken::Revoke(Revoke { whole_datacenter: Some(name), http, .. }) => {
             let path = format!("datacenter/{}", utf8_percent_encode(&name, NON_ALPHANUMERIC));
@@ -125,9 +138,29 @@ async fn revoke_host(cx: &mut Context, flags: &HttpFlags, name: &str) -> anyhow:
         return Err(reply.error(client.address()).into());
     }
     if reply.headers.contains_key("x-quorate-revocation-pending") {
-        writeln!(cx.err, "Warning: {name} can still connect until all servers are upgraded. Stop that host.")?;
+        let until = "all servers are upgraded, and any move to join tokens is finished";
+        writeln!(cx.err, "Warning: {name} can still connect until {until}. Stop that host.")?;
     }
     Ok(format!("Revoked {name}\n"))
+}
+
+async fn change_enrollment(cx: &Context, flags: &HttpFlags, enforce: bool) -> anyhow::Result<String> {
+    let mut request = EnrollmentRequest::default();
+    request.enforce = enforce;
+    Ok(next_step(&send(cx, flags, Method::PUT, "enrollment", serde_json::to_vec(&request)?).await?))
+}
+
+fn next_step(status: &EnrollmentStatus) -> String {
+    let more = if status.missing_count > status.missing.len() as u64 { ", …" } else { "" };
+    match status.missing_count {
+        _ if status.enforced => "The cluster admits only hosts that have joined with a token.\n".into(),
+        0 => "All hosts have joined. To finish the move, run: quorate join-token enforce\n".into(),
+        count => format!(
+            "Hosts that have not joined yet ({count}): {}{more}\nRestart them one by one, the servers first, each with a \
+             token from: quorate join-token create\n",
+            status.missing.join(", ")
+        ),
+    }
 }
 
 /// A URL can reach logs, so it never gets the secret.

@@ -59,6 +59,8 @@ const ROWS: &[(&str, &str, &str)] = &[
 const INIT_ROWS: &[(&str, &str, &str)] = &[
     ("join-token create", "join-token create", "quorate-join-"),
     ("join-token create -server", "join-token create -server", "quorate-join-"),
+    ("join-token enable", "join-token enable", "admits only hosts"),
+    ("join-token enforce", "join-token enforce", "admits only hosts"),
     ("join-token hosts", "join-token hosts", "founder"),
     ("rotate gossip", "rotate gossip", "Replaced the gossip key."),
     ("rotate ca", "rotate ca", "older join tokens, work until"),

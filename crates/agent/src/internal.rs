@@ -4,10 +4,12 @@
 
 pub use crate::backup::reading::{BackupReader, Identity, ReadError};
 pub use crate::backup::writing::{Encryption, Receipt};
+pub use crate::config::in_place::{has_implied_deny, is_in_place};
 pub use crate::config::init_file::InitFile;
 pub use crate::config::join_token::{primary_of, with_primary};
 pub use crate::config::recipients::{RecipientError, Recipients};
 pub use crate::config::rules::datacenter_name;
 pub use crate::config::secrets::has_met_others;
 pub use crate::forward::cache::AnswerCacheExt;
+pub use crate::tokens::ext::TokensExt;
 pub use crate::wan::found::find_instances;

@@ -31,6 +31,8 @@ struct Parts {
     issued: Named,
     configured: Named,
     given: Named,
+    /// See [`ext::TokensExt::prefer_own`].
+    prefers_own: bool,
 }
 
 /// The content of the file.
@@ -60,7 +62,7 @@ impl Tokens {
             })?,
             _ => Given::default(),
         };
-        let parts = Parts { issued: Named::default(), configured, given: given.0 };
+        let parts = Parts { issued: Named::default(), configured, given: given.0, prefers_own: false };
         let now = ArcSwap::from_pointee(parts.together());
         Ok(Arc::new(Tokens {
             world: world.clone(),
@@ -147,11 +149,30 @@ impl Tokens {
 
 impl Parts {
     fn together(&self) -> Named {
+        let mut own = self.configured.clone();
+        own.extend(self.given.clone());
         let mut together = self.issued.clone();
-        together.extend(self.configured.clone());
-        together.extend(self.given.clone());
+        if self.prefers_own {
+            let has_default = own.get(&Purpose::Default).is_some_and(|secret| !secret.0.is_empty());
+            together.retain(|purpose, _| *purpose == Purpose::Agent && !has_default);
+        }
+        together.extend(own);
         together.retain(|_, secret| !secret.0.is_empty());
         together
+    }
+}
+
+pub(crate) mod ext {
+    /// The methods of [`Tokens`](super::Tokens) that only quorate's own crates call.
+    pub trait TokensExt {
+        /// Keeps the issued token from replacing the default token, and from showing more names in DNS.
+        fn prefer_own(&self);
+    }
+
+    impl TokensExt for super::Tokens {
+        fn prefer_own(&self) {
+            self.change(|parts| parts.prefers_own = true);
+        }
     }
 }
 

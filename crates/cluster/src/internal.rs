@@ -21,6 +21,6 @@ pub use crate::turns::{Turn, Turns};
 pub mod hosts {
     pub use crate::gossip::roll::GossipExt;
     pub use crate::rpc::enrollment::enroll_host;
-    pub use crate::rpc::guard::GuardExt;
+    pub use crate::rpc::guard::{GuardExt, InPlace};
     pub use crate::rpc::hosts::{Endorsements, Federation, Hosts, Notice, Registrar, is_rebuilt_from, server_in};
 }

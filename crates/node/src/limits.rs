@@ -306,6 +306,8 @@ pub(crate) const ROLL_POLL: Duration = Duration::from_millis(250);
 pub(crate) const NOTICES_AT_ONCE: usize = 64;
 /// The members without a row that the leader excludes with one entry.
 pub(crate) const STRANGERS_AT_ONCE: usize = 32;
+/// The hosts that a response or a problem names as not yet enrolled, while a cluster moves to join tokens.
+pub(crate) const UNENROLLED_NAMES: usize = 100;
 /// How long the revocation of a host waits until that host is out of Raft and the catalog.
 pub(crate) const REVOCATION_WAIT: Duration = Duration::from_secs(10);
 /// How often a server looks for changes that concern the datacenters which have joined with a token.

@@ -27,6 +27,11 @@ pub mod roll {
     };
 }
 
+/// The move of a running cluster to join tokens.
+pub mod in_place {
+    pub use crate::state::enrollment::in_place::InPlaceExt;
+}
+
 /// The rotation of a managed cluster's secrets.
 pub mod rotation {
     pub use crate::state::enrollment::rotation::{Action, FormerCa, NextCa, OtherCas, Plan, Progress, RotationRow};

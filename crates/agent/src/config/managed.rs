@@ -10,6 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::in_place::{self, Stage};
 use super::init_file::InitFile;
 use super::merge::Merged;
 use super::rules::Read;
@@ -41,6 +42,8 @@ pub struct Managed {
     pub absent_host_ttl: Option<Duration>,
     /// Until the host has joined. `join_token` is then this file's token for servers.
     pub(super) init_file: Option<InitFile>,
+    pub(super) in_place: bool,
+    pub(super) has_implied_deny: bool,
 }
 
 impl Managed {
@@ -71,7 +74,7 @@ struct Stored {
     fingerprints: Vec<Fingerprint>,
 }
 
-type Settings = Vec<(&'static str, Value)>;
+pub(super) type Settings = Vec<(&'static str, Value)>;
 
 /// Adds the keys of a managed host. `None` for any other host.
 pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Result<Option<Managed>> {
@@ -101,7 +104,8 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
     let Some(dir) = path("data_dir").filter(|_| !dev) else { return unmanaged.map(|()| None) };
     // `validate` may lack the permission to read the file. The start of the node reports every error.
     let stored = small::read(world, &dir.join(Managed::CREDENTIALS)).await.ok().flatten();
-    if modes.is_empty() && stored.is_none() {
+    let stage = Stage::of(world, &dir, stored.as_deref(), !init && !modes.is_empty()).await;
+    if modes.is_empty() && (stored.is_none() || stage == Stage::Abandoned) {
         return unmanaged.map(|()| None);
     }
     let stored = stored.and_then(|bytes| serde_json::from_slice::<Stored>(&bytes).ok());
@@ -114,11 +118,27 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
     let join_token = join_token.or(read.parsed("join_token", |text| text.parse().map_err(String::from))?);
     let join_token = join_token.or_else(|| init_file.as_ref().map(|file| file.for_servers.clone()));
     let extra_names = certificates::extra_names(&read)?;
-    let managed = Managed { dir, init, init_from, init_identity, join_token, extra_names, absent_host_ttl, init_file };
+    let (in_place, has_joined) = (stage.is_in_place(), joined.is_some());
+    let has_implied_deny = !in_place && read.text("acl.default_policy").is_none_or(str::is_empty);
+    let managed = Managed {
+        dir,
+        init,
+        init_from,
+        init_identity,
+        join_token,
+        extra_names,
+        absent_host_ttl,
+        init_file,
+        in_place,
+        has_implied_deny,
+    };
 
     let founds = managed.init && joined.is_none();
     let identity = identity(&read, &managed, joined)?;
-    let required = required(&managed.dir, &identity);
+    let required = match in_place {
+        true => in_place::required(world, &read, (&managed.dir, stage), &identity, has_joined).await?,
+        false => required(&managed.dir, &identity),
+    };
     for (key, value) in &required {
         if read.value(key).is_some_and(|own| own != "" && !own.to_string().eq_ignore_ascii_case(&value.to_string())) {
             // Under the stored name, a copy of a host would collide with its original.
@@ -131,8 +151,12 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
             return Err(read.wrong(key, format!("init or the join token makes this {value}: {cure} the setting")));
         }
     }
-    check_unsupported(&read, &identity, founds)?;
-    let defaults = defaults(&read, &managed.dir, identity.server)?;
+    let defaults = match in_place {
+        true => Settings::new(),
+        false => {
+            check_unsupported(&read, &identity, founds).and_then(|()| defaults(&read, &managed.dir, identity.server))?
+        }
+    };
     // An empty variable in a template must not turn a protection off. Only backups are turned off in that way.
     let is_unset = |key: &str| read.value(key).is_none_or(|value| value == "" && key != "backup.dir");
     let defaults = Vec::from_iter(defaults.into_iter().filter(|(key, _)| is_unset(key)));

@@ -19,6 +19,7 @@ mod dns;
 mod etcd;
 mod files;
 mod gossip;
+pub(crate) mod in_place;
 pub(crate) mod init_file;
 pub(crate) mod join_token;
 pub mod keys;

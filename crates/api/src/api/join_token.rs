@@ -1,4 +1,4 @@
-//! The bodies of `/v1/operator/join-token` and `/v1/operator/host`.
+//! The bodies of `/v1/operator/join-token`, `/v1/operator/host` and `/v1/operator/enrollment`.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -46,4 +46,26 @@ pub struct EnrolledHost {
     /// The accessor id of the host's ACL token.
     #[serde(rename = "AccessorID")]
     pub accessor_id: Uuid,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct EnrollmentRequest {
+    /// Ends the move: from now on, only enrolled hosts are admitted. Without it, the request begins the move.
+    pub enforce: bool,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct EnrollmentStatus {
+    /// Whether the cluster can create join tokens.
+    pub enabled: bool,
+    /// Whether every host needs one.
+    pub enforced: bool,
+    /// During a move, the first names of the hosts that have not enrolled.
+    pub missing: Vec<String>,
+    /// The number of all such hosts.
+    pub missing_count: u64,
 }

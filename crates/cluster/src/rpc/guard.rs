@@ -70,6 +70,17 @@ pub struct Own {
     pub keyed_clients: bool,
 }
 
+/// What a host needs besides its [`Rules`], if those are from before its join token.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InPlace {
+    /// The cluster's CA, by which enrolled hosts know each other until they have a roll.
+    pub ca: Option<CertificateDer<'static>>,
+    /// The name that this CA gives only to servers.
+    pub server_name: String,
+    /// Whether the guard connects only to servers.
+    pub expects_servers: bool,
+}
+
 /// Guards the connections of a node. The rules can change while it runs. Clones share them.
 #[derive(Clone, Default)]
 pub struct Guard(Arc<Inner>, pub(super) Arc<Mutex<Followed>>, pub(super) super::Admission);
@@ -88,6 +99,8 @@ struct Inner {
     agents: Mutex<Vec<CertificateDer<'static>>>,
     /// See [`GuardExt::set_host`].
     host: Mutex<Option<(Hosts, HostCertificate)>>,
+    /// See [`GuardExt::set_in_place`].
+    in_place: Mutex<Option<InPlace>>,
     /// `None` if connections are not encrypted.
     made: watch::Sender<Option<Arc<Made>>>,
 }
@@ -106,6 +119,7 @@ struct Made {
     certificate: Option<CertificateDer<'static>>,
     /// `None` unless this node is an enrolled host.
     host: Option<AsHost>,
+    in_place: Option<InPlace>,
     policy: Policy,
     /// The number of changes of the certificate or the policy.
     shown: u64,
@@ -128,12 +142,23 @@ pub trait GuardExt {
     /// # Errors
     /// As [`Guard::change`].
     fn set_host(&self, world: &World, hosts: &Hosts, certificate: &HostCertificate) -> Result<()>;
+
+    /// Comes before [`GuardExt::set_host`] on a host that has moved in place.
+    ///
+    /// # Errors
+    /// As [`Guard::change`].
+    fn set_in_place(&self, world: &World, in_place: InPlace) -> Result<()>;
 }
 
 impl GuardExt for Guard {
     fn set_host(&self, world: &World, hosts: &Hosts, certificate: &HostCertificate) -> Result<()> {
         let old = hold(&self.0.host).replace((hosts.clone(), certificate.clone()));
         if old.is_some_and(|(_, old)| old.is_same(certificate)) { Ok(()) } else { self.change(world, |_| {}) }
+    }
+
+    fn set_in_place(&self, world: &World, in_place: InPlace) -> Result<()> {
+        let old = hold(&self.0.in_place).replace(in_place.clone());
+        if old == Some(in_place) { Ok(()) } else { self.change(world, |_| {}) }
     }
 }
 
@@ -145,6 +170,8 @@ struct Policy {
     verify_incoming: bool,
     verify_outgoing: bool,
     server_name: Option<String>,
+    /// Whether a revocation can end the connection.
+    judges: bool,
 }
 
 impl Policy {
@@ -178,7 +205,8 @@ impl Guard {
         let made = match rules.keys.is_empty() && rules.own.is_none() {
             true => None,
             false => {
-                let mut made = Made::new(world, &rules, hold(&self.0.agents).clone(), hold(&self.0.host).clone())?;
+                let (host, in_place) = (hold(&self.0.host).clone(), hold(&self.0.in_place).clone());
+                let mut made = Made::new(world, &rules, hold(&self.0.agents).clone(), host, in_place)?;
                 made.shown = match &*self.0.made.borrow() {
                     Some(old) => {
                         let is_same_host = match (&old.host, &made.host) {
@@ -239,7 +267,8 @@ impl Guard {
 
     /// Whether this guard connects only to servers.
     pub(super) fn expects_servers(&self) -> bool {
-        self.0.made.borrow().as_ref().is_some_and(|made| made.server_name.is_some())
+        let expects = |made: &Made| made.in_place.as_ref().map_or(made.server_name.is_some(), |it| it.expects_servers);
+        self.0.made.borrow().as_deref().is_some_and(expects)
     }
 
     /// Whether all connections need a key or a certificate.
@@ -287,6 +316,7 @@ impl Guard {
             (Some(_), None) => false,
         };
         let unjudged = made.unjudged(stream.get_ref().1.peer_certificates(), |host| &host.of_clients);
+        let server = server && !made.is_enrolled_client(&unjudged, shown.as_ref());
         let stream = self.keep(world, Some(made), Box::new(stream), shown);
         Ok(Entrance { stream, welcome, server, enrolls, unjudged })
     }
@@ -323,7 +353,7 @@ impl Guard {
                 let is_removed = |key| !made.as_ref().is_some_and(|made| made.knows(key));
                 let now = Policy::of(made.as_deref());
                 let is_doubtful = if has_certificate { now.server_name != policy.server_name } else { now != policy };
-                is_doubtful || key.as_ref().is_some_and(is_removed)
+                is_doubtful || now.judges != policy.judges || key.as_ref().is_some_and(is_removed)
             };
             if made.wait_for(is_outdated).await.is_err() {
                 // This node has stopped. Only a connection with a key depends on it.
@@ -367,6 +397,7 @@ impl Made {
         rules: &Rules,
         agents: Vec<CertificateDer<'static>>,
         as_host: Option<(Hosts, HostCertificate)>,
+        in_place: Option<InPlace>,
     ) -> Result<Made> {
         let failed =
             |error: &dyn fmt::Display| Error::Operator(format!("cannot encrypt connections between nodes: {error}"));
@@ -375,8 +406,9 @@ impl Made {
         let (only_in, only_out) = own.as_ref().map_or((false, false), |own| (own.verify_incoming, own.verify_outgoing));
         let believes = |certificates_alone: bool| -> Result<Arc<RootCertStore>> {
             let mut all = certificates.authorities.as_deref().cloned().unwrap_or_else(RootCertStore::empty);
-            for key in keys.iter().filter(|_| !certificates_alone) {
-                all.add(key.certificate().clone()).map_err(|error| failed(&error))?;
+            let of_keys = keys.iter().filter(|_| !certificates_alone).map(Credential::certificate);
+            for authority in of_keys.chain(in_place.iter().flat_map(|it| &it.ca)) {
+                all.add(authority.clone()).map_err(|error| failed(&error))?;
             }
             Ok(Arc::new(all))
         };
@@ -404,7 +436,9 @@ impl Made {
             Ok((server, client.into(), Some(AsHost { hosts, certificate, of_clients, of_servers })))
         };
         let (mut server, client, host) = configure().map_err(|error| failed(&error))?;
-        let enrolls = keyed_clients || host.as_ref().is_some_and(|host| host.hosts.is_for_wan());
+        let enrolls = keyed_clients
+            || host.as_ref().is_some_and(|host| host.hosts.is_for_wan())
+            || in_place.as_ref().is_some_and(|it| it.expects_servers);
         server.alpn_protocols.extend(enrolls.then(|| ENROLLMENT.to_vec()));
         let enrolling =
             mutual::client_of(world, Side { shows: keys.clone(), believes: believes(only_out)? }, name.clone());
@@ -418,12 +452,14 @@ impl Made {
                 verify_incoming: only_in,
                 verify_outgoing: only_out,
                 server_name: own.as_ref().and_then(|own| own.server_name.clone()),
+                judges: host.is_some(),
             },
             server: server.into(),
             enrolling: enrolling.into(),
             agents,
             client,
             host,
+            in_place,
             server_name: name,
             certificate: shows.first().map(|first| first.certificate().clone()),
             shown: 0,
@@ -432,6 +468,13 @@ impl Made {
 
     fn unjudged(&self, chain: Option<&[CertificateDer<'_>]>, verifier: fn(&AsHost) -> &Verifier) -> Unjudged {
         self.host.as_ref().map(|host| (host.hosts.clone(), verifier(host).proof(chain)))
+    }
+
+    /// The old rules may take every peer for a server. The start of the roll would then end a client agent's connections.
+    fn is_enrolled_client(&self, unjudged: &Unjudged, shown: Option<&CertificateDer<'_>>) -> bool {
+        let is_host = unjudged.as_ref().is_some_and(|(_, proof)| proof.attachment.is_some());
+        let Some((in_place, shown)) = self.in_place.as_ref().zip(shown).filter(|_| is_host) else { return false };
+        !Name::parse(&in_place.server_name).is_ok_and(|name| name.verify(shown).is_ok())
     }
 
     /// Whether this certificate is derived from one of the keys.

@@ -33,6 +33,7 @@ static FAMILIES: &[&[Route]] = &[
     v1::datacenters::ROUTES,
     v1::autopilot::ROUTES,
     v1::keyring::ROUTES,
+    v1::enrollment::ROUTES,
     v1::join_token::ROUTES,
     v1::rotation::ROUTES,
     v1::snapshot::ROUTES,

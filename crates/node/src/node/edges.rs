@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join};
+use quorate_agent::internal::TokensExt;
 use tokio::sync::{mpsc, watch};
 
 use super::certificate_files::CertificateFiles;
@@ -59,6 +60,9 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(TOKENS));
     let tokens = Tokens::open(world, config.acl.tokens.clone(), file).await?;
     if let Some(host) = &mut host {
+        if host.is_in_place() {
+            tokens.prefer_own();
+        }
         tokens.set_issued(&host.agent_token());
         if let Some((server, gossip)) = server.as_ref().zip(gossip.as_ref()) {
             Box::pin(host.commit_init(&server.store)).await?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_cluster::internal::StoreExt;
+use quorate_state::internal::in_place::InPlaceExt;
 use tokio::sync::watch;
 
 use super::unsafe_settings::ExposedPort;
@@ -86,6 +87,8 @@ impl Monitor {
                 world.problems().replace(ProblemKind::RolloutFailed, rollouts.causes.clone());
                 let missing = store.raft().leads_in().map(|_| store.here(|state| self.missing_hosts(state)));
                 world.problems().replace(ProblemKind::HostMissing, missing.unwrap_or_default());
+                let unfinished = store.raft().leads_in().and_then(|_| self.unfinished_move(&store.here(State::clone)));
+                world.problems().replace(ProblemKind::MoveUnfinished, unfinished);
             }
             if let Some((port, store)) = self.etcd.as_ref().zip(self.context.backend.store()) {
                 let outcome = port.check(store.here(|state| state.users().is_enabled()));
@@ -117,6 +120,15 @@ impl Monitor {
         }
         let cause = "it is in the catalog, but these servers have not heard of it";
         hosts.into_iter().map(|name| (name.clone(), cause.into())).collect()
+    }
+
+    fn unfinished_move(&self, state: &State) -> Option<(String, String)> {
+        let nodes = state.is_moving().then(|| state.unenrolled_nodes().take(limits::UNENROLLED_NAMES))?;
+        let cause = match Vec::from_iter(nodes.map(|node| &*node.name)).join(", ") {
+            names if names.is_empty() => "all hosts have enrolled, but others are still admitted".into(),
+            names => format!("these hosts have not enrolled: {names}"),
+        };
+        Some((self.context.identity.datacenter.clone(), cause))
     }
 
     fn near_limits(&self, usage: Option<&Usage>) -> Vec<(String, String)> {

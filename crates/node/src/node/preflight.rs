@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 
 use futures_util::future::BoxFuture;
+use quorate_agent::internal::is_in_place;
 
 use super::{advertise_addr, certificate_files, data, protection, require_gossip, server};
 use crate::config::Config;
@@ -20,7 +21,7 @@ pub fn preflight<'a>(world: &'a World, config: &'a Config) -> BoxFuture<'a, Vec<
         errors.extend(foreign_addresses(world, config).await);
         errors.extend(data::check(world, config).await.err());
         // A managed host gets its certificates at the start.
-        if config.managed.is_none() {
+        if config.managed.as_deref().is_none_or(is_in_place) {
             errors.extend(unusable_certificates(world, config).await);
         }
         errors

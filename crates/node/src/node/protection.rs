@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
+use quorate_agent::internal::is_in_place;
+
 use super::{data, server};
 use crate::config::Config;
 use crate::error::{Error, Result};
@@ -206,7 +208,7 @@ async fn own(machine: &World, config: &Config) -> Result<Option<Own>> {
     let tls = &config.tls;
     let wanted = &tls.internal_rpc;
     let certificates = wanted.files().read(machine).await?;
-    let name = match config.managed {
+    let name = match config.managed.as_deref().filter(|managed| !is_in_place(managed)) {
         Some(_) => super::managed::server_name(&config.datacenter),
         None => format!("server.{}.{}", config.datacenter, config.dns.domain.trim_end_matches('.')),
     };

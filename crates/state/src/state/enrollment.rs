@@ -4,6 +4,7 @@
 //! creates its ACL token, so no crash leaves half a host. Start with [`Change`]. `roll.rs` has the hosts' public keys.
 
 pub(crate) mod datacenters;
+pub(crate) mod in_place;
 pub(crate) mod roll;
 pub(crate) mod rotation;
 #[cfg(test)]
@@ -51,7 +52,7 @@ pub struct CaRow {
     /// In PEM, like the key.
     pub certificate: String,
     pub key: Secret,
-    /// The accessor id of the first token of `admin.env`.
+    /// The accessor id of the first token of `admin.env`. A cluster that has moved in place has a marker here.
     pub admin: Uuid,
 }
 
@@ -317,10 +318,12 @@ impl State {
     }
 }
 
-/// Also if either side has no CA.
+/// Also if this cluster has no CA. A backup without one has only the hosts that another backup has brought, but servers of
+/// version 10 take them.
 fn is_rebuilt(at: &Restoring<'_>) -> bool {
     let cas = at.own.cluster_ca().zip(at.backup.cluster_ca());
-    cas.is_none_or(|(own, saved)| own.certificate == saved.certificate && own.admin != saved.admin)
+    let takes_any = at.own.cluster_ca().is_none() || at.own.cluster_version() < super::cluster::SHARES_VERSION;
+    cas.map_or(takes_any, |(own, saved)| own.certificate == saved.certificate && own.admin != saved.admin)
 }
 
 fn tables(state: &mut State) -> &mut Tables {

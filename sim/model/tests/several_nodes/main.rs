@@ -19,6 +19,7 @@ mod forward;
 mod growth;
 mod health;
 mod heavy;
+mod in_place;
 mod lag;
 mod leases;
 mod locks;
@@ -122,6 +123,7 @@ cases! {
         streamed_bodies;
     health: alias_of_a_dead_host maintenance_in_a_new_catalog registrations_over_an_outage;
     heavy: renewals_beside_a_heavy_entry lease_ends_behind_a_heavy_entry renewal_that_waits_for_a_heavy_entry;
+    in_place: move_from_a_gossip_key move_from_own_certificates moves_that_are_refused move_with_crashes_and_restores;
     lag: server_that_lags revocations_at_a_server_that_lags server_without_a_leader leases_at_a_server_that_lags
         users_at_a_server_that_lags login_while_its_method_changes renewals_at_a_server_that_lags
         lookup_after_a_revocation;

@@ -111,7 +111,8 @@ fn other_datacenter(call: &ServerCall, server: bool) -> Result<Option<String>, F
     match name.map_err(Failure::bad_request)?.filter(|name| *name != call.edge.identity.datacenter) {
         Some(_) if !server => Err(Failure::bad_request("for-datacenter needs Server. For client agents, use dc")),
         Some(_) if call.store.unchecked().here(|state| state.roll().is_none()) => {
-            Err(Failure::bad_request("A further datacenter needs cluster version 11: upgrade and start all servers"))
+            let cure = "upgrade and start all servers, and finish a move to join tokens";
+            Err(Failure::bad_request(format!("A further datacenter needs cluster version 11: {cure}")))
         }
         other => Ok(other),
     }
@@ -136,7 +137,8 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
     let ca = |state: &State, _: &Authorizer| Ok(state.cluster_ca().map(|ca| ca.certificate.clone()));
     let Some(ca) = call.glance(&ReadOptions::default(), ca).await?.value.flatten() else {
         return Err(Failure::bad_request(
-            "Only a cluster that was created with quorate agent -init has join tokens. Add hosts with -retry-join",
+            "Only a cluster that was created with quorate agent -init has join tokens. Add hosts with -retry-join, or \
+             move to join tokens with quorate join-token enable",
         ));
     };
     let store = call.store.unchecked();

@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, Method, StatusCode};
 use quorate_cluster::internal::AuthorizedStoreExt;
 use quorate_state::internal::datacenters::Datacenters;
+use quorate_state::internal::in_place::InPlaceExt;
 use quorate_state::internal::roll::RollExt;
 use quorate_state::internal::rotation::{Action, FormerCa, NextCa, Plan, ROTATION_NAMES, RotationRow};
 use quorate_world::internal::succession;
@@ -146,6 +147,9 @@ fn require_roll(state: &State) -> Result<&CaRow, Failure> {
              run quorate rotate gossip",
         )
     })?;
+    if state.is_moving() {
+        return Err(conflict("A rotation needs all hosts enrolled: finish the move with quorate join-token enforce"));
+    }
     let old = || conflict("A rotation needs cluster version 11: upgrade and start all servers, or revoke the others");
     state.roll().map(|_| ca).ok_or_else(old)
 }

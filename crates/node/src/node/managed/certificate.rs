@@ -10,7 +10,7 @@ use quorate_world::internal::succession;
 
 use super::credentials::Credentials;
 use super::guards::Passport;
-use super::{Host, write};
+use super::{Host, in_place, write};
 use crate::config::{HostIdentity, Managed};
 use crate::error::Result;
 use crate::limits;
@@ -50,7 +50,8 @@ pub(super) fn passport(credentials: &Credentials, chain: &str) -> Result<Passpor
     let key = credentials.host_key()?;
     let endorsements = credentials.endorsements.clone().map(|it| it.0).unwrap_or_default();
     let certificate = HostCertificate::new(&key, chain, &endorsements.encode(), credentials.identity.server)?;
-    Ok(Passport { key, endorsements, certificate })
+    let in_place = in_place::for_guards(credentials, key.fits(chain))?;
+    Ok(Passport { key, endorsements, certificate, in_place })
 }
 
 impl Host {
@@ -62,6 +63,10 @@ impl Host {
         let mut wanted = common_names(identity, &self.domain, Some(self.advertise));
         let aliases = [format!("consul.service.{}", self.domain), net.host_name()];
         wanted.names.push(server_name(&identity.datacenter));
+        // With its old settings, a peer expects the name in the configured domain.
+        let former = format!("server.{}.{}", identity.datacenter, self.domain);
+        let is_missing = self.is_in_place() && cluster_ca::is_dns_name(&former) && !wanted.names.contains(&former);
+        wanted.names.extend(is_missing.then_some(former));
         wanted.names.extend(aliases.into_iter().filter(|name| cluster_ca::is_dns_name(name)));
         wanted.names.extend(self.settings.extra_names.names.iter().cloned());
         let interfaces = net.interfaces().unwrap_or_default();

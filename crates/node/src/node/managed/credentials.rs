@@ -22,10 +22,13 @@ use crate::storage::small;
 use crate::tls::cluster_ca::Fingerprint;
 use crate::world::World;
 
-/// Stored as JSON. The configuration reads `identity`, `ca` and `fingerprints` too.
+/// Stored as JSON. The configuration reads `identity`, `in_place`, `ca` and `fingerprints` too.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Credentials {
     pub identity: HostIdentity,
+    /// Whether the host had its data before its join token.
+    #[serde(default)]
+    pub in_place: bool,
     /// Authenticates this host until the servers have its key. It never expires, and they store only its hash.
     pub secret: Secret,
     /// Replaces `secret` when a revoked host has joined again. Until then, a restore can make `secret` valid.
@@ -75,6 +78,7 @@ impl Credentials {
         let secret = Secret(world.entropy.uuid().to_string());
         Credentials {
             identity,
+            in_place: false,
             secret,
             next_secret: None,
             ca: None,

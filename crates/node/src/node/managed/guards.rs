@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_cluster::internal::hosts::{Endorsements, GossipExt, GuardExt, Hosts};
+use quorate_cluster::internal::hosts::{Endorsements, GossipExt, GuardExt, Hosts, InPlace};
 use quorate_world::internal::host::{HostCertificate, HostKey};
 
 use crate::error::Result;
@@ -18,6 +18,7 @@ pub(super) struct Passport {
     pub key: HostKey,
     pub endorsements: Endorsements,
     pub certificate: HostCertificate,
+    pub in_place: Option<InPlace>,
 }
 
 pub(super) struct Guards {
@@ -62,11 +63,30 @@ impl Guards {
     fn change(&self, change: impl FnOnce(&mut Inner)) -> Result<()> {
         let mut inner = self.inner.locked();
         change(&mut inner);
+        if let Some(in_place) = &inner.passport.in_place {
+            return self.apply_in_place(&inner, in_place);
+        }
         if let Some(guard) = &inner.wan {
             guard.set_host(&self.world, &self.hosts.for_wan(), &inner.passport.certificate)?;
         }
         let mut guards = inner.ports.iter().flatten().take(if self.hosts.roll().is_some() { 2 } else { 1 });
         guards.try_for_each(|guard| guard.set_host(&self.world, &self.hosts, &inner.passport.certificate))
+    }
+
+    /// All ports use the host's key from its enrollment on, so that the start of the roll ends no connection of a host.
+    fn apply_in_place(&self, inner: &Inner, in_place: &InPlace) -> Result<()> {
+        let has_roll = self.hosts.roll().is_some();
+        if !has_roll && in_place.ca.is_none() {
+            return Ok(());
+        }
+        let (lan, wan) = (&self.hosts, &self.hosts.for_wan());
+        let ports = inner.ports.iter().flat_map(|[server, gossip]| [(server, lan, true), (gossip, lan, false)]);
+        for (guard, hosts, expects_servers) in ports.chain(inner.wan.iter().map(|guard| (guard, wan, true))) {
+            let ca = in_place.ca.clone().filter(|_| !has_roll);
+            guard.set_in_place(&self.world, InPlace { ca, expects_servers, ..in_place.clone() })?;
+            guard.set_host(&self.world, hosts, &inner.passport.certificate)?;
+        }
+        Ok(())
     }
 
     /// Applies each roll to gossip. Runs until it is dropped.

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use quorate_cluster::internal::StoreExt;
 use quorate_cluster::internal::hosts::Registrar;
 use quorate_state::internal::SHARES_VERSION;
+use quorate_state::internal::in_place::InPlaceExt;
 use quorate_state::internal::roll::{HostKeyRow, PublicKey, Roll, RollChange, RollExt, RollRow};
 use quorate_state::internal::rotation::{OtherCas, RotationRow};
 use quorate_world::internal::succession;
@@ -18,7 +19,7 @@ use uuid::Uuid;
 
 use super::guards::Guards;
 use super::messages::{self, Compact, EnrollError, EnrollRequest, EnrollResponse, Grant};
-use super::{Host, certificate, renewal};
+use super::{Host, certificate, in_place, renewal};
 use crate::gossip::{Gossip, Keyring, Life, Member, Members};
 use crate::limits;
 use crate::secret::Secret;
@@ -67,9 +68,9 @@ impl From<Refusal> for EnrollError {
 }
 
 impl Issuer {
-    /// `None` unless the host has the CA's key.
+    /// `None` unless the host has the CA's key. A server that moves in place gets it from this issuer.
     pub(super) fn new(host: &Host, store: &Store, gossip: &Gossip, keyring: &Keyring) -> Option<Issuer> {
-        host.credentials.signer().map(|_| Issuer {
+        (host.credentials.signer().is_some() || host.is_in_place()).then(|| Issuer {
             store: store.clone(),
             members: gossip.follow(),
             keyring: keyring.clone(),
@@ -159,6 +160,8 @@ impl Issuer {
                 }
                 Decision::Write(command) => drop(self.store.submit(None, command).await?.reply?),
                 Decision::Join(command) => {
+                    let members = self.members.borrow().clone();
+                    in_place::check_join(&state, (self.store.cluster_id(), &members), request)?;
                     self.store.submit(None, command).await?.reply?;
                     tracing::info!(node = %host.row.name, server = host.row.server, %source, "enrolled a host");
                 }
@@ -179,8 +182,10 @@ impl Issuer {
     ) -> Result<Decision, EnrollError> {
         let HostRow { ref name, id, server, hash, .. } = host.row;
         let roll = state.roll();
-        // The roll begins when the servers have their keys. A client agent needs the roll to use its own.
-        let key = proven.filter(|_| roll.is_some() || (server && state.cluster_version() >= SHARES_VERSION));
+        // The roll begins when the servers have their keys. A client agent needs the roll to use its own, unless it
+        // moves in place.
+        let takes_key = roll.is_some() || (server && state.cluster_version() >= SHARES_VERSION) || state.is_moving();
+        let key = proven.filter(|_| takes_key);
         // The deletion of a token must not cost a server its vote when the roll begins.
         let is_valid = |_: &&HostRow| state.is_enrolled(&host.row) || (server && key.is_some() && roll.is_none());
         let row = state.host_row(name).filter(|row| (row.hash, row.server) == (hash, server)).filter(is_valid);

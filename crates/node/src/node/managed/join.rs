@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use quorate_agent::internal::has_implied_deny;
 use quorate_cluster::internal::hosts::{Endorsements, enroll_host, is_rebuilt_from, server_in};
 use quorate_world::internal::host::{HostCertificate, HostKey, Proof};
 
@@ -160,6 +161,9 @@ impl Host {
             host_secret: claim.secret.clone(),
             join_secret,
             public_key: claim.key.public(),
+            in_place: self.is_in_place(),
+            former_cluster: self.former_cluster().await?,
+            has_implied_deny: has_implied_deny(&self.settings),
         };
         let first = match (via, &self.issuer) {
             (Via::State, Some(issuer)) => return issuer.issue(self.advertise, Some(claim.key.public()), request).await,

@@ -28,6 +28,14 @@ pub(super) struct EnrollRequest {
     /// It counts only if the servers do not know the host's secret.
     pub join_secret: Option<Secret>,
     pub public_key: Vec<u8>,
+    /// Whether the host had its data before its join token.
+    #[serde(default)]
+    pub in_place: bool,
+    /// The cluster of that data, until the host has enrolled.
+    pub former_cluster: Option<Uuid>,
+    /// Whether it denies by default only because of its join token.
+    #[serde(default)]
+    pub has_implied_deny: bool,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -6,7 +6,7 @@
 //! Start with [`Host::open`]. `init.rs` creates a cluster, `join.rs` and `issuer.rs` are the two sides of an enrollment,
 //! and `renewal.rs` keeps a running host's credentials current. `guards.rs` admits the peers of the roll. The leader makes
 //! the cluster follow the roll (`roll.rs`), and tells the hosts of each new one (`notices.rs`). `federation` adds other
-//! datacenters.
+//! datacenters. `in_place.rs` is for the hosts of a cluster that has run without join tokens.
 
 mod cas;
 mod certificate;
@@ -14,6 +14,7 @@ mod credentials;
 mod expiry;
 mod federation;
 mod guards;
+mod in_place;
 mod init;
 mod issuer;
 mod join;
@@ -29,7 +30,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, OptionFuture};
-use quorate_agent::internal::InitFile;
+use quorate_agent::internal::{InitFile, is_in_place};
 use quorate_cluster::internal::hosts::{Hosts, Registrar};
 use quorate_world::internal::host::HostKey;
 use uuid::Uuid;
@@ -114,7 +115,9 @@ impl Host {
             });
             if host.credentials.admin.is_some() {
                 host.prepare_init(config).await?;
-            } else if host.credentials.ca.is_none() || (!config.server && host.validity().await.is_none()) {
+            } else if !host.is_in_place()
+                && (host.credentials.ca.is_none() || (!config.server && host.validity().await.is_none()))
+            {
                 host.join(&config.join).await?;
             }
             host.configure_datacenter(config);
@@ -148,7 +151,7 @@ impl Host {
         self.guards.clone()
     }
 
-    /// Lets this server enroll hosts. `None` unless it has the CA's key.
+    /// Lets this server enroll hosts. `None` unless it has the CA's key, or finds that in its state.
     pub fn start_issuer(&mut self, store: &Store, gossip: &Gossip, keyring: &Keyring) -> Option<Arc<Issuer>> {
         let issuer = Arc::new(Issuer::new(self, store, gossip, keyring)?);
         self.guards.hosts.set_registrar(Arc::downgrade(&(issuer.clone() as Arc<dyn Registrar>)));
@@ -175,7 +178,11 @@ impl Host {
         );
     }
 
+    /// Empty until the host has enrolled.
     pub fn agent_token(&self) -> Secret {
+        if self.credentials.ca.is_none() {
+            return Secret::default();
+        }
         self.credentials.agent_token.clone().unwrap_or_else(|| messages::agent_token(&self.credentials.secret))
     }
 
@@ -215,6 +222,10 @@ async fn open_credentials(world: &World, config: &Config, settings: &Managed, id
     // An unfinished join keeps its secret, which the servers may have recorded. Another cluster never sees that secret.
     if let Some(stored) = stored.filter(|it| it.ca.is_some() || Some(&it.identity) == joining.as_ref()) {
         return Ok(stored);
+    }
+    if let Some(identity) = joining.clone().filter(|_| is_in_place(settings)) {
+        let credentials = Credentials { in_place: true, ..Credentials::new(world, identity) };
+        return credentials.save(world, dir).await.map(|()| credentials);
     }
     if data::has_met_others(world, dir).await {
         return Err(Error::Operator(format!(

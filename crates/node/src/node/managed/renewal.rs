@@ -77,12 +77,19 @@ impl Host {
         let now = self.world.clock.now();
         confirmed.take_if(|until| is_isolated || *until <= now);
         let is_due = !is_server && self.is_certificate_due().await;
-        let has_others = !self.credentials.servers.is_empty();
+        let is_pending = self.credentials.ca.is_none();
+        let has_others = is_pending || !self.credentials.servers.is_empty();
         let asks_others = has_others && (confirmed.is_none() || is_due || (notice.is_some() && !is_server));
-        let asks_state = self.issuer.as_ref().is_some_and(|issuer| notice.is_some() || issuer.is_incomplete(self.id));
+        let asks_state =
+            self.issuer.as_ref().is_some_and(|issuer| is_pending || notice.is_some() || issuer.is_incomplete(self.id));
         let vias = [asks_state.then_some(Via::State), asks_others.then_some(Via::Servers(notice.map(|it| it.sender)))];
         let mut outcome = Ok(None);
         for via in vias.into_iter().flatten() {
+            // The servers that have not moved would report each attempt as that of a stranger.
+            let needs_no_others = is_server && !is_isolated && self.is_moving() && self.credentials.ca.is_some();
+            if needs_no_others && matches!(via, Via::Servers(_)) {
+                continue;
+            }
             match (self.enroll(keyring, via).await, via) {
                 (Ok(version), Via::State) => outcome = Ok(Some(version)),
                 (Ok(version), Via::Servers(_)) => {

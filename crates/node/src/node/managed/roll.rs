@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_state::internal::SHARES_VERSION;
+use quorate_state::internal::in_place::InPlaceExt;
 use quorate_state::internal::roll::{RebuildKey, RollChange, RollExt, RollRow};
 use quorate_world::internal::host::HostKey;
 use uuid::Uuid;
@@ -105,8 +106,9 @@ fn is_admitted(row: &RollRow, id: Uuid) -> bool {
 }
 
 /// The roll begins when it locks out only servers that were revoked before, and the others are a quorum without them.
+/// In a cluster that moves in place, only an operator starts it.
 fn start(state: &State, servers: &[Server], alive: &BTreeSet<Uuid>) -> Option<RollChange> {
-    let ca = state.cluster_ca().filter(|_| state.cluster_version() >= SHARES_VERSION)?;
+    let ca = state.cluster_ca().filter(|_| state.cluster_version() >= SHARES_VERSION && !state.is_moving())?;
     let has_key = |server: &Server| state.host_key(server.id).is_some_and(|row| row.key.is_some());
     let is_enrolled = |server: &Server| state.host_row(&server.member.name).is_some_and(|row| row.id == server.id);
     let voters = Vec::from_iter(servers.iter().filter(|server| server.voter));

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::in_place::NO_ADMIN;
 use super::{Change, HostRow, NewHost, SecretHash, saved, tables};
 use crate::codec::stored;
 use crate::limits::{MAX_ADMIN_TOKENS, MAX_REVOKED_HOSTS};
@@ -141,6 +142,11 @@ pub enum RollChange {
     /// Does nothing while a server is leaving, because that server may still receive the log.
     SetRebuildKey(RebuildKey),
     Datacenter(Box<super::datacenters::DatacenterChange>),
+    /// Gives a running cluster this CA, in PEM. Its roll then starts only at an operator's request.
+    BeginInPlace {
+        certificate: String,
+        key: Secret,
+    },
 }
 
 /// Keeps a [`RollChange`] out of the public API.
@@ -209,6 +215,7 @@ impl State {
         match change {
             RollChange::Start(_) if self.roll().is_some() => return Ok(false),
             RollChange::Start(rebuild) => self.start_roll(rebuild),
+            RollChange::BeginInPlace { certificate, key } => return Ok(self.begin_in_place(certificate, key)),
             RollChange::Join { token, host, replaces, key } => {
                 return self.join_host(token, host, *replaces, Some(key), step);
             }
@@ -256,7 +263,7 @@ impl State {
                 _ => self.insert_key(host, None, 0),
             }
         }
-        let admins = Vec::from_iter(self.cluster_ca().map(|ca| ca.admin));
+        let admins = Vec::from_iter(self.cluster_ca().map(|ca| ca.admin).filter(|admin| *admin != NO_ADMIN));
         let rebuild_secret = Some(rebuild.private.clone());
         let row = RollRow { roll: roll.into(), rebuild_secret, leaving: BTreeMap::new(), admins };
         tables(self).roll.insert(Key::from(""), row);

@@ -104,6 +104,9 @@ kinds! {
     HostMissing, "host_missing", Warning, CONDITION,
         "an enrolled host has not found the servers",
         "restart its agent with -retry-join and the address of a server, or revoke the host if it is gone";
+    MoveUnfinished, "move_unfinished", Warning, CONDITION,
+        "the move to join tokens is unfinished",
+        "restart each host that has not enrolled with a join token, and then run quorate join-token enforce";
     MemberSilent, "member_silent", Warning, EVENT,
         "cannot get the problems of a member",
         "open its port for gossip for TCP, or upgrade it if it is older; meanwhile, read its log";
