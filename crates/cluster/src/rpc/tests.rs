@@ -519,7 +519,7 @@ fn a_changed_bit_or_a_broken_rule_ends_that_connection_alone() {
 fn a_version_in_common_is_needed_and_the_reason_reaches_both() {
     run(|world| async move {
         let (_, server) = start(&world, &me(1)).await;
-        let mut stream = world.net.connect(server.addr).await.unwrap();
+        let stream = world.net.connect(server.addr).await.unwrap();
         let hello = Hello { versions: (8, 9), ..Hello::new(&me(2), None, Lane::Calls) };
         let reason = Refusal::Version { server: (1, 1), client: (8, 9) };
         let refused =

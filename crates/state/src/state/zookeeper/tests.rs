@@ -454,7 +454,7 @@ fn a_burst_of_events_is_kept_for_a_while_and_forgotten_ones_are_never_taken_for_
             [Event { zxid, kind: EventKind::Changed, path: path.clone(), acl: Acl::default() }].into_iter(),
             now,
         );
-        [0, 1, 2].map(|zxid| events.after(zxid).map(Iterator::count))
+        [0, 1, 2].map(|zxid| events.after(zxid, 0).map(Iterator::count))
     };
     assert_eq!([1, 2, 3].map(|zxid| add(zxid, LogTime(0)))[2], [Some(3), Some(2), Some(1)]);
     assert_eq!(add(4, LogTime(0) + ZNODE_EVENT_GRACE), [None, None, Some(2)]);
