@@ -67,6 +67,7 @@ impl File for Faulty<Arc<dyn File>> {
         let half = bytes.len() / 2;
         match self.1 {
             Fault::Full => bytes.truncate(half),
+            Fault::FlippedBit if bytes.is_empty() => {}
             Fault::FlippedBit => bytes[half] ^= 1,
             Fault::FailedSync => {}
         }
