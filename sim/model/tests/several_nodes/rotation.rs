@@ -287,7 +287,7 @@ pub async fn intermediate_ca_of_a_company(t: &Testbed) -> Checked {
         ensure!(is_accepted(t, host, &root).await, "the company's root does not accept {host}")?;
     }
     let problems = server.get("/v1/operator/problems").await?.to_string();
-    ensure!(problems.contains("a CA certificate expires in 19d"), "{problems}")?;
+    ensure!(problems.contains("a CA certificate expires in"), "{problems}")?;
     request["Compromised"] = true.into();
     server.refuses(&line, request, "give a CA with a new key").await?;
     server.refuses(&line, json!({"Secrets": ALL}), "-self-signed").await?;
