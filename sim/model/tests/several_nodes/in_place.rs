@@ -10,6 +10,7 @@ use quorate_node::tls::issue::{KeyPair, Wanted};
 use serde_json::{Value, json};
 
 use crate::managed::{Cluster, DAY, INIT, READ, fails, setting};
+use crate::replicas::WAN;
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, THREE, Testbed, ip};
 use crate::{Checked, ensure};
 
@@ -187,14 +188,13 @@ pub async fn move_from_own_certificates(t: &Testbed) -> Checked {
         t.start_without(host, unneeded).await?;
         t.at(host).soon(30.0, READ, status(200)).await?;
     }
-    t.at("a1").put("/v1/agent/maintenance?enable=true", Value::Null).await?;
-    t.at("s1").soon(20.0, "GET /v1/health/service/web?passing", ok(json!([]))).await?;
+    Cluster { t, admin: MANAGEMENT.into() }.works("a1").await?;
     admits_only_hosts(t, &old).await
 }
 
 pub async fn moves_that_are_refused(t: &Testbed) -> Checked {
     t.set_version("s1", 10);
-    t.found(&["s1"], &[]).await?;
+    t.found(&["s1"], &[WAN]).await?;
     let server = t.at("s1");
     let restart = async |settings: &[&str]| {
         t.start("s1", settings).await?;
