@@ -246,7 +246,9 @@ impl Issuer {
         let owner = state.enrolled_host(&host.name);
         if let Some(alive) = namesakes.iter().find(|member| !matches!(member.life, Life::Failed | Life::Left)) {
             // A running host that was revoked, or that a backup lacks, joins again under its own name.
-            let is_own = owner.is_none() && alive.id == host.id && alive.address.ip() == source;
+            // Behind NAT, a host could never move in place. Until the roll, its gossip key lets it pose as any member anyway.
+            let is_there = alive.address.ip() == source || state.is_moving();
+            let is_own = owner.is_none() && alive.id == host.id && is_there;
             return if is_own { Ok(()) } else { taken() };
         }
         if namesakes.iter().any(|dead| owner.is_none_or(|owner| owner.id == dead.id)) {

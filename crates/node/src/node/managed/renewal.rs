@@ -86,7 +86,8 @@ impl Host {
         let mut outcome = Ok(None);
         for via in vias.into_iter().flatten() {
             // The servers that have not moved would report each attempt as that of a stranger.
-            let needs_no_others = is_server && !is_isolated && self.is_moving() && self.credentials.ca.is_some();
+            let is_current = self.credentials.ca.is_some() && (is_pending || !is_isolated);
+            let needs_no_others = is_server && self.is_moving() && is_current;
             if needs_no_others && matches!(via, Via::Servers(_)) {
                 continue;
             }
