@@ -67,7 +67,7 @@ async fn has_no_problems(t: &Testbed) -> Checked {
 async fn is_out(t: &Testbed, host: &'static str) -> Checked {
     t.sleep(10.0).await;
     let answer = t.at(host).send(READ, Value::Null).await;
-    ensure!(answer.status >= 500, "{host} answers with {}", answer.status)?;
+    ensure!(answer.status >= 400, "{host} answers with {}", answer.status)?;
     for list in ["/v1/catalog/nodes", "/v1/operator/raft/configuration"] {
         let found = t.at("s1").get(list).await?.to_string();
         ensure!(!found.contains(&format!("{host:?}")), "{list} has {host}: {found}")?;
@@ -134,7 +134,7 @@ async fn move_under_load(t: &Testbed, token: &str) -> Checked {
     has_no_problems(t).await
 }
 
-/// After the move, nodes with these old settings stay out, and revocations work.
+/// After the move, nodes with these old settings stay out, and revocations work. `a2` has left before the move.
 async fn admits_only_hosts(t: &Testbed, old: &[&str]) -> Checked {
     for stranger in ["a2", "s4"] {
         t.start(stranger, old).await?;
@@ -155,6 +155,8 @@ pub async fn move_from_a_gossip_key(t: &Testbed) -> Checked {
     let old = [KEY, ALLOW];
     t.found(&THREE, &old).await?;
     t.join("a1", &old).await?;
+    t.join("a2", &old).await?;
+    t.leave("a2").await?;
     move_under_load(t, "").await?;
     admits_only_hosts(t, &old).await?;
 
@@ -182,6 +184,8 @@ pub async fn move_from_own_certificates(t: &Testbed) -> Checked {
     let old = [KEY, DEFAULT_DENY, AGENT_TOKEN, CERTIFICATES];
     t.found(&THREE, &old).await?;
     t.join("a1", &old).await?;
+    t.join("a2", &old).await?;
+    t.leave("a2").await?;
     move_under_load(t, MANAGEMENT).await?;
     // Neither the old certificates nor the agent token are needed any more.
     for (host, unneeded) in [("s2", "own.pem"), ("a1", "own.pem"), ("a1", "agent =")] {
