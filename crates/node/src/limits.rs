@@ -465,6 +465,8 @@ pub(crate) const SETTINGS_HANDOVER: Duration = Duration::from_secs(5);
 pub(crate) const MONITOR_INTERVAL: Duration = Duration::from_secs(5);
 /// How often a node checks its memory usage. This check also counts the open files, so it costs more.
 pub(crate) const MEMORY_INTERVAL: Duration = Duration::from_secs(20);
+/// An import whose importer has written nothing for this long is reported as a problem. An idle one writes every 5 s.
+pub(crate) const IMPORTER_SILENCE: Duration = Duration::from_secs(45);
 /// Usage of this percentage of a limit is reported as a problem.
 pub(crate) const NEAR_LIMIT_PERCENT: u64 = 80;
 /// Free disk space in bytes that a server needs for its Raft log, in addition to the space for another checkpoint.

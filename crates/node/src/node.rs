@@ -13,6 +13,7 @@ mod enrollment;
 mod managed;
 mod mesh;
 mod monitor;
+mod obstacles;
 mod preflight;
 mod protection;
 mod recovery;

@@ -12,6 +12,8 @@ pub use crate::state::cursor::{
 };
 pub use crate::state::ext::{StateExt, check_loaded_version};
 pub use crate::state::memory_plan::MemoryPlan;
+pub use crate::state::obstacles::{Blocked, blocked_locks};
+pub use crate::state::refusal::blame::{Blame, blame};
 
 /// The datacenters that have joined with a token.
 pub mod datacenters {

@@ -345,6 +345,8 @@ pub(crate) const MIN_RECOVERY_DELAY: Duration = Duration::from_secs(60);
 pub(crate) const MAX_RECOVERY_DELAY: Duration = MAX_SESSION_TTL.saturating_mul(2).saturating_add(MAX_LOCK_DELAY);
 /// How often the leader writes an entry while all locks are delayed.
 pub(crate) const RECOVERY_TICK: Duration = Duration::from_secs(1);
+/// The longest lock-delays that the leader looks at, to report those of a restore as a problem.
+pub(crate) const EXAMINED_DELAYS: usize = 64;
 
 // --- Datacenters -----------------------------------------------------------------------------------------------------
 

@@ -75,6 +75,7 @@ impl<S: Source> Job<'_, S> {
             self.advance(&mut migration).await?;
             if clock.now() >= next_report {
                 next_report = clock.now() + limits::IMPORT_REPORT;
+                self.heartbeat(&mut migration).await?;
                 self.report(migration.progress.position.unwrap_or_default()).await?;
             }
             clock.sleep_until(began + limits::IMPORT_POLL).await;

@@ -87,6 +87,15 @@ impl<S: Source> Job<'_, S> {
         Ok(written)
     }
 
+    /// Tells the cluster if the copy is current. Without batches, it reports the import as stalled. A copy that is not
+    /// current gets no empty batch, which a cutover would take for progress.
+    pub(super) async fn heartbeat(&mut self, migration: &mut Migration) -> anyhow::Result<()> {
+        if migration.progress.position == Some(self.source.head().await?) {
+            apply(self.target, migration, Vec::new()).await?;
+        }
+        Ok(())
+    }
+
     async fn load(&mut self, migration: &mut Migration, plan: Plan) -> anyhow::Result<Option<Key>> {
         let repair = diff::repair(&plan.scope, &plan.snapshot.records, &plan.copy);
         let written = repair.updates.last().map(|(name, _)| name.clone());

@@ -16,7 +16,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::store::AccessError;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
-use crate::world::{FaultPoint, Instant, World};
+use crate::world::{FaultPoint, Instant, ProblemKind, World};
 
 type Resolved = Result<Resolution>;
 
@@ -158,7 +158,9 @@ impl TokenCache {
             return Ok(lookup.clone());
         }
         if tables.pending.len() >= limits::RIGHTS_KEPT && !tables.cached.contains_key(secret) {
-            return Err(Error::Busy("This agent is resolving too many tokens; repeat the request later".into()));
+            let busy = Error::Busy("This agent is resolving too many tokens; repeat the request later".into());
+            self.world.problems().report(ProblemKind::Overloaded, "tokens", &busy);
+            return Err(busy);
         }
         let (done, result) = watch::channel(None);
         let lookup = Lookup { started, result };

@@ -12,7 +12,7 @@ use crate::gossip::Datacenter;
 use crate::limits;
 use crate::rpc::{Receiver, Sender, StreamKind};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
-use crate::world::World;
+use crate::world::{ProblemKind, World};
 
 pub(super) struct Remote {
     datacenter: String,
@@ -80,10 +80,12 @@ impl Inner {
         let name = &self.remote.as_ref()?.datacenter;
         let down = self.known().into_iter().all(|server| self.health.status(server) == Status::Down);
         down.then(|| {
-            Error::Retry(format!(
+            let error = Error::Retry(format!(
                 "Datacenter {name} is unreachable: none of its servers answers on its WAN port (quorate members -wan). \
                  If it was built anew, force-leave -wan its former servers"
-            ))
+            ));
+            self.world.problems().report(ProblemKind::ServerUnreachable, format_args!("datacenter {name}"), &error);
+            error
         })
     }
 }

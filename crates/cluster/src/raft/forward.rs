@@ -229,11 +229,17 @@ impl Raft {
                     carrying.forgotten().await?;
                     continue;
                 }
-                Ok(response) => return Ok(response),
+                Ok(response) => {
+                    if let Err(refusal) = &response.reply {
+                        self.report_refusal(refusal);
+                    }
+                    return Ok(response);
+                }
                 Err(failed) => failed,
             };
             let waited = self.inner.world.clock.now().since(start);
             if let Some(error) = carrying.give_up(failed, waited) {
+                self.report_failure(carrying.client, &error);
                 return Err(error);
             }
             self.inner.world.sleep(limits::FORWARD_RETRY).await;

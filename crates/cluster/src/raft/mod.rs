@@ -46,6 +46,7 @@ mod membership;
 mod memory;
 mod message;
 mod network;
+mod obstacles;
 mod offload;
 mod pressure;
 mod profiles;
@@ -164,6 +165,7 @@ struct Inner {
     leadership: Leadership,
     activity: Arc<Activity>,
     diagnostics: diagnostics::Recorder,
+    last_busy: obstacles::LastBusy,
     fitness: fitness::Fitness,
     room: room::Room,
     lag: lag::Signal,
@@ -271,6 +273,7 @@ impl Raft {
             leadership,
             activity,
             diagnostics: diagnostics::Recorder::new(checkpointer.times.clone()),
+            last_busy: obstacles::LastBusy::default(),
             fitness: Default::default(),
             room: Default::default(),
             lag: Default::default(),

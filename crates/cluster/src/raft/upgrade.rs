@@ -13,6 +13,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::CallKind;
 use crate::state::{BASE_VERSION, ClusterChange, Command, FACTS_VERSION, ISOLATION_VERSION, STATE_FORMAT, State};
+use crate::world::ProblemKind;
 
 /// Refuses what needs a newer cluster version than this state has.
 pub(super) fn require(state: &State, needed: u8) -> Result<()> {
@@ -57,7 +58,9 @@ impl Raft {
             // The first leader of a new cluster is about to store its version.
             let soon = needed <= self.inner.links.cluster.first_version() && self.inner.world.clock.now() < deadline;
             if outcome.is_ok() || !soon {
-                return outcome;
+                let problems = self.inner.world.problems();
+                return outcome
+                    .inspect_err(|why| problems.report(ProblemKind::UpgradeUnfinished, "cluster version", why));
             }
             self.inner.world.sleep(limits::FORWARD_RETRY).await;
         }

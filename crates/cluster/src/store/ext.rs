@@ -5,7 +5,7 @@ use std::borrow::Borrow;
 use super::Store;
 use crate::error::Result;
 use crate::state::refusal::TypedResponse;
-use crate::state::{Command, GuardedOrigin};
+use crate::state::{Command, GuardedOrigin, LogTime};
 
 pub trait StoreExt {
     /// Writes a command to the log, and returns its result. It checks no rights: the command of a client goes through a
@@ -21,11 +21,18 @@ pub trait StoreExt {
 
     /// The room on the disk that this server frees by itself when it needs it.
     fn reclaimable_disk_bytes(&self) -> u64;
+
+    /// The log time of this moment, if this server leads.
+    fn log_now(&self) -> Option<LogTime>;
 }
 
 impl StoreExt for Store {
     fn reclaimable_disk_bytes(&self) -> u64 {
         self.inner.raft.reclaimable_disk_bytes()
+    }
+
+    fn log_now(&self) -> Option<LogTime> {
+        self.inner.raft.log_now()
     }
 
     // Not an `async fn`, which would hold the arguments twice.

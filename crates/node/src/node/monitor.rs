@@ -9,6 +9,7 @@ use quorate_cluster::internal::StoreExt;
 use quorate_state::internal::in_place::InPlaceExt;
 use tokio::sync::watch;
 
+use super::obstacles::{Importers, delayed_locks};
 use super::unsafe_settings::ExposedPort;
 use crate::budget::Resource;
 use crate::context::Context;
@@ -69,6 +70,7 @@ impl Monitor {
         let world = &self.context.world;
         let mut usage = None;
         let mut rollouts = FailedRollouts::default();
+        let mut importers = Importers::default();
         let mut measured = world.clock.now();
         loop {
             world.sleep(limits::MONITOR_INTERVAL).await;
@@ -89,6 +91,12 @@ impl Monitor {
                 world.problems().replace(ProblemKind::HostMissing, missing.unwrap_or_default());
                 let unfinished = store.raft().leads_in().and_then(|_| self.unfinished_move(&store.here(State::clone)));
                 world.problems().replace(ProblemKind::MoveUnfinished, unfinished);
+                let delayed = store.log_now().map(|now| store.here(|state| delayed_locks(state, now)));
+                world.problems().replace(ProblemKind::LocksDelayed, delayed.unwrap_or_default());
+                // Each server keeps count, so that the problem outlasts an election.
+                let stalled = store.here(|state| importers.stalled(state, world.clock.now()));
+                let stalled = store.raft().leads_in().map(|_| stalled);
+                world.problems().replace(ProblemKind::ImportStalled, stalled.unwrap_or_default());
             }
             if let Some((port, store)) = self.etcd.as_ref().zip(self.context.backend.store()) {
                 let outcome = port.check(store.here(|state| state.users().is_enabled()));

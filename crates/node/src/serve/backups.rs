@@ -14,7 +14,7 @@ use crate::backup::Encoder;
 use crate::budget::Account;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::world::World;
+use crate::world::{ProblemKind, World};
 
 /// The permits for the transfers in one direction.
 #[derive(Clone)]
@@ -33,7 +33,9 @@ impl Permits {
         let _waiting = self.waiting.subscribe();
         let permit = world.timeout(limits::SNAPSHOT_TURN, self.free.clone().acquire_owned()).await;
         permit.and_then(Result::ok).ok_or_else(|| {
-            Error::Busy("This server is busy with other backups; repeat the request later, or at another server".into())
+            let why = "This server is busy with other backups; repeat the request later, or at another server";
+            world.problems().report(ProblemKind::Overloaded, "backups", why);
+            Error::Busy(why.into())
         })
     }
 

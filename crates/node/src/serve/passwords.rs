@@ -16,7 +16,7 @@ use crate::limits;
 use crate::lru::Lru;
 use crate::secret::Secret;
 use crate::sync::{Mutex, MutexExt};
-use crate::world::World;
+use crate::world::{ProblemKind, World};
 
 pub(crate) struct Passwords {
     world: World,
@@ -69,9 +69,20 @@ impl Passwords {
         address: Option<IpAddr>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T> {
-        let waiting = async { (self.addresses.lock(address).await, self.threads.clone().acquire_owned().await) };
+        let mut waits_for_others = false;
+        let waiting = async {
+            let own = self.addresses.lock(address).await;
+            waits_for_others = true;
+            (own, self.threads.clone().acquire_owned().await)
+        };
         let permits = self.world.timeout(limits::LOGIN_TIMEOUT, waiting).await;
-        let permits = permits.ok_or_else(|| Error::Busy("too many passwords wait to be hashed".into()))?;
+        let permits = permits.ok_or_else(|| {
+            let why = "too many passwords wait to be hashed";
+            if waits_for_others {
+                self.world.problems().report(ProblemKind::Overloaded, "passwords", why);
+            }
+            Error::Busy(why.into())
+        })?;
         // The thread holds the permits, because it goes on if the client leaves.
         self.world.blocking(move || (work(), permits).0).await.map_err(|lost| Error::Retry(lost.to_string()))
     }

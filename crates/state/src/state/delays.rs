@@ -64,6 +64,11 @@ impl Delays {
         self.rows.prefix(b"", None).map(|(key, delay)| (key, delay.until))
     }
 
+    /// The delays that last beyond a moment, the longest first.
+    pub fn beyond(&self, now: LogTime) -> impl Iterator<Item = &(LogTime, Key)> {
+        self.by_end.iter().rev().take_while(move |(until, _)| *until > now)
+    }
+
     /// Delays a key until this moment. A longer delay stays.
     pub fn set(&mut self, key: Key, until: LogTime) {
         if self.rows.get(key.as_bytes()).is_none_or(|delay| delay.until <= until) {

@@ -44,6 +44,7 @@ mod lifecycle;
 pub(crate) mod memory_plan;
 #[doc(hidden)]
 pub mod migration;
+pub(crate) mod obstacles;
 pub mod query;
 mod queue;
 mod quota;

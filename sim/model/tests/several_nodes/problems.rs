@@ -1,7 +1,7 @@
 //! Lasting faults enter the register of problems and leave it, and hosts that start or die together are found in time.
 
 use quorate_model::{ok, status, text};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::testbed::{THREE, Testbed};
 use crate::{Checked, ensure};
@@ -47,6 +47,39 @@ pub async fn a_lost_majority_is_named_until_it_returns(t: &Testbed) -> Checked {
     t.start(other, &[]).await?;
     t.start(leader, &[]).await?;
     finds(t, last, 15, &[]).await
+}
+
+pub async fn only_refusals_of_valid_writes_are_named(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    let client = t.at("s1");
+    let stale = json!([{"KV": {"Verb": "check-index", "Key": "k", "Index": 1}}]);
+    for _ in 0..3 {
+        client.expect("PUT /v1/txn", stale.clone(), status(409)).await?;
+        client.refuses("PUT /v1/session/create", json!({"Node": "nobody"}), "nobody").await?;
+        t.sleep(10.0).await;
+    }
+    finds(t, "s1", 1, &[]).await?;
+    client.put("/v1/operator/cluster", json!({"QuotaBytes": 1})).await?;
+    client.refuses("PUT /v1/kv/k", Value::Null, "quota").await?;
+    finds(t, "s1", 10, &["s1 limit_near", "s1 limit_reached"]).await?;
+    client.put("/v1/operator/cluster", json!({"QuotaBytes": 0})).await?;
+    finds(t, "s1", 70, &[]).await
+}
+
+pub async fn blocked_locks_are_named_without_a_request(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    let client = t.at("s1");
+    client.put("/v1/operator/cluster", json!({"LockDelay": "1h"})).await?;
+    finds(t, "s1", 10, &["s1 locks_delayed"]).await?;
+    client.put("/v1/operator/cluster", json!({"LockDelay": "0s"})).await?;
+    finds(t, "s1", 10, &[]).await?;
+
+    // No entry follows the restore, so the log time of the state stands still.
+    let session = client.create("/v1/session/create", json!({"TTL": "50s"})).await?;
+    client.put(&format!("/v1/kv/lock?acquire={session}"), Value::Null).await?;
+    client.restore(&client.backup().await?).await?;
+    finds(t, "s1", 10, &["s1 locks_delayed"]).await?;
+    finds(t, "s1", 60, &[]).await
 }
 
 /// `a2` runs, but never joins again. Only the dead `a1` loses the long grace of an unknown node (N1, N5).

@@ -16,7 +16,7 @@ use crate::state::folder::{Commit, FolderChange};
 use crate::state::txn::{self, Operation};
 use crate::state::{Command, GuardedOrigin, IdempotencyKey, Key, Quota, Reply, Session, State, Subject, etcd};
 use crate::store::{Alive, ReadOptions, WriteError, unlogged};
-use crate::world::FaultPoint;
+use crate::world::{FaultPoint, ProblemKind};
 
 /// A command that its caller may send. The default is that of a cluster without access control.
 #[derive(Default)]
@@ -178,11 +178,15 @@ impl<'a> Writer<'a> {
 impl AuthorizedStore {
     /// The attempts of a write whose permissions or rules change while it is on its way.
     pub(in crate::store) fn attempts(&self) -> impl Iterator<Item = usize> {
-        let clock = &self.0.store.world().clock;
+        let world = self.0.store.world();
         let mut deadline = None;
         (0..).take_while(move |attempt| {
-            *attempt <= limits::RIGHTS_TRIES
-                || clock.now() < *deadline.get_or_insert_with(|| clock.now() + limits::REAUTHORIZE_TIMEOUT)
+            let goes_on = *attempt <= limits::RIGHTS_TRIES
+                || world.clock.now() < *deadline.get_or_insert_with(|| world.clock.now() + limits::REAUTHORIZE_TIMEOUT);
+            if !goes_on {
+                world.problems().report(ProblemKind::Overloaded, "changes of permissions", attempts_exhausted());
+            }
+            goes_on
         })
     }
 

@@ -117,7 +117,7 @@ pub(super) fn edit_key(draft: u64, key: &Key) -> Key {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Part {
     pub edits: Vec<Edit>,
-    bytes: u64,
+    pub bytes: u64,
     client: String,
     /// The upload is dropped at this moment.
     until: LogTime,

@@ -41,7 +41,7 @@ pub use versions::{Content, Erasure, Value, Version, Versions};
 
 use super::table::{Row, Table};
 use super::{FACTS_VERSION, Key, KvRow, LogTime, MERGE_VERSION, Reply, State, Step};
-use crate::limits::{DRAFTS_BEYOND_QUOTA, MAX_NAME};
+use crate::limits::{DRAFTS_BEYOND_QUOTA, MAX_DRAFTS, MAX_NAME, MAX_REPORTS, MAX_UPLOADS, UPLOADS_PER_CLIENT};
 use crate::state::refusal::{Entity, Refusal, Result};
 
 /// Add new changes at the end.
@@ -206,6 +206,21 @@ pub(super) struct Folders {
     uploads: drafts::Uploads,
     reports: reports::Reports,
     incidents: incidents::Incidents,
+}
+
+impl Folders {
+    pub(super) fn is_full_of_drafts(&self) -> bool {
+        self.drafts.heads.len() >= MAX_DRAFTS
+    }
+
+    /// Whether a client can be refused within its own share.
+    pub(super) fn is_full_of_uploads(&self) -> bool {
+        self.uploads.parts.prefix(b"", None).map(|(_, part)| part.bytes).sum::<u64>() + UPLOADS_PER_CLIENT > MAX_UPLOADS
+    }
+
+    pub(super) fn is_full_of_reports(&self) -> bool {
+        self.reports.rows.len() >= MAX_REPORTS
+    }
 }
 
 impl State {

@@ -178,6 +178,10 @@ impl State {
         self.migrations.prefix(&[protocol as u8], None).map(|(_, row)| &**row)
     }
 
+    pub(super) fn migrations_under_way(&self) -> usize {
+        self.migrations.len() - self.migrations.count(&[CUT_OVER])
+    }
+
     /// Refuses a write that touches the scope of a migration.
     pub(super) fn check_not_migrating(&self, protocol: Protocol, touches: impl Fn(&Scope) -> bool) -> Result<()> {
         if self.migrations.len() == 0 {
@@ -240,8 +244,7 @@ impl State {
 
     fn check_vacant(&self, scope: &Scope, source: &str, leases: &[i64]) -> Result<()> {
         let bytes = source.len() + scope.root.len() + scope.exceptions().map(|root| root.len() + 1).sum::<usize>();
-        let under_way = self.migrations.len() - self.migrations.count(&[CUT_OVER]);
-        if under_way >= MAX_MIGRATIONS || bytes > MAX_MIGRATION_BYTES {
+        if self.migrations_under_way() >= MAX_MIGRATIONS || bytes > MAX_MIGRATION_BYTES {
             return Err(Refusal::TooManyImports);
         }
         if let Some(other) = self.migrations(scope.protocol).find(|other| other.scope.overlaps(scope)) {

@@ -1,8 +1,9 @@
 //! Why the state refuses a command. Programs decide by the variant of a [`Refusal`], and never by its sentence.
 //!
 //! Start at `table.rs`, which lists all refusals. `response.rs` stores them and sends them to other servers, and
-//! `legacy.rs` reads the sentences that took their place up to format 9.
+//! `legacy.rs` reads the sentences that took their place up to format 9. `blame.rs` says which of them an operator must see.
 
+pub(crate) mod blame;
 mod declare;
 mod fields;
 mod legacy;

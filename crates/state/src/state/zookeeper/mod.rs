@@ -271,6 +271,11 @@ impl State {
         self.delays.all().max(Some(self.zookeeper.head().closed_until)) > Some(self.log_time)
     }
 
+    /// The end of the delay that a restore has put on ZooKeeper's sessions alone. It may be over.
+    pub(super) fn zookeeper_closed_until(&self) -> LogTime {
+        self.zookeeper.head().closed_until
+    }
+
     fn zookeeper_mut(&mut self) -> &mut Namespace {
         Arc::make_mut(&mut self.zookeeper)
     }

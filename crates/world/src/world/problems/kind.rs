@@ -152,6 +152,24 @@ kinds! {
     AwaitingRestore, "awaiting_restore", Error, CONDITION,
         "the cluster waits for its data",
         "run quorate snapshot restore FILE, or begin empty with quorate operator cluster set -await-restore=false";
+    LocksDelayed, "locks_delayed", Error, CONDITION,
+        "locks are blocked",
+        "wait until their former holders can no longer rely on them";
+    ImportStalled, "import_stalled", Warning, CONDITION,
+        "no importer keeps an imported copy current",
+        "run the import again with -follow, or end it with -cutover or -cancel";
+    ImportUnfinished, "import_unfinished", Warning, EXTERNAL,
+        "a client writes to an import before its cutover",
+        "end the import with -cutover, or send the client back to the source";
+    UpgradeUnfinished, "upgrade_unfinished", Warning, EXTERNAL,
+        "a request needs a newer cluster version",
+        "upgrade all servers, and remove those that are gone";
+    WritesFail, "writes_fail", Error, SUSTAINED,
+        "writes fail although there is a leader",
+        "look for other problems of the servers, and check their disks and their network";
+    Overloaded, "overloaded", Warning, EXTERNAL,
+        "this node refuses requests because it is overloaded",
+        "lower the load, or give the node more processors and a faster disk";
     UnknownToken, "unknown_token", Warning, EXTERNAL,
         "a client sends an unknown token",
         "give the client a token that exists and has not expired";

@@ -1,0 +1,86 @@
+//! The states of the data in which clients fail, and that the leader reports before any request has met them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_state::internal::{Blocked, blocked_locks};
+use uuid::Uuid;
+
+use crate::api::duration::GoDuration;
+use crate::limits;
+use crate::state::migration::{Migration, Protocol};
+use crate::state::{LogTime, State};
+use crate::world::Instant;
+
+/// The subjects and causes of `locks_delayed`. They name no key, which would need the right to read it.
+pub(super) fn delayed_locks(state: &State, now: LogTime) -> Vec<(String, String)> {
+    const END: &str = ". If their former holders have stopped, run quorate operator cluster set -lock-delay=0s";
+    let describe = |(blocked, left): (Blocked, Duration)| {
+        let (subject, end) = match blocked {
+            Blocked::All => ("all locks", END),
+            Blocked::Etcd => ("locks of etcd that were held", END),
+            Blocked::Consul => ("locks of Consul that were held", ""),
+            Blocked::ZooKeeper => ("new sessions of ZooKeeper", ""),
+        };
+        let left = GoDuration::from(Duration::from_secs(left.as_secs() + 1));
+        (subject.to_string(), format!("after a restore or a recovery, they are delayed for another {left}{end}"))
+    };
+    blocked_locks(state, now).into_iter().map(describe).collect()
+}
+
+/// When the importer of each import has last written. One that follows its source also writes while nothing changes.
+#[derive(Default)]
+pub(super) struct Importers(BTreeMap<String, Batch>);
+
+struct Batch {
+    /// The importer, and the number of its batches.
+    id: (Uuid, u64),
+    seen: Instant,
+}
+
+impl Importers {
+    /// The subjects and causes of `import_stalled`.
+    pub fn stalled(&mut self, state: &State, now: Instant) -> Vec<(String, String)> {
+        let of = |protocol| state.migration_status(protocol, String::new()).imports;
+        self.update([Protocol::Etcd, Protocol::ZooKeeper].into_iter().flat_map(of), now)
+    }
+
+    fn update(&mut self, imports: impl Iterator<Item = Migration>, now: Instant) -> Vec<(String, String)> {
+        let (before, mut stalled) = (std::mem::take(&mut self.0), Vec::new());
+        for Migration { scope, importer, batches, progress, .. } in imports {
+            let (subject, id) = (format!("{:?} {:?}", scope.protocol, scope.root), (importer, batches));
+            // An importer that fails again and again takes over each time, but writes no batch.
+            let unchanged = before.get(&subject).filter(|last| last.id == id || batches == 0);
+            let seen = unchanged.map_or(now, |last| last.seen);
+            if now.since(seen) >= limits::IMPORTER_SILENCE {
+                let copy = if progress.position.is_some() { "old data" } else { "an incomplete copy" };
+                let cause = format!("the importer has stopped or cannot read its source, so clients read {copy}");
+                stalled.push((subject.clone(), cause));
+            }
+            self.0.insert(subject, Batch { id, seen });
+        }
+        stalled
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::migration::{Progress, Scope};
+
+    #[test]
+    fn an_import_stalls_while_no_importer_writes_a_batch() {
+        let (mut importers, mut now) = (Importers::default(), Instant(0));
+        let mut is_stalled_later = |importer, batches| {
+            now = now + limits::IMPORTER_SILENCE;
+            let (scope, importer) = (Scope::new(Protocol::Etcd, "/app", &[]), Uuid::from_u128(importer));
+            let import = Migration { scope, source: String::new(), importer, batches, progress: Progress::default() };
+            !importers.update([import].into_iter(), now).is_empty()
+        };
+        assert!(!is_stalled_later(1, 1));
+        assert!(!is_stalled_later(1, 2));
+        assert!(is_stalled_later(1, 2));
+        assert!(is_stalled_later(2, 0), "to take over is no progress");
+        assert!(!is_stalled_later(3, 2));
+    }
+}
