@@ -261,8 +261,8 @@ pub(crate) const LINEAR_SEARCH: usize = 128;
 pub(crate) const ERASED_AT_ONCE: usize = 512;
 /// Most lines of a value that a draft can merge. The memory of a merge grows with the number of lines.
 pub(crate) const MERGE_LINES: usize = 100_000;
-/// Work steps for the diffs of one merge request. A value takes about half the square of its added and removed lines.
-pub(crate) const MERGE_STEPS: usize = 50_000_000;
+/// Most lines that one request merges. The base and both sides of each value count.
+pub(crate) const MERGE_REQUEST_LINES: usize = 10_000_000;
 
 // --- Forwarding ------------------------------------------------------------------------------------------------------
 

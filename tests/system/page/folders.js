@@ -380,8 +380,8 @@ test('a folder is searched by value, exported, and imported into another with it
 
 test('a draft that is older than its folder is published as merged, and one is discarded', async () => {
   const folder = 'shop/old/';
-  const Base = await push(folder, { a: '1\nx', b: '1' });
-  await push(folder, { a: '2\nx' }, { Base, Draft: 'mine' });
+  const Base = await push(folder, { a: 'm=1\nn=x', b: '1' });
+  await push(folder, { a: 'm=2\nn=x' }, { Base, Draft: 'mine' });
   await push(folder, { a: '3' }, { Base, Draft: 'bad' });
   await at(developer, `keys/${folder}?show=drafts&draft=bad`, async (page) => {
     await page.click('Discard the draft');
@@ -389,14 +389,14 @@ test('a draft that is older than its folder is published as merged, and one is d
     await page.click('Discard the draft');
     await page.sees('bad is discarded.');
     await page.click('mine');
-    await page.sees('1 1 1 2');
-    await push(folder, { a: '1\ny', b: '2' });
-    await page.sees('merged with a later change', '1 1 1 2 2 y 2 y');
+    await page.sees('1 m=1 1 m=2');
+    await push(folder, { a: 'm=1\nn=y', b: '2' });
+    await page.sees('merged with a later change', '1 m=1 1 m=2 2 n=y 2 n=y');
     await page.click('Publish');
     await page.sees('Publish mine?');
     await page.click('Publish');
     await page.sees('mine is published');
-    assert.deepEqual(await values(folder), { a: '2\ny', b: '2' });
+    assert.deepEqual(await values(folder), { a: 'm=2\nn=y', b: '2' });
     assert.deepEqual(await operator.get(`/v1/folder/drafts/${folder}`), []);
   });
 });
