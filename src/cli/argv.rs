@@ -11,35 +11,51 @@ use clap::{Arg, ArgAction, Command};
 
 pub use crate::api::weak::parse_bool as go_bool;
 
+/// A command line for clap, and what the user has typed for it.
+pub struct Line {
+    pub translated: Vec<OsString>,
+    /// The words that name the command, such as `kv put`.
+    pub path: String,
+    pub command: Command,
+    /// The flags that have values.
+    pub flags: Vec<Flag>,
+    /// The words after the flags, with any `--`.
+    pub arguments: Vec<OsString>,
+}
+
+pub struct Flag {
+    /// Without dashes, and never an alias.
+    pub name: String,
+    pub value: OsString,
+    /// Whether the value was the next word, instead of following `=`.
+    pub is_separate: bool,
+}
+
 /// Translates a command line. Its first element is the name of the program.
-pub fn normalize(root: &Command, args: Vec<OsString>) -> Vec<OsString> {
+pub fn normalize(root: &Command, args: Vec<OsString>) -> Line {
     let mut args = args.into_iter();
-    let mut done: Vec<OsString> = args.next().into_iter().collect();
+    let translated = args.next().into_iter().collect();
+    let mut line = Line { translated, path: String::new(), command: built(root), flags: vec![], arguments: vec![] };
     let mut command = root;
-    let mut own = built(root);
     while let Some(arg) = args.next() {
         let text = arg.to_str().unwrap_or_default();
-        match flag_name(text) {
-            Some(flag) => push_flag(&own, text, flag, &mut args, &mut done),
-            None => match command.find_subcommand(&arg) {
-                Some(found) => {
-                    (command, own) = (found, built(found));
-                    done.push(arg);
-                }
-                None => {
-                    // Flags end at the first other argument, or at `--`. A group of commands has no arguments, so this
-                    // is an unknown command, and clap has the best message for it.
-                    if arg != "--" && !command.has_subcommands() {
-                        done.push("--".into());
-                    }
-                    done.push(arg);
-                    done.extend(args);
-                    break;
-                }
-            },
+        if let Some(flag) = flag_name(text) {
+            line.push_flag(text, flag, &mut args);
+        } else if let Some(found) = command.find_subcommand(&arg) {
+            (command, line.command) = (found, built(found));
+            line.path = format!("{} {}", line.path, found.get_name()).trim_start().to_owned();
+            line.translated.push(arg);
+        } else {
+            // Flags end at the first other argument, or at `--`. A group of commands has no arguments, so this is an
+            // unknown command, and clap has the best message for it.
+            if arg != "--" && !command.has_subcommands() {
+                line.translated.push("--".into());
+            }
+            line.push_arguments(std::iter::once(arg).chain(args).collect());
+            break;
         }
     }
-    done
+    line
 }
 
 /// A command as it is built, if it has arguments. Only then does clap know their numbers of values. To build all
@@ -56,32 +72,50 @@ fn flag_name(text: &str) -> Option<&str> {
     name.starts_with(|c: char| c.is_alphabetic()).then_some(name)
 }
 
-fn push_flag(
-    command: &Command,
-    text: &str,
-    flag: &str,
-    rest: &mut impl Iterator<Item = OsString>,
-    done: &mut Vec<OsString>,
-) {
+/// The flag of a command that a word names, and the value after its `=`.
+pub fn find_flag<'a>(command: &'a Command, word: &'a str) -> Option<(&'a Arg, Option<&'a str>)> {
+    let flag = flag_name(word)?;
     let (name, value) = flag.split_once('=').map_or((flag, None), |(name, value)| (name, Some(value)));
-    let Some(arg) = command.get_arguments().find(|arg| is_called(arg, name)) else {
-        // clap knows one-letter flags with one dash. For an unknown flag, it suggests a similar one.
-        done.push(if flag.len() == 1 { text.into() } else { format!("--{flag}").into() });
-        return;
-    };
-    let switch = matches!(arg.get_action(), ArgAction::SetTrue);
-    match (switch, value.and_then(go_bool)) {
-        (true, Some(true)) => done.push(format!("--{name}").into()),
-        (true, Some(false)) => {}
-        _ => {
-            let mut whole = OsString::from(format!("--{flag}"));
-            let takes_next = value.is_none() && arg.get_num_args().is_some_and(|n| n.min_values() > 0);
-            if let Some(next) = takes_next.then(|| rest.next()).flatten() {
-                whole.push("=");
-                whole.push(next);
+    Some((command.get_arguments().find(|arg| is_called(arg, name))?, value))
+}
+
+impl Line {
+    /// `flag` is `text` without its dashes.
+    fn push_flag(&mut self, text: &str, flag: &str, rest: &mut impl Iterator<Item = OsString>) {
+        let Some((arg, value)) = find_flag(&self.command, text) else {
+            // clap knows one-letter flags with one dash. For an unknown flag, it suggests a similar one.
+            self.translated.push(if flag.len() == 1 { text.into() } else { format!("--{flag}").into() });
+            return;
+        };
+        let name = arg.get_long().unwrap_or_default();
+        let switch = matches!(arg.get_action(), ArgAction::SetTrue);
+        match (switch, value.and_then(go_bool)) {
+            (true, Some(true)) => self.translated.push(format!("--{name}").into()),
+            (true, Some(false)) => {}
+            _ => {
+                let mut whole = OsString::from(format!("--{flag}"));
+                let is_separate = value.is_none() && arg.get_num_args().is_some_and(|n| n.min_values() > 0);
+                let next = is_separate.then(|| rest.next()).flatten();
+                if let Some(next) = &next {
+                    whole.push("=");
+                    whole.push(next);
+                }
+                self.translated.push(whole);
+                let value = next.or(value.map(OsString::from));
+                self.flags.extend(value.map(|value| Flag { name: name.to_owned(), value, is_separate }));
             }
-            done.push(whole);
         }
+    }
+
+    fn push_arguments(&mut self, arguments: Vec<OsString>) {
+        // In `kv put KEY -- -token=x`, the `--` would be one argument too many, so it can only mean to mark the value.
+        let takes_any = self.command.get_positionals().any(|arg| matches!(arg.get_action(), ArgAction::Append));
+        let is_surplus = !takes_any && arguments.len() == self.command.get_positionals().count() + 1;
+        let is_mark = |pair: &[OsString]| pair[0] == "--" && pair[1].to_str().and_then(flag_name).is_some();
+        let mark = arguments.windows(2).position(is_mark).filter(|_| is_surplus && arguments[0] != "--");
+        let kept = arguments.iter().enumerate().filter(|(position, _)| Some(*position) != mark);
+        self.translated.extend(kept.map(|(_, word)| word.clone()));
+        self.arguments = arguments;
     }
 }
 
@@ -132,7 +166,8 @@ mod tests {
             ("-help", "--help"),
         ] {
             let args = std::iter::once("q").chain(typed.split(' ')).map(OsString::from).collect();
-            let done: Vec<String> = normalize(&command(), args).into_iter().map(|a| a.into_string().unwrap()).collect();
+            let done: Vec<String> =
+                normalize(&command(), args).translated.into_iter().map(|a| a.into_string().unwrap()).collect();
             assert_eq!(done[1..].join(" "), meant, "{typed}");
         }
     }

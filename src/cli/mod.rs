@@ -44,6 +44,7 @@ mod rotate;
 mod rtt;
 mod services;
 mod session;
+mod slip;
 mod snapshot;
 mod table;
 mod tls;
@@ -205,9 +206,10 @@ const NO_SUCH_COMMAND: u8 = 127;
 /// Runs a command line. Its first element is the name of the program.
 async fn run(cx: &mut Context, args: Vec<OsString>) -> ExitCode {
     let name = args.get(1).cloned().unwrap_or_default();
-    let outcome = match parse(args) {
-        Ok(cli) => dispatch(cx, cli.command).await,
-        Err(usage) => {
+    let outcome = match parse(cx, args) {
+        Ok(Ok(cli)) => dispatch(cx, cli.command).await,
+        Err(slip) => Err(slip),
+        Ok(Err(usage)) => {
             // Help is a result if the user asked for it. Otherwise it is an error, with Consul's exit code.
             let (out, code) = match usage.use_stderr() {
                 true if Cli::command().find_subcommand(name).is_none() => {
@@ -256,13 +258,20 @@ fn flag_like(arg: &str) -> bool {
     arg.starts_with('-') && !arg.starts_with("--")
 }
 
-fn parse(mut args: Vec<OsString>) -> Result<Cli, clap::Error> {
+/// The outer error is a slip. The inner one is clap's, which can also be the help.
+fn parse(cx: &mut Context, mut args: Vec<OsString>) -> anyhow::Result<Result<Cli, clap::Error>> {
     if let Some(first) = args.get_mut(1).filter(|first| *first == "-v") {
         *first = "version".into();
     }
     let root = Cli::command();
-    let args = argv::normalize(&root, args);
-    Cli::from_arg_matches(&root.try_get_matches_from(args)?)
+    let line = argv::normalize(&root, args);
+    let warnings = slip::check(&line)?;
+    let parsed = root.try_get_matches_from(line.translated).and_then(|matches| Cli::from_arg_matches(&matches));
+    for warning in warnings.iter().filter(|_| parsed.is_ok()) {
+        // A closed standard error does not fail the command.
+        let _ = writeln!(cx.err, "Warning: {warning}");
+    }
+    Ok(parsed)
 }
 
 async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode> {

@@ -125,6 +125,9 @@ pub async fn change(call: ServerCall, step: KeyStep, body: Body) -> Outcome {
     let key =
         quorate_api::text::decode_base64(key).map_err(|_| Failure::internal("The key is not written in base64"))?;
     // Consul answers 500 to any error with a key.
+    if key.is_empty() {
+        return Err(Failure::internal("The key is empty: send it in the field Key"));
+    }
     if step != KeyStep::Install {
         // A datacenter that has not got the new key would be shut out for good.
         let unsure =

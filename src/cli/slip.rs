@@ -1,0 +1,203 @@
+//! Catches the slips that would make a command succeed at something that nobody has meant.
+//!
+//! An unset variable leaves a flag empty, and a flag in the wrong place becomes a value. This module looks at every
+//! command line before clap does, because clap's errors would print a secret.
+
+use std::ffi::OsStr;
+
+use anyhow::{Result, ensure};
+use clap::Command;
+
+use super::argv::{Line, find_flag};
+
+/// The flags whose values are secret.
+const SECRET: &[&str] =
+    &["token", "secret", "encrypt", "join-token", "install", "use", "remove", "kubernetes-service-account-jwt"];
+
+/// The flags that may be empty, by the first words of their commands. `*` stands for all flags of a command that has its
+/// own rules for empty values.
+///
+/// List a flag only if its empty value is harmless, or is the way to say something. Scripts pass such flags whether or
+/// not they have a value for them.
+const MAY_BE_EMPTY: &[(&str, &[&str])] = &[
+    ("", &["token", "datacenter", "tls-server-name", "description", "message", "filter", "log-level"]),
+    ("acl auth-method", &["display-name", "token-locality"]),
+    ("acl auth-method", &["kubernetes-host", "kubernetes-ca-cert", "kubernetes-service-account-jwt"]),
+    ("acl binding-rule list", &["method"]),
+    ("acl binding-rule update", &["selector"]),
+    ("acl policy create", &["rules"]),
+    ("agent", &["*"]),
+    ("bench", &["prefix"]),
+    ("catalog", &["near", "node", "service"]),
+    ("connect proxy", &["register-id"]),
+    ("etcd import", &["prefix"]),
+    ("kv draft publish", &["merge"]),
+    ("kv get", &["separator"]),
+    ("kv import", &["prefix"]),
+    ("kv put", &["session"]),
+    ("lock", &["name"]),
+    ("login", &["type"]),
+    ("maint", &["reason"]),
+    ("members", &["segment"]),
+    ("services register", &["id", "kind", "address", "socket", "tag"]),
+    ("session create", &["name", "lock-delay"]),
+    ("session list", &["node"]),
+    ("snapshot inspect", &["kvfilter"]),
+    ("tls", &["common-name", "cluster-id", "additional-dnsname", "additional-ipaddress"]),
+    ("validate", &["data-dir"]),
+    ("watch", &["*"]),
+];
+
+/// The arguments that hold another program's command line, which has its own flags.
+const PROGRAMS: &[&str] = &["command", "child"];
+
+/// Returns the warnings about a command line.
+///
+/// # Errors
+/// If a flag is empty that must not be, or if a flag with a secret would become a value.
+pub fn check(line: &Line) -> Result<Vec<String>> {
+    let mut warnings = Vec::new();
+    for flag in &line.flags {
+        let name = &flag.name;
+        ensure!(
+            !flag.value.is_empty() || may_be_empty(&line.path, name),
+            "-{name} is empty: give it a value, or leave it out"
+        );
+        if let Some((taken, value)) = as_flag(&line.command, &flag.value).filter(|_| flag.is_separate) {
+            let slip = format!("-{name} takes -{taken} as its value");
+            let cure = format!("give -{name} a value. If you mean this one, join the two with =");
+            ensure!(!SECRET.contains(&taken) || value == Some(""), "{slip}, which would expose a secret: {cure}");
+            warnings.push(format!("{slip}: {cure}"));
+        }
+    }
+    let program = line.command.get_positionals().position(|arg| PROGRAMS.contains(&arg.get_id().as_str()));
+    let own = line.arguments.iter().take(program.map_or(usize::MAX, |position| position + 1));
+    for (position, word) in own.take_while(|word| *word != "--").enumerate() {
+        let Some((name, value)) = as_flag(&line.command, word) else { continue };
+        let has_value = value.map_or(position + 1 < line.arguments.len(), |value| !value.is_empty());
+        let slip = format!("-{name} follows an argument, so it is a value and not a flag");
+        let cure = "put flags first. If you mean this value, put -- before the arguments";
+        ensure!(!(SECRET.contains(&name) && has_value), "{slip}, which would expose a secret: {cure}");
+        warnings.push(format!("{slip}: {cure}"));
+    }
+    Ok(warnings)
+}
+
+/// The name and the value of the command's flag that a word spells.
+fn as_flag<'a>(command: &'a Command, word: &'a OsStr) -> Option<(&'a str, Option<&'a str>)> {
+    let (arg, value) = find_flag(command, word.to_str()?)?;
+    Some((arg.get_long()?, value))
+}
+
+fn may_be_empty(path: &str, flag: &str) -> bool {
+    let mut lists = MAY_BE_EMPTY.iter().filter(|(words, _)| begins_with(path, words));
+    lists.any(|(_, flags)| flags.iter().any(|listed| *listed == flag || *listed == "*"))
+}
+
+fn begins_with(path: &str, words: &str) -> bool {
+    words.is_empty() || path.strip_prefix(words).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ffi::OsString;
+
+    use clap::{Arg, CommandFactory as _};
+
+    use super::*;
+    use crate::cli::{Cli, argv};
+
+    /// All commands that are no groups, each with its words.
+    fn commands(root: &Command) -> Vec<(String, Command)> {
+        let mut all = Vec::new();
+        for command in root.get_subcommands() {
+            let name = command.get_name();
+            all.extend(commands(command).into_iter().map(|(path, inner)| (format!("{name} {path}"), inner)));
+            all.extend((!command.has_subcommands()).then(|| (name.to_owned(), command.clone())));
+        }
+        all
+    }
+
+    fn flags_with_values(command: &Command) -> impl Iterator<Item = &str> {
+        command.get_arguments().filter(|arg| arg.get_action().takes_values()).filter_map(Arg::get_long)
+    }
+
+    fn checked(root: &Command, typed: &str) -> Result<Vec<String>, String> {
+        let words = std::iter::once("quorate").chain(typed.split(' ')).map(OsString::from).collect();
+        check(&argv::normalize(root, words)).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn every_flag_refuses_an_empty_value_unless_it_is_listed() {
+        let root = Cli::command();
+        for (path, command) in commands(&root) {
+            for flag in flags_with_values(&command) {
+                let refusal = format!("-{flag} is empty: give it a value, or leave it out");
+                let expected = if may_be_empty(&path, flag) { Ok(Vec::new()) } else { Err(refusal) };
+                assert_eq!(checked(&root, &format!("{path} -{flag}=")), expected, "{path}");
+            }
+        }
+        // These would do nothing, or reach more than was meant. The last one has its empty value as a separate word.
+        for typed in [
+            "keyring -remove=",
+            "exec -node= reboot",
+            "maint -enable -service=",
+            "kv push -draft= dir app",
+            "operator raft transfer-leader -id=",
+            "acl token create -secret=",
+            "acl token read -id=",
+            "keyring -remove ",
+        ] {
+            assert!(checked(&root, typed).is_err_and(|error| error.contains("is empty")), "{typed}");
+        }
+    }
+
+    #[test]
+    fn no_flag_of_any_command_becomes_an_argument_silently() {
+        let root = Cli::command();
+        for (path, command) in commands(&root) {
+            let program = command.get_positionals().position(|arg| PROGRAMS.contains(&arg.get_id().as_str()));
+            for flag in command.get_arguments().filter_map(Arg::get_long) {
+                let typed = format!("{path} word -{flag}=hunter2");
+                let outcome = checked(&root, &typed);
+                assert!(!format!("{outcome:?}").contains("hunter2"), "{outcome:?}");
+                let expected = if program == Some(0) { Some(0) } else { (!SECRET.contains(&flag)).then_some(1) };
+                assert_eq!(outcome.ok().map(|warnings| warnings.len()), expected, "{typed}");
+            }
+            assert_eq!(checked(&root, &format!("{path} -- word -token=hunter2")), Ok(Vec::new()), "{path}");
+        }
+    }
+
+    #[test]
+    fn only_the_flags_of_the_command_itself_count() {
+        let root = Cli::command();
+        for (typed, warnings) in [
+            ("kv put key -Xmx2g", Some(0)),
+            ("kv put key -secret=x", Some(0)),
+            ("kv put key -- -token=x", Some(0)),
+            ("kv put key -token", Some(1)),
+            ("kv put key --token=x", None),
+            ("join host -token x", None),
+            ("kv put -message -token=x key", None),
+            ("kv put -message=-token=x key", Some(0)),
+            ("kv put -message -cas key", Some(1)),
+            ("lock prefix -token=x program", None),
+            ("lock prefix program -token=x", Some(0)),
+            ("kv sync prefix dir program -token=x", Some(0)),
+        ] {
+            assert_eq!(checked(&root, typed).ok().map(|warnings| warnings.len()), warnings, "{typed}");
+        }
+    }
+
+    #[test]
+    fn the_lists_name_flags_that_exist() {
+        let all = commands(&Cli::command());
+        let exists = |words: &str, flag: &str| {
+            let mut commands = all.iter().filter(|(path, _)| begins_with(path, words));
+            commands.any(|(_, command)| flags_with_values(command).any(|name| name == flag || flag == "*"))
+        };
+        for (words, flags) in MAY_BE_EMPTY.iter().copied().chain([("", SECRET)]) {
+            flags.iter().for_each(|flag| assert!(exists(words, flag), "{words} -{flag}"));
+        }
+    }
+}
