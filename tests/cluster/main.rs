@@ -216,7 +216,7 @@ fn an_operator_sees_moves_the_lead_and_removes_a_server_from_any_server() {
     assert_eq!(cluster.leader(), follower);
     assert_eq!(
         agent.request("POST", "/v1/operator/raft/transfer-leader?id=00000000-0000-0000-0000-000000000001", b"").status,
-        404
+        500
     );
 
     let third = (0..3).find(|number| *number != leader && *number != follower).unwrap();

@@ -14,6 +14,8 @@ fn the_tests_of_the_dotnet_client_can_start() {
     assert_eq!(agent.get("/v1/status/peers").json(), json!([agent.get("/v1/status/leader").json()]));
     let own = agent.get("/v1/agent/self").json();
     assert_eq!([&own["Member"]["Tags"]["bootstrap"], &own["DebugConfig"]["AdvertiseAddrLAN"]], ["1", "127.0.0.1"]);
+    let shown = ["ClientAddrs", "BindAddr", "Bootstrap", "BootstrapExpect"].map(|name| &own["DebugConfig"][name]);
+    assert_eq!(json!(shown), json!([["127.0.0.1"], "127.0.0.1", true, 0]));
     wait_until("a coordinate", || agent.get("/v1/coordinate/nodes").json()[0]["Node"] == "büro");
     assert_eq!(agent.put("/v1/session/create", "{}").status, 200);
     assert_eq!(agent.get("/v1/connect/ca/roots").json()["TrustDomain"], format!("{DOMAIN}.consul"));
@@ -121,4 +123,21 @@ fn flags_are_completed_as_they_are_typed() {
 #[test]
 fn dash_v_prints_the_version() {
     assert_eq!(stdout(&quorate(&["-v"])), stdout(&quorate(&["version"])));
+}
+
+#[test]
+fn an_accessor_keeps_the_capitals_of_macos_uuidgen() {
+    const ROOT: &str = "10000000-0000-4000-8000-000000000001";
+    const ACCESSOR: &str = "ABCDEF12-0000-4000-8000-00000000000a";
+    let acl = format!("-hcl=acl {{ enabled = true, tokens {{ initial_management = {ROOT:?} }} }}");
+    let agent = Agent::start(&["-dev", &acl]);
+    let created = agent.put(&format!("/v1/acl/token?token={ROOT}"), json!({"AccessorID": ACCESSOR}).to_string()).json();
+    assert_eq!(created["AccessorID"], ACCESSOR);
+    let path = format!("/v1/acl/token/{}?token={ROOT}", ACCESSOR.to_lowercase());
+    assert_eq!(agent.put(&path, r#"{"Description": "new"}"#).json()["AccessorID"], ACCESSOR);
+    assert!(agent.get(&format!("/v1/acl/tokens?token={ROOT}")).text().contains(ACCESSOR));
+    let own = agent.get(&format!("/v1/acl/token/self?subject&token={}", created["SecretID"].as_str().unwrap())).json();
+    assert_eq!(json!([own["AccessorID"], own["Subject"]]), json!([ACCESSOR, null]));
+    let read = agent.run(&["acl", "token", "read", &format!("-token={ROOT}"), "-accessor-id=abcdef12"]);
+    assert!(stdout(&read).contains(ACCESSOR), "{read:?}");
 }

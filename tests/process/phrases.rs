@@ -56,6 +56,7 @@ fn refusals_have_the_words_that_programs_look_for() {
         ("DELETE operator/raft/peer?address=nope", "", r#"400 address "nope" was not found in the Raft configuration"#),
         ("DELETE operator/raft/peer?id=NOBODY", "", r#"400 id "…" was not found in the Raft configuration"#),
         ("POST operator/raft/transfer-leader", "", "400 cannot find peer…"),
+        ("POST operator/raft/transfer-leader?id=NOBODY", "", "500 cannot find peer…"),
         (&transfer, "", "500 cannot transfer leadership to itself…"),
     ];
     expect(&agent, ROOT, &rows);

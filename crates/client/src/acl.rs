@@ -142,7 +142,8 @@ impl Client {
             return Err(Error::Request(format!("The id of the {} is empty", K::NAME)));
         }
         let all = self.list::<K>().await?;
-        let mut found = all.iter().map(K::id).filter(|id| id.starts_with(&typed.to_ascii_lowercase()));
+        let mut found =
+            all.iter().map(K::id).filter(|id| id.to_ascii_lowercase().starts_with(&typed.to_ascii_lowercase()));
         match (found.next(), found.next()) {
             (Some(id), None) => Ok(id.into()),
             (None, _) => Err(Error::Request(format!("No {} has an id that begins with {typed:?}", K::NAME))),

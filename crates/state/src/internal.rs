@@ -4,6 +4,7 @@
 
 pub use crate::acl::control::shed_compiled_rules;
 pub use crate::acl::rights::RightsExt;
+pub use crate::state::acl::identity::{create_token, spelled_accessor, subject_of};
 pub use crate::state::catalog::ext::CatalogExt;
 pub use crate::state::cluster::{KEPT_TOKEN_VERSION, SHARES_VERSION};
 pub use crate::state::cursor::{

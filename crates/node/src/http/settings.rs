@@ -1,6 +1,6 @@
 //! The settings of the HTTP API.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -62,9 +62,12 @@ pub(crate) struct Settings {
     /// Further names under which browsers may reach this agent (`http_config.allowed_hosts`).
     pub allowed_hosts: Vec<String>,
     pub telemetry: Telemetry,
-    /// `GET /v1/agent/self` shows this and the next.
+    /// `GET /v1/agent/self` shows this and the next four.
     pub dns_addrs: Vec<SocketAddr>,
     pub enable_debug: bool,
+    pub client_addrs: Vec<IpAddr>,
+    pub bind_addr: Option<IpAddr>,
+    pub bootstrap_expect: u32,
     /// Whether this server founds a cluster alone.
     pub bootstrap: bool,
     pub mesh: Mesh,
@@ -121,6 +124,9 @@ impl Settings {
             telemetry: config.telemetry.clone(),
             dns_addrs: Vec::new(),
             enable_debug: config.enable_debug,
+            client_addrs: config.client_addr.clone(),
+            bind_addr: None,
+            bootstrap_expect: config.bootstrap_expect,
             bootstrap: config.bootstrap,
             mesh: config.mesh.clone(),
             translate: config.wan.translate,

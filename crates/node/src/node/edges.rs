@@ -126,8 +126,10 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         background: background.map(|pool| (pool, worker_threads(world, config))),
     };
     let secure = protection.https(config.https_addrs());
+    let bind_addr = Some(super::server::listen(config));
     let http =
-        http::start(ports, parts, http::Settings { ui, secure, dns_addrs, ..http::Settings::of(config) }).await?;
+        http::start(ports, parts, http::Settings { ui, secure, dns_addrs, bind_addr, ..http::Settings::of(config) })
+            .await?;
     if let Some((server, (store, sync))) = server.as_ref().zip(sync) {
         server.service.open(Edges { context: context.clone(), store, http: http.forwarded(), sync });
     }

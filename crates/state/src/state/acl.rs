@@ -8,7 +8,7 @@
 
 mod copy;
 mod extension;
-mod identity;
+pub(crate) mod identity;
 mod kept;
 mod links;
 mod login;

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use http::{HeaderMap, Method, StatusCode};
+use quorate_state::internal::create_token;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
@@ -396,8 +397,12 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
             "An AccessorID is public, and must not be the SecretID of any token: choose another",
         ));
     }
-    store_token(&call, Change::SetToken { accessor: id, new: named.is_none(), token, life }.extended(extension), id)
-        .await
+    let version = call.store.unchecked().here(State::cluster_version);
+    let change = match named {
+        Some(_) => Change::SetToken { accessor: id, new: false, token, life }.extended(extension),
+        None => create_token(version, (id, &asked.accessor_id), token, life, extension),
+    };
+    store_token(&call, change, id).await
 }
 
 fn publishes_a_secret(acl: &Acl, accessor: Uuid, secret: &str) -> bool {

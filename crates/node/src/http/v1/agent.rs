@@ -89,11 +89,15 @@ pub async fn own(call: Call) -> Outcome {
 }
 
 /// The further fields of `DebugConfig`, from which Nomad and other programs learn what this agent offers.
-fn fingerprint(edge: &Edge) -> [(&'static str, serde_json::Value); 8] {
+fn fingerprint(edge: &Edge) -> [(&'static str, serde_json::Value); 12] {
     let dns = edge.config.dns_addrs.iter().flat_map(|addr| ["tcp", "udp"].map(|way| format!("{way}://{addr}")));
     [
         ("ACLsEnabled", edge.access.is_on().into()),
         ("AdvertiseAddrLAN", edge.identity.advertise.to_string().into()),
+        ("BindAddr", edge.config.bind_addr.unwrap_or(edge.identity.advertise).to_string().into()),
+        ("Bootstrap", edge.config.bootstrap.into()),
+        ("BootstrapExpect", edge.config.bootstrap_expect.into()),
+        ("ClientAddrs", edge.config.client_addrs.iter().map(ToString::to_string).collect()),
         ("ConnectEnabled", edge.config.mesh.enabled.into()),
         ("DNSAddrs", dns.collect()),
         ("EnableDebug", edge.config.enable_debug.into()),

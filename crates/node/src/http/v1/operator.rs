@@ -128,12 +128,8 @@ pub async fn transfer_leader(call: ServerCall) -> Outcome {
                     return Err(Failure::internal(format!("{LEADS_ALREADY}: {} leads already", server.member.name)));
                 }
                 Some(_) => Some(id),
-                None => {
-                    return Err(Failure::new(
-                        StatusCode::NOT_FOUND,
-                        format!("{NO_OTHER_PEER}: no voting server has the id {id}"),
-                    ));
-                }
+                // Consul's status. With 404, clients such as py-consul would report no error.
+                None => return Err(Failure::internal(format!("{NO_OTHER_PEER}: no voting server has the id {id}"))),
             }
         }
     };

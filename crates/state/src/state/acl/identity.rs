@@ -22,7 +22,8 @@ pub const IDENTITY_VERSION: u8 = 10;
 pub struct Identity {
     /// A digest of the issuer and the subject of a login, or the accessor of the first token in a line of clones.
     pub principal: Uuid,
-    /// The subject, for people. Empty for a clone, and for a credential that names none.
+    /// The subject, for people. Empty for a clone, and for a credential that names none. A token that stands for itself
+    /// has its accessor here, as its creator has spelled it.
     pub name: String,
 }
 
@@ -56,6 +57,35 @@ impl IdentityChange {
     }
 }
 
+/// Creates a token whose accessor was given as `spelling`. Capitals in it are kept, because scripts compare the text.
+pub fn create_token(
+    version: u8,
+    (accessor, spelling): (Uuid, &str),
+    token: Token,
+    life: Option<Duration>,
+    extension: Extension,
+) -> Change {
+    let usual = accessor.to_string();
+    if spelling == usual || !spelling.eq_ignore_ascii_case(&usual) {
+        return Change::SetToken { accessor, new: true, token, life }.extended(extension);
+    }
+    let identity = Identity::new(accessor, spelling.into());
+    IdentityChange::CreateToken { accessor, token, life, extension, identity }.for_version(version)
+}
+
+/// The accessor of a token as [`create_token`] has got it.
+pub fn spelled_accessor(acl: &Acl, accessor: Uuid) -> String {
+    let usual = accessor.to_string();
+    let spelling = acl.identity(accessor).filter(|identity| identity.name.eq_ignore_ascii_case(&usual));
+    spelling.map_or(usual, |identity| identity.name.clone())
+}
+
+/// The subject of the login that has created a token, if it names one.
+pub fn subject_of(acl: &Acl, accessor: Uuid) -> Option<&str> {
+    let identity = acl.identity(accessor).filter(|identity| identity.principal != accessor)?;
+    Some(identity.name.as_str()).filter(|name| !name.is_empty())
+}
+
 impl Acl {
     pub fn identity(&self, accessor: Uuid) -> Option<&Identity> {
         self.identities.get(accessor.as_bytes()).map(|row| &**row)
@@ -68,8 +98,7 @@ impl Acl {
 
     /// What a log calls the bearer of a token: its subject, or else its description.
     pub fn author(&self, accessor: Uuid) -> &str {
-        let subject = self.identity(accessor).map(|identity| &identity.name).filter(|name| !name.is_empty());
-        subject.or_else(|| Some(&self.token(accessor)?.token.description)).map_or("", String::as_str)
+        subject_of(self, accessor).or_else(|| Some(self.token(accessor)?.token.description.as_str())).unwrap_or("")
     }
 
     /// Follows the primary datacenter.

@@ -1,5 +1,6 @@
 //! Tokens, policies and roles as the API shows them.
 
+use quorate_state::internal::{spelled_accessor, subject_of};
 use serde_json::Value;
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
@@ -26,7 +27,7 @@ pub(super) fn token_of(acl: &Acl, id: Uuid, row: &TokenRow, secret: bool) -> Ext
     let role = |id: &Uuid| acl.role(*id).map(|row| api::Link { id: id.to_string(), name: row.role.name.clone() });
     let base = api::Token {
         id: String::new(),
-        accessor_id: id.to_string(),
+        accessor_id: spelled_accessor(acl, id),
         secret_id: if secret && !row.token.is_hashed() { row.token.secret.0.clone() } else { HIDDEN.into() },
         description: description.clone(),
         policies: links(acl, grants),
@@ -47,8 +48,8 @@ pub(super) fn token_of(acl: &Acl, id: Uuid, row: &TokenRow, secret: bool) -> Ext
 /// A token for its bearer, who also learns the name that logs have for its login.
 pub(super) fn with_subject(acl: &Acl, id: Uuid, token: &Extended<api::Token>) -> Value {
     let mut shown = json_of(token);
-    if let Some(identity) = acl.identity(id).filter(|identity| !identity.name.is_empty()) {
-        shown["Subject"] = identity.name.as_str().into();
+    if let Some(subject) = subject_of(acl, id) {
+        shown["Subject"] = subject.into();
     }
     shown
 }
