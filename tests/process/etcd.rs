@@ -18,6 +18,8 @@ use crate::support::grpc::{Grpc, framed};
 use crate::support::{Agent, HANG, free_port, quorate, request, stderr, stdout, wait_until};
 
 pub const ACL: &str = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
+/// The code of gRPC after which clients resume their watches.
+const UNAVAILABLE: u64 = 14;
 
 pub struct Etcd {
     pub agent: Agent,
@@ -63,10 +65,10 @@ impl Etcd {
         lines.map(|line| serde_json::from_str(&line).unwrap())
     }
 
-    /// The results of a stream, each with its revision in place of its header.
+    /// The results of a stream, each with its revision in place of its header, and its error.
     fn watch(&self, requests: &[Value]) -> impl Iterator<Item = Value> + use<> {
         self.begin("watch", requests).map(|mut document| {
-            let mut result = document["result"].take();
+            let Some(mut result) = document.get_mut("result").map(Value::take) else { return document };
             result["header"] = result["header"]["revision"].take();
             result
         })
@@ -246,7 +248,7 @@ fn a_token_has_only_its_keys_and_its_watch_ends_with_it() {
     etcd.manage("DELETE", &format!("/v1/acl/token/{}", token["AccessorID"].as_str().unwrap()), Value::Null);
     etcd.token = "root".into();
     etcd.put("a", "2");
-    assert_eq!(watch.next().unwrap()["canceled"], true);
+    assert_eq!(watch.next().unwrap()["error"]["grpc_code"], UNAVAILABLE);
 }
 
 #[test]
@@ -279,7 +281,7 @@ fn open_streams_without_a_token_follow_the_default_token() {
 
     set_default(&"".into());
     etcd.put("a", "2");
-    assert_eq!((watch.next().unwrap()["canceled"].as_bool(), renew()), (Some(true), false));
+    assert_eq!((watch.next().unwrap()["error"]["grpc_code"].as_u64(), renew()), (Some(UNAVAILABLE), false));
 }
 
 #[test]

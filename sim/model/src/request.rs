@@ -185,11 +185,7 @@ impl Answer {
     /// Whether a fault can be the reason for it, or a server that is not upgraded yet.
     pub fn is_failure(&self) -> bool {
         let message = self.body.get("message").unwrap_or(&self.body);
-        // A stream of etcd has sent its status before it fails.
-        self.body["error"].is_object()
-            || self.status >= 500
-            || self.status == 429
-            || text(message).contains("cluster version")
+        self.status >= 500 || self.status == 429 || text(message).contains("cluster version")
     }
 
     /// Whether it says that a write may have been applied (R3). etcd's protocol has no status for that.

@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use super::{ACL, Etcd};
+use super::{ACL, Etcd, UNAVAILABLE};
 use crate::support::{request, wait_until};
 
 /// The password `secret`, as the C library hashes it at the lowest cost.
@@ -12,14 +12,14 @@ const HASH: &str = "$2a$04$quoratequoratequoratee3sH1r8c.OvIDeMtj4UdkcP2REBQtc6S
 const DENIED: &str = "etcdserver: permission denied";
 
 impl Etcd {
-    fn auth(&self, path: &str, body: Value) -> Value {
+    pub(super) fn auth(&self, path: &str, body: Value) -> Value {
         let response = self.call(&format!("auth/{path}"), body);
         assert!(response["header"].is_string(), "{path}: {response}");
         response
     }
 
     /// Adds a user whose role has the same name, and may use the keys with that prefix.
-    fn add_user(&self, name: &str, kind: &str) {
+    pub(super) fn add_user(&self, name: &str, kind: &str) {
         let [key, end] = ["/", "0"].map(|last| STANDARD.encode(format!("{name}{last}")));
         self.auth("user/add", json!({"name": name, "hashedPassword": STANDARD.encode(HASH)}));
         self.auth("role/add", json!({"name": name}));
@@ -27,12 +27,12 @@ impl Etcd {
         self.auth("role/grant", json!({"name": name, "perm": {"permType": kind, "key": key, "range_end": end}}));
     }
 
-    fn log_in(&mut self, name: &str, password: &str) {
+    pub(super) fn log_in(&mut self, name: &str, password: &str) {
         let response = self.auth("authenticate", json!({"name": name, "password": password}));
         self.token = response["token"].as_str().unwrap().into();
     }
 
-    fn with_users() -> Etcd {
+    pub(super) fn with_users() -> Etcd {
         let etcd = Etcd::start(&[]);
         etcd.add_user("root", "READ");
         etcd.add_user("shop", "READWRITE");
@@ -74,8 +74,10 @@ fn a_new_password_ends_the_logins_and_watches_of_the_old_one() {
     etcd.log_in("root", "secret");
     etcd.auth("user/changepw", json!({"name": "shop", "password": "another"}));
     etcd.put("shop/a", "hidden");
-    assert_eq!(watch.next().unwrap()["canceled"], true);
+    assert_eq!(watch.next().unwrap()["error"]["grpc_code"], UNAVAILABLE);
     etcd.token = old;
+    let resumed = etcd.watch(&[json!({"create_request": {"key": STANDARD.encode("shop/a")}})]).next().unwrap();
+    assert_eq!(resumed["cancel_reason"], "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token");
     assert_eq!(etcd.put("shop/a", "")["message"], "etcdserver: invalid auth token");
     assert_eq!(etcd.call("auth/authenticate", json!({"name": "shop", "password": "secret"}))["code"], 3);
     wait_until("the report", || etcd.agent.log().contains("wrong password of user"));

@@ -17,6 +17,7 @@ use super::messages::{
 };
 use super::requests::Requests;
 use super::status::{self, Status};
+use super::transport::Outgoing;
 use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::Change;
@@ -39,14 +40,15 @@ pub(super) async fn revoke(call: &Call, LeaseId { id }: LeaseId) -> Result<Heade
 }
 
 /// A client renews all its leases on one stream, so several renewals share a round of the majority.
-pub(super) fn keep_alive(call: &Call, requests: Requests) -> Response<Body> {
+pub(super) async fn keep_alive(call: &Call, requests: Requests) -> Result<Response<Body>, Status> {
     let (format, own) = (requests.format, call.clone());
     let ids = stream::try_unfold((requests, call.clone()), |(mut requests, call)| async {
         Ok::<_, Status>(requests.next::<LeaseId>(&call).await?.map(|LeaseId { id }| (id, (requests, call))))
     });
     let turn = Arc::new(Semaphore::new(1));
     let renewals = ids.map_ok(move |id| renew(own.clone(), id, turn.clone()));
-    format.stream(call, renewals.try_buffered(limits::ETCD_RENEWALS).boxed())
+    let responses = renewals.try_buffered(limits::ETCD_RENEWALS).map_ok(Outgoing::Whole).boxed();
+    format.stream_responses(call, responses).await
 }
 
 /// A lease that is gone has the TTL 0. A stream can always have one renewal under way, by its `turn`.

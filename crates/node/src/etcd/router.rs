@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use futures_util::future::BoxFuture;
-use http::header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use http::header::{CONNECTION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
 use serde_json::json;
@@ -71,7 +71,7 @@ enum Handler {
     /// The same, with many responses.
     ServerStream(fn(&Call, Requests) -> Answering<'_>),
     /// For any number of requests.
-    Stream(fn(&Call, Requests) -> Response<Body>),
+    Stream(fn(&Call, Requests) -> Answering<'_>),
 }
 
 macro_rules! unary {
@@ -130,7 +130,7 @@ pub(super) static ROUTES: [Route; 45] = [
         name: "Watch/Watch",
         gateway: &["watch"],
         decoded_size: requests::WATCH,
-        handler: Handler::Stream(watch::serve),
+        handler: Handler::Stream(|call, requests| Box::pin(watch::serve(call, requests))),
     },
     unary!("Lease/LeaseGrant", ["lease/grant"], lease::grant),
     unary!("Lease/LeaseRevoke", ["lease/revoke", "kv/lease/revoke"], lease::revoke),
@@ -138,7 +138,7 @@ pub(super) static ROUTES: [Route; 45] = [
         name: "Lease/LeaseKeepAlive",
         gateway: &["lease/keepalive"],
         decoded_size: requests::FLAT,
-        handler: Handler::Stream(lease::keep_alive),
+        handler: Handler::Stream(|call, requests| Box::pin(lease::keep_alive(call, requests))),
     },
     unary!(
         "Lease/LeaseTimeToLive",
@@ -284,6 +284,7 @@ impl Answers for Router {
         // The record of a stream is written when it begins.
         let audited = service.context.audit(&call.caller, head.method.as_str(), || head.uri.path().into());
         let requests = Requests::new(format, ROUTES[place].decoded_size, &head.headers, body);
+        let must_close = format == Format::Json && Self::is_silent(&head.uri);
         // A watch would keep the buffer that they are in.
         drop(head);
         let began = service.world.clock.now();
@@ -300,7 +301,11 @@ impl Answers for Router {
         if let Some(audited) = audited {
             audited.end(answer.as_ref().map_or_else(Status::http, |_| StatusCode::OK).as_u16());
         }
-        answer.unwrap_or_else(|status| charged_refusal(&call, format.refuse(&status)))
+        let mut response = answer.unwrap_or_else(|status| charged_refusal(&call, format.refuse(&status)));
+        if must_close {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        response
     }
 }
 
@@ -313,13 +318,17 @@ impl Router {
     /// the name of the certificate comes before that default.
     fn call(&self, head: &Parts, client: Client) -> Call {
         let service = self.service.clone();
-        let metadata = |name: &str| head.headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()));
-        let sent = metadata("token").or_else(|| metadata(AUTHORIZATION.as_str())).filter(|token| !token.is_empty());
+        // The gateway has its metadata in headers with a prefix.
+        let metadata = |names: &[&str]| {
+            let value = names.iter().find_map(|name| head.headers.get(*name))?;
+            Some(String::from_utf8_lossy(value.as_bytes()))
+        };
+        let sent = metadata(&["token", "grpc-metadata-token", "authorization", "grpc-metadata-authorization"]);
+        let sent = sent.filter(|token| !token.is_empty());
         let sent = sent.map(|token| Secret(token.strip_prefix("Bearer ").unwrap_or(&token).into()));
         let implicit_token = sent.is_none().then(|| self.implicit_token.clone());
         let token = sent.unwrap_or_else(|| self.implicit_token.current(&service.context, &service.certificate_tokens));
-        let requires_leader = metadata("hasleader").or_else(|| metadata("grpc-metadata-hasleader"));
-        let requires_leader = requires_leader.is_some_and(|value| value == "true");
+        let requires_leader = metadata(&["hasleader", "grpc-metadata-hasleader"]).is_some_and(|value| value == "true");
         let user = implicit_token.as_ref().and_then(|implicit| implicit.user_name(&service.certificate_tokens));
         let caller = service.context.caller(token, Some(client.address)).with_users(user);
         let account = client.connection.account(service.context.client(&caller));
@@ -366,11 +375,8 @@ async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Respons
     if authorized.access().may_be_on() {
         Box::pin(authorized.wait_for_token(&call.caller)).await?;
     }
-    let response = match route.handler {
-        Handler::Unary(handler) | Handler::ServerStream(handler) => handler(call, requests).await?,
-        Handler::Stream(handler) => handler(call, requests),
-    };
-    Ok(holding(response, open).map(Body::new))
+    let (Handler::Unary(handler) | Handler::ServerStream(handler) | Handler::Stream(handler)) = route.handler;
+    Ok(holding(handler(call, requests).await?, open).map(Body::new))
 }
 
 /// It needs the same right as `/v1/agent/metrics`, and no leader.

@@ -93,6 +93,9 @@ pub(super) const LOCK_DELAYED: Status = Status::fixed(
 );
 /// Not [`NO_LEADER`], after which etcd's client ends a watch instead of resuming it at another server.
 pub(super) const LAGGING: Status = Status::fixed(Code::Unavailable, "this server lags behind its cluster: ask another");
+/// Clients resume the watches of a stream that is unavailable, and log in first. They resume no watch that is canceled.
+pub(super) const LOGIN_ENDED: Status =
+    Status::fixed(Code::Unavailable, "the login of this stream has ended: log in again, and resume its watches");
 
 impl Status {
     pub const fn fixed(code: Code, message: &'static str) -> Status {
@@ -103,11 +106,16 @@ impl Status {
         Status { code, message: message.into() }
     }
 
+    /// Whether a new login can cure it.
+    pub fn lacks_login(&self) -> bool {
+        *self == INVALID_TOKEN || *self == NO_TOKEN
+    }
+
     /// The status of the gateway.
     pub fn http(&self) -> StatusCode {
         match self.code {
             Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => StatusCode::BAD_REQUEST,
-            Code::DeadlineExceeded => StatusCode::REQUEST_TIMEOUT,
+            Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
             Code::NotFound => StatusCode::NOT_FOUND,
             Code::PermissionDenied => StatusCode::FORBIDDEN,
             Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,

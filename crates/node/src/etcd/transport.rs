@@ -113,15 +113,49 @@ impl Format {
     /// The answer of a call with many messages. It ends with the first error, at the deadline, or if it is
     /// [interrupted](Call::interrupted). A message is made only when the client has room for it, however long that takes.
     pub fn stream<M: Message>(self, call: &Call, messages: BoxStream<'static, Result<M, Status>>) -> Response<Body> {
-        self.stream_with_chunks(call, messages.map_ok(Outgoing::Whole))
+        self.send(OpenStream::new(call, self.encode_each(call, messages.map_ok(Outgoing::Whole))))
     }
 
-    /// The same if some messages can be long.
-    pub fn stream_with_chunks<M: Message>(
+    /// The same for messages that were charged before they were made.
+    pub fn stream_charged<M: Message>(
+        self,
+        call: &Call,
+        messages: BoxStream<'static, Result<(M, Permit), Status>>,
+    ) -> Response<Body> {
+        let service = call.service.clone();
+        let encoded = messages.and_then(move |(message, permit)| {
+            let service = service.clone();
+            async move {
+                let length = self.length(&message, LINE)?;
+                self.encode(&service, (message, length), LINE, permit).await.map(Outgoing::Whole)
+            }
+        });
+        self.send(OpenStream::new(call, encoded.boxed()))
+    }
+
+    /// The same for the responses to a stream of requests. The gateway has its status before its body, and clients take
+    /// 200 for a success. So it waits for the first response.
+    pub async fn stream_responses<M: Message>(
+        self,
+        call: &Call,
+        messages: BoxStream<'static, Result<Outgoing<M>, Status>>,
+    ) -> Result<Response<Body>, Status> {
+        let mut open = OpenStream::new(call, self.encode_each(call, messages));
+        if self == Format::Json {
+            match open.next().await {
+                Ok(first) => open.first = Some(first),
+                Err(Some(status)) => return Err(status),
+                Err(None) => return Ok(self.respond(Body::empty())),
+            }
+        }
+        Ok(self.send(open))
+    }
+
+    fn encode_each<M: Message>(
         self,
         call: &Call,
         messages: impl Stream<Item = Result<Outgoing<M>, Status>> + Send + Unpin + 'static,
-    ) -> Response<Body> {
+    ) -> Encoded {
         let encoded = stream::unfold(
             (call.service.clone(), call.account.clone(), messages),
             move |(service, account, mut messages)| async move {
@@ -138,24 +172,11 @@ impl Format {
                 Some((bytes.await, (service, account, messages)))
             },
         );
-        self.stream_encoded(call, encoded.boxed())
+        encoded.boxed()
     }
 
-    fn stream_encoded(
-        self,
-        call: &Call,
-        encoded: BoxStream<'static, Result<Outgoing<Bytes>, Status>>,
-    ) -> Response<Body> {
-        let (interrupted, expired) = (call.interrupted(), call.expired());
-        let end = async move {
-            tokio::select! {
-                biased;
-                status = interrupted => status,
-                status = expired => status,
-            }
-        };
-        let open = Some(OpenStream { encoded, end: Box::pin(end), chunks: None, is_within_message: false });
-        let frames = stream::unfold(open, move |open| async move {
+    fn send(self, open: OpenStream) -> Response<Body> {
+        let frames = stream::unfold(Some(open), move |open| async move {
             let mut open = open?;
             match open.next().await {
                 Ok(bytes) => Some((Ok(Frame::data(bytes)), Some(open))),
@@ -248,8 +269,12 @@ impl Format {
     }
 }
 
+type Encoded = BoxStream<'static, Result<Outgoing<Bytes>, Status>>;
+
 struct OpenStream {
-    encoded: BoxStream<'static, Result<Outgoing<Bytes>, Status>>,
+    /// The bytes that the status has waited for.
+    first: Option<Bytes>,
+    encoded: Encoded,
     /// Ends the stream early.
     end: BoxFuture<'static, Status>,
     /// Those that are being sent.
@@ -259,9 +284,24 @@ struct OpenStream {
 }
 
 impl OpenStream {
+    fn new(call: &Call, encoded: Encoded) -> OpenStream {
+        let (interrupted, expired) = (call.interrupted(), call.expired());
+        let end = async move {
+            tokio::select! {
+                biased;
+                status = interrupted => status,
+                status = expired => status,
+            }
+        };
+        OpenStream { first: None, encoded, end: Box::pin(end), chunks: None, is_within_message: false }
+    }
+
     /// The error is the end of the stream, and `None` if that is a success.
     async fn next(&mut self) -> Result<Bytes, Option<Status>> {
-        let OpenStream { encoded, end, chunks, is_within_message } = self;
+        let OpenStream { first, encoded, end, chunks, is_within_message } = self;
+        if let Some(first) = first.take() {
+            return Ok(first);
+        }
         let next = async {
             loop {
                 if let Some(sending) = chunks {

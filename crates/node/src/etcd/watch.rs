@@ -42,7 +42,11 @@ const NO_WATCH: i64 = -1;
 const PUT: i32 = 0;
 const DELETE: i32 = 1;
 
-pub(super) fn serve(call: &Call, requests: Requests) -> Response<Body> {
+pub(super) async fn serve(call: &Call, requests: Requests) -> Result<Response<Body>, Status> {
+    requests.format.stream_responses(call, responses(call, requests)).await
+}
+
+fn responses(call: &Call, requests: Requests) -> BoxStream<'static, Result<Outgoing<WatchResponse>, Status>> {
     let format = requests.format;
     let (open, wakes, queue) = Default::default();
     let tick = call.service.world.sleep(limits::ETCD_PROGRESS);
@@ -61,8 +65,7 @@ pub(super) fn serve(call: &Call, requests: Requests) -> Response<Body> {
         is_unchecked: format == Format::Grpc && call.service.keys.authorized().may_enforce(&call.caller),
         end: None,
     };
-    let responses = stream::unfold(Box::new(watches), |mut watches| async { Some((watches.next().await, watches)) });
-    format.stream_with_chunks(call, responses.boxed())
+    stream::unfold(Box::new(watches), |mut watches| async { Some((watches.next().await, watches)) }).boxed()
 }
 
 /// The watches of one stream.
@@ -212,6 +215,7 @@ impl Watches {
             Ok(created) => created,
             // The client can try another server.
             Err(status) if status.code == Code::Unavailable => return Err(status),
+            Err(status) if status.lacks_login() && !self.open.is_empty() => return Err(status::LOGIN_ENDED),
             Err(status) => canceled(&self.call.service, NO_WATCH, &status),
         };
         self.queue.push_back(Outgoing::Whole(WatchResponse { created: true, ..created }));
@@ -291,7 +295,13 @@ impl Watches {
                 self.end = Some(error.into());
                 return false;
             }
-            Err(error) => canceled(service, id, &error.into()),
+            Err(error) => match Status::from(error) {
+                status if status.lacks_login() => {
+                    self.end = Some(status::LOGIN_ENDED);
+                    return false;
+                }
+                status => canceled(service, id, &status),
+            },
         };
         self.open.remove(&id);
         self.queue.push_back(Outgoing::Whole(end));
@@ -384,13 +394,11 @@ fn message(event: &Event, with_old: bool) -> messages::Event {
     }
 }
 
-/// etcd's client logs in again if the reason is that of an invalid token, in the words of Go's gRPC.
+/// As in etcd, a missing login or permission is in the words of Go's gRPC.
 fn canceled(service: &Service, watch_id: i64, status: &Status) -> WatchResponse {
-    let cancel_reason = match status.code {
-        Code::Unauthenticated | Code::PermissionDenied => {
-            format!("rpc error: code = {:?} desc = {}", status.code, status.message)
-        }
-        _ => status.message.to_string(),
+    let cancel_reason = match status.lacks_login() || status.code == Code::PermissionDenied {
+        true => format!("rpc error: code = {:?} desc = {}", status.code, status.message),
+        false => status.message.to_string(),
     };
     WatchResponse {
         header: service.current_header(),

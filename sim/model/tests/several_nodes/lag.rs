@@ -127,10 +127,9 @@ pub async fn renewals_at_a_server_that_lags(t: &Testbed) -> Checked {
     let lease = json!({"ID": 7});
     ahead.expect("POST /v3/lease/grant", json!({"ID": 7, "TTL": 600}), status(200)).await?;
     let rules = r#"session_prefix "" { policy = "write" } etcd_key_prefix "" { policy = "write" }"#;
-    let stream_error = ok(json!({"error": {"http_code": 401}}));
     for (line, body, renewed, refused) in [
         (format!("PUT /v1/session/renew/{session}"), Value::Null, json!([{"ID": session}]), status(403)),
-        ("POST /v3/lease/keepalive".into(), lease.clone(), json!({"result": {"TTL": 600}}), stream_error),
+        ("POST /v3/lease/keepalive".into(), lease.clone(), json!({"result": {"TTL": 600}}), status(401)),
     ] {
         let (secret, target) = ahead.create_token(rules).await?;
         let user = t.at(slow).with(&secret);
