@@ -5,6 +5,7 @@ mod imports;
 mod lists;
 mod locks;
 mod maintenance;
+mod permissions;
 mod users;
 
 use std::io::{BufRead, BufReader, Write};

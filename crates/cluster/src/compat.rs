@@ -176,13 +176,15 @@ impl EtcdStore {
 
     /// `None` if the lease does not exist.
     pub async fn lease(&self, caller: &Caller, id: i64, with_keys: bool) -> Result<Option<LeaseStatus>, EtcdError> {
-        let Some((LeaseLeft { lease, left }, keys)) = self.lease_with_keys(caller, id).await? else { return Ok(None) };
-        Ok(Some(LeaseStatus { lease, left, keys: keys.take_while(|_| with_keys).collect() }))
+        let Some((LeaseLeft { lease, left }, keys)) = self.lease_with_keys(caller, id, with_keys).await? else {
+            return Ok(None);
+        };
+        Ok(Some(LeaseStatus { lease, left, keys: keys.collect() }))
     }
 
-    /// The ids of the leases whose keys the caller may read.
+    /// The ids of all leases. The caller must be allowed to read their keys.
     pub async fn leases(&self, caller: &Caller) -> Result<Vec<i64>, EtcdError> {
-        Ok(self.lease_ids(caller).await?.flatten().collect())
+        Ok(self.lease_ids(caller).await?.collect())
     }
 
     /// Executes a transaction. One that only reads needs no entry in the log, and has this consistency.

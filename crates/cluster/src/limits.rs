@@ -664,6 +664,8 @@ pub(crate) const ETCD_WATCH_SCAN: usize = 1_000;
 pub(crate) const ETCD_WATCH_BYTES: usize = MIB;
 /// How soon a call that waits for a lock or observes an election notices a revoked permission.
 pub(crate) const ETCD_RIGHTS_CHECK: Duration = Duration::from_secs(5);
+/// While a server checks the permissions for a list of all leases, it yields to other tasks after this many.
+pub(crate) const ETCD_AUTHORIZED_LEASES: usize = 256;
 /// A shorter lease TTL is raised to this many seconds, so that a lease survives an election. As in etcd.
 pub(crate) const MIN_ETCD_TTL: u64 = 2;
 

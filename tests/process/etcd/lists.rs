@@ -48,6 +48,47 @@ fn slow_readers_keep_their_revision_and_fail_no_other_list() {
     assert_eq!(keys(reader.message(*stream)), Vec::from_iter(1..=16));
 }
 
+#[test]
+fn the_messages_of_a_range_stream_merge_to_the_range_of_one_revision() {
+    let etcd = Etcd::start(&[]);
+    let mut client = Grpc::open(etcd.port, "");
+    for key in 1..=40 {
+        client.call("KV/Put", &[field(1, &[key]), field(2, &vec![key; 150_000])].concat()).unwrap();
+    }
+    let all = RangeRequest { key: "\0".into(), range_end: "\0".into(), ..RangeRequest::default() };
+    let requests = [
+        (all.clone(), 20),
+        (RangeRequest { limit: 3, ..all.clone() }, 2),
+        (RangeRequest { revision: 5, ..all.clone() }, 2),
+        (RangeRequest { keys_only: true, ..all.clone() }, 1),
+        (RangeRequest { count_only: true, ..all.clone() }, 1),
+        (RangeRequest { key: "none".into(), ..RangeRequest::default() }, 1),
+    ];
+    let begun = requests.map(|(request, messages)| {
+        let whole = client.call("KV/Range", &request.encode_to_vec()).unwrap();
+        let mut reader = Grpc::open(etcd.port, "");
+        let stream = reader.begin("KV/RangeStream");
+        reader.send(stream, &framed(&request.encode_to_vec()));
+        reader.wait_for_data(stream);
+        (reader, stream, RangeResponse::decode(&whole[..]).unwrap(), messages)
+    });
+    wait_until("a few messages of the slow readers, and not their ranges", || (3e5..5e6).contains(&charged(&etcd)));
+    etcd.call("kv/deleterange", json!({"key": "AA==", "range_end": "AA=="}));
+    for (mut reader, stream, whole, messages) in begun {
+        reader.allow(stream);
+        let (mut merged, mut count) = (RangeResponse::default(), 0);
+        while let Some(message) = reader.message(stream) {
+            assert!(merged.header.is_none(), "only the last message has a header");
+            // The only field has a tag of one byte.
+            merged.merge_length_delimited(&message[1..]).unwrap();
+            count += 1;
+        }
+        assert!(merged == whole, "{} rows, and not {}", merged.kvs.len(), whole.kvs.len());
+        assert_eq!(count, messages);
+    }
+    assert_eq!(client.call("KV/RangeStream", &RangeRequest { sort_order: 2, ..all }.encode_to_vec()), None);
+}
+
 /// The bytes of responses that are charged to clients.
 fn charged(etcd: &Etcd) -> f64 {
     let metrics = etcd.agent.get("/v1/agent/metrics?format=prometheus").text();

@@ -26,29 +26,37 @@ use crate::store::Consistency;
 use crate::store::etcd::Transacted;
 
 pub(super) async fn range(call: &Call, format: Format, request: RangeRequest) -> Result<Response<Body>, Status> {
-    // It would wait until its client has no time left for another server.
-    if !request.serializable && call.service.context.diversion().is_some() {
-        return Err(status::LAGGING);
-    }
-    let query = query(&request)?;
-    if !Scan::supports(&query) {
+    let Some((scan, head)) = begin_scan(call, &request).await? else {
         return Box::pin(sorted_range(call, format, request)).await;
-    }
-    let consistency = if request.serializable { Consistency::Stale } else { Consistency::Default };
-    let (scan, revision) = call.service.keys.scan(&call.caller, query, consistency).await?;
-    let header = call.service.header(revision);
-    let head = RangeResponse { header, kvs: Vec::new(), more: scan.more, count: scan.count.cast_signed() };
+    };
     let keys_only = request.keys_only;
     let most = call.service.world.entropy.portion(limits::ETCD_WHOLE_LIST);
-    let size = scan.rows().try_fold(0, |size, (key, row)| {
-        Some(size + key_size(key) + if keys_only { 0 } else { value_size(row) }).filter(|size| *size <= most)
-    });
+    let size = scan
+        .rows()
+        .try_fold(0, |size, (key, row)| Some(size + listed_size(key, row, keys_only)).filter(|size| *size <= most));
     let Some(permit) = size.and_then(|size| call.account.try_acquire(Resource::Answers, size)) else {
         let rows = scanned(scan).map(move |(key, row)| Some(Element::Row(listed(&key, &row, keys_only))));
         return Box::pin(chunked::respond(format, call, Listed::new(head, Some(List::new(rows))))).await;
     };
     let kvs = scan.rows().map(|(key, row)| listed(key, row, keys_only)).collect();
     format.answer(call, Answer(RangeResponse { kvs, ..head }, Some(permit))).await
+}
+
+/// The rows of a range, and its response without them. `None` if it is sorted or filtered.
+pub(super) async fn begin_scan(call: &Call, request: &RangeRequest) -> Result<Option<(Scan, RangeResponse)>, Status> {
+    // It would wait until its client has no time left for another server.
+    if !request.serializable && call.service.context.diversion().is_some() {
+        return Err(status::LAGGING);
+    }
+    let query = query(request)?;
+    if !Scan::supports(&query) {
+        return Ok(None);
+    }
+    let consistency = if request.serializable { Consistency::Stale } else { Consistency::Default };
+    let (scan, revision) = call.service.keys.scan(&call.caller, query, consistency).await?;
+    let header = call.service.header(revision);
+    let head = RangeResponse { header, kvs: Vec::new(), more: scan.more, count: scan.count.cast_signed() };
+    Ok(Some((scan, head)))
 }
 
 /// A range that is sorted or filtered needs all its rows first.
@@ -286,7 +294,12 @@ fn response(request: &RequestOp, txn: Option<&TxnRequest>, result: OpResult, res
     done
 }
 
-fn listed(key: &Key, row: &KeyRow, keys_only: bool) -> KeyValue {
+/// The memory of the message for a row, and of its bytes.
+pub(super) fn listed_size(key: &Key, row: &KeyRow, keys_only: bool) -> usize {
+    key_size(key) + if keys_only { 0 } else { value_size(row) }
+}
+
+pub(super) fn listed(key: &Key, row: &KeyRow, keys_only: bool) -> KeyValue {
     match keys_only {
         true => key_value(key.as_bytes(), &KeyRow { value: Bytes::new(), ..*row }),
         false => key_value(key.as_bytes(), row),

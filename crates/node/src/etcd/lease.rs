@@ -73,7 +73,7 @@ pub(super) async fn time_to_live(
     call: &Call,
     request: LeaseTimeToLiveRequest,
 ) -> Result<Listed<LeaseTimeToLiveResponse>, Status> {
-    let found = call.service.keys.lease_with_keys(&call.caller, request.id).await?;
+    let found = call.service.keys.lease_with_keys(&call.caller, request.id, request.keys).await?;
     let gone = LeaseTimeToLiveResponse {
         header: call.service.current_header(),
         id: request.id,
@@ -88,7 +88,7 @@ pub(super) async fn time_to_live(
 }
 
 pub(super) async fn leases(call: &Call, _: Empty) -> Result<Listed<LeaseLeasesResponse>, Status> {
-    let leases = call.service.keys.lease_ids(&call.caller).await?.map(|id| id.map(|id| Element::Lease(LeaseId { id })));
+    let leases = call.service.keys.lease_ids(&call.caller).await?.map(|id| Some(Element::Lease(LeaseId { id })));
     let head = LeaseLeasesResponse { header: call.service.current_header(), leases: Vec::new() };
     Ok(Listed::new(head, Some(List::new(leases))))
 }

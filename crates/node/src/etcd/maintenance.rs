@@ -1,4 +1,4 @@
-//! The service Maintenance: what an operator's scripts ask and do. Everybody may ask for the status and the alarms.
+//! The service Maintenance: what an operator's scripts ask and do. A login is enough for the status and the alarms.
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -26,6 +26,9 @@ use crate::store::{Confirm, ReadOptions};
 pub(super) const VERSION: &str = "3.5.24";
 pub(super) const CLUSTER_VERSION: &str = "3.5.0";
 
+/// What etcd leaves to the role `root`.
+const OPERATOR: &[Right] = &[Right::Operator(Access::Write)];
+
 const ALARM_NO_SPACE: i32 = 1;
 /// The actions on alarms, but for the one that raises them.
 const LIST: i32 = 0;
@@ -40,6 +43,7 @@ pub(super) fn db_size(state: &State) -> u64 {
 }
 
 pub(super) async fn status(call: &Call, _: Empty) -> Result<StatusResponse, Status> {
+    call.demand_login().await?;
     let store = call.service.store();
     let (servers, (raft_term, applied)) = (store.servers(true).await?, store.applied());
     let leader = servers.iter().find(|server| server.leader && store.knows_leader()).map(|server| short_id(server.id));
@@ -61,6 +65,10 @@ pub(super) async fn status(call: &Call, _: Empty) -> Result<StatusResponse, Stat
 
 /// The only alarm is that of the storage quota, and it ends by itself. So disarming finds none that it could end.
 pub(super) async fn alarms(call: &Call, request: AlarmRequest) -> Result<AlarmResponse, Status> {
+    match request.action {
+        LIST => call.demand_login().await?,
+        _ => call.authorize(OPERATOR, Confirm::IfPossible).await?,
+    }
     if ![LIST, DISARM].contains(&request.action) {
         let why = "only the storage quota raises an alarm: use quorate operator cluster set -quota-bytes";
         return Err(Status::new(Code::Unimplemented, why));
@@ -74,12 +82,13 @@ pub(super) async fn alarms(call: &Call, request: AlarmRequest) -> Result<AlarmRe
 
 /// A checkpoint gives its room back by itself.
 pub(super) async fn defragment(call: &Call, _: Empty) -> Result<HeaderOnly, Status> {
+    call.authorize(OPERATOR, Confirm::IfPossible).await?;
     Ok(HeaderOnly { header: call.service.current_header() })
 }
 
 /// Any server takes this call, not only the leader.
 pub(super) async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<Empty, Status> {
-    call.authorize(&[Right::Operator(Access::Write)], Confirm::Always).await?;
+    call.authorize(OPERATOR, Confirm::Always).await?;
     let store = call.service.store();
     let servers = store.servers(false).await?;
     let target = servers.iter().find(|server| server.voter && short_id(server.id) == request.target_id);

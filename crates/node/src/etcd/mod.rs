@@ -19,6 +19,7 @@ mod lock;
 mod maintenance;
 pub mod messages;
 mod metrics;
+mod range_stream;
 mod requests;
 mod router;
 mod status;
@@ -41,7 +42,7 @@ use self::messages::ResponseHeader;
 use self::metrics::Counters;
 use self::router::Router;
 use self::status::Status;
-use crate::acl::{Access, Authorizer, Resource, Right};
+use crate::acl::{Access, Authorizer, Bearer, Resource, Right};
 use crate::budget::Account;
 use crate::config::{Config, Etcd};
 use crate::context::{Backend, Context};
@@ -244,6 +245,16 @@ impl Call {
         };
         let caller = self.caller.clone().confirming(Confirm::IfPossible);
         Ok(self.service.keys.authorized().authorize(&caller, &may).await.map(drop)?)
+    }
+
+    /// Refuses a client that has neither logged in nor may read any key. It needs no leader.
+    async fn demand_login(&self) -> Result<(), Status> {
+        let may = |authorizer: &Authorizer| match authorizer.rights().bearer() {
+            Bearer::Anonymous => authorizer.rights().demand_any(Resource::EtcdKey, Access::Read),
+            _ => Ok(()),
+        };
+        let caller = self.caller.clone().confirming(Confirm::IfPossible);
+        Ok(Box::pin(self.service.keys.authorized().authorize(&caller, &may)).await.map(drop)?)
     }
 
     /// Checks rights that are about no key.

@@ -12,7 +12,9 @@ use serde_json::json;
 use super::requests::{self, DecodedSize, Requests};
 use super::status::{self, Code, Status};
 use super::transport::{Format, GRPC};
-use super::{Call, Service, auth, chunked, cluster, election, health, kv, lease, lock, maintenance, metrics, watch};
+use super::{
+    Call, Service, auth, chunked, cluster, election, health, kv, lease, lock, maintenance, metrics, range_stream, watch,
+};
 use crate::acl::{Access, Right};
 use crate::api::metrics::{Labels, PROMETHEUS};
 use crate::budget::Resource;
@@ -113,13 +115,21 @@ macro_rules! streamed {
     };
 }
 
-pub(super) static ROUTES: [Route; 45] = [
+pub(super) static ROUTES: [Route; 46] = [
     Route {
         name: "KV/Range",
         gateway: &["kv/range"],
         decoded_size: requests::FLAT,
         handler: Handler::Unary(|call, mut requests| {
             Box::pin(async move { kv::range(call, requests.format, requests.one(call).await?).await })
+        }),
+    },
+    Route {
+        name: "KV/RangeStream",
+        gateway: &[],
+        decoded_size: requests::FLAT,
+        handler: Handler::ServerStream(|call, mut requests| {
+            Box::pin(async move { range_stream::serve(call, requests.format, requests.one(call).await?).await })
         }),
     },
     unary!("KV/Put", ["kv/put"], kv::put),

@@ -18,7 +18,7 @@ fn permit_write(keys: &KeySpace, rights: &Rights, change: &Change) -> Result<(),
     match change {
         Change::Txn(txn) => permit_txn(keys, rights, txn),
         Change::Compact(_) | Change::Import(_) => rights.demand_range(&KeyRange::prefix(b""), Write),
-        Change::Grant { .. } => rights.demand_any(Resource::EtcdKey, Write),
+        Change::Grant { .. } => permit_empty_lease(rights, Write),
         Change::Revoke(lease) => permit_lease(keys, rights, *lease, Write),
         // Only servers propose these.
         Change::Expire { .. } | Change::KeepHistory(_) | Change::Advertise { .. } => {
@@ -55,7 +55,7 @@ pub fn permit_txn(keys: &KeySpace, rights: &Rights, txn: &Txn) -> Result<(), Den
     })
 }
 
-/// Checks the right to all keys of a lease. For a lease without keys, the right to any key is enough.
+/// Checks the right to all keys of a lease. For a lease without keys, a user's login or the right to any key is enough.
 ///
 /// # Errors
 /// A right is missing.
@@ -63,13 +63,18 @@ pub fn permit_lease(keys: &KeySpace, rights: &Rights, lease: i64, wanted: Access
     if rights.allows_all(Resource::EtcdKey, "", wanted) {
         return Ok(());
     }
-    rights.demand_any(Resource::EtcdKey, wanted)?;
+    permit_empty_lease(rights, wanted)?;
     let mut samples = BTreeSet::from_iter(keys.keys_of(lease).take(2));
     // All keys between two boundaries of the rules have the same access, so the first one stands for them.
     if samples.len() > 1 {
         samples.extend(rights.boundaries(Resource::EtcdKey).filter_map(|from| keys.key_of_from(lease, &from)));
     }
     samples.into_iter().try_for_each(|key| rights.demand(Resource::EtcdKey, key.as_bytes(), wanted))
+}
+
+/// As in etcd, every user may have a lease: its client's observer of an election takes one, and only reads.
+fn permit_empty_lease(rights: &Rights, wanted: Access) -> Result<(), Denied> {
+    if rights.is_ordinary_user() { Ok(()) } else { rights.demand_any(Resource::EtcdKey, wanted) }
 }
 
 #[cfg(test)]

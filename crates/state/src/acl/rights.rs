@@ -158,6 +158,11 @@ impl Rights {
         self.0.ranges.as_ref().filter(|_| resource == Resource::EtcdKey)
     }
 
+    /// Whether they are those of a user of etcd's API who lacks the role `root`.
+    pub(super) fn is_ordinary_user(&self) -> bool {
+        self.0.ranges.is_some()
+    }
+
     /// The same rules with another default.
     pub(super) fn with_default(&self, otherwise: Access) -> Rights {
         Rights::sharing(self.0.bearer.clone(), self.0.rules.clone(), otherwise)

@@ -187,10 +187,10 @@ async fn send_etcd_calls(audit: &mut Audit<'_>) -> Checked {
             matches!(response.status, 200 | 401 | 403) || response.body.to_string().contains("user name");
         audit.note(&format!("{path} with {}", response.body), is_understood).await?;
     }
-    // The metric has two series for each row of the routing table. The gateway lacks gRPC's health service.
+    // The metric has two series for each row of the routing table. The gateway lacks RangeStream and gRPC's health service.
     let metrics = manager.get("/v1/agent/metrics?format=prometheus").await?;
     let series = Vec::from_iter(text(&metrics).lines().filter(|line| line.starts_with("quorate_etcd_calls_total{")));
-    for call in series.chunks(2).filter(|call| !call[0].contains("Health/")) {
+    for call in series.chunks(2).filter(|call| !call[0].contains("Health/") && !call[0].contains("RangeStream")) {
         audit.note(call[0], call.iter().any(|line| !line.ends_with(" 0"))).await?;
     }
     ensure!(!series.is_empty(), "no metric lists the calls")

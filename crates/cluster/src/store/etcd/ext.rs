@@ -19,21 +19,22 @@ pub trait EtcdStoreExt {
     /// The caller has lost the right to the range.
     fn changes(&self, caller: &Caller, watch: &mut Watch, state: &State) -> Result<Changes, AccessError>;
 
-    /// A lease with its keys. `None` if it does not exist.
+    /// A lease, and its keys if they are asked for. `None` if it does not exist.
     ///
     /// # Errors
-    /// The caller may not read its keys, or there is no leader.
+    /// The caller may not use leases or read those keys, or there is no leader.
     fn lease_with_keys(
         &self,
         caller: &Caller,
         id: i64,
+        with_keys: bool,
     ) -> impl Future<Output = Result<Option<(LeaseLeft, impl Cursor<Key>)>, EtcdError>> + Send;
 
-    /// The ids of all leases. It has `None` for each lease whose keys the caller may not read.
+    /// The ids of all leases.
     ///
     /// # Errors
-    /// The caller may read no key, or there is no leader.
-    fn lease_ids(&self, caller: &Caller) -> impl Future<Output = Result<impl Cursor<Option<i64>>, EtcdError>> + Send;
+    /// The caller may not read the keys of all leases, or there is no leader.
+    fn lease_ids(&self, caller: &Caller) -> impl Future<Output = Result<impl Cursor<i64>, EtcdError>> + Send;
 
     /// Frees all cached earlier revisions, with the replaced rows that they keep. It can take as long as those are many.
     fn shed_caches(&self);
@@ -52,11 +53,12 @@ impl EtcdStoreExt for EtcdStore {
         &self,
         caller: &Caller,
         id: i64,
+        with_keys: bool,
     ) -> Result<Option<(LeaseLeft, impl Cursor<Key>)>, EtcdError> {
-        self.find_lease(caller, id).await
+        self.find_lease(caller, id, with_keys).await
     }
 
-    async fn lease_ids(&self, caller: &Caller) -> Result<impl Cursor<Option<i64>>, EtcdError> {
+    async fn lease_ids(&self, caller: &Caller) -> Result<impl Cursor<i64>, EtcdError> {
         self.list_leases(caller).await
     }
 

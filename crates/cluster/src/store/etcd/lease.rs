@@ -15,6 +15,9 @@ use crate::store::WriteError;
 use crate::store::authorized::attempts_exhausted;
 use crate::store::{Caller, ReadOptions};
 
+/// The id that no lease has. So it has no keys.
+const NO_LEASE: i64 = 0;
+
 /// A lease that exists.
 pub struct LeaseStatus {
     pub lease: Lease,
@@ -78,23 +81,32 @@ impl EtcdStore {
         &self,
         caller: &Caller,
         id: i64,
+        with_keys: bool,
     ) -> Result<Option<(LeaseLeft, impl Cursor<Key> + use<>)>, EtcdError> {
         let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
         let space = view.state.etcd();
-        self.permit(caller, &view.state, |rights| acl::etcd::permit_lease(space, rights, id, Access::Read))?;
+        // Only the keys of a lease are secret.
+        let shown = if with_keys { id } else { NO_LEASE };
+        self.permit(caller, &view.state, |rights| acl::etcd::permit_lease(space, rights, shown, Access::Read))?;
         let Some(lease) = space.lease(id) else { return Ok(None) };
         let Left(left) = requests::send(&self.store().inner.raft, requests::EtcdLease(lease.timer())).await?;
         let left = left.first().copied().flatten().unwrap_or(lease.life());
-        Ok(Some((LeaseLeft { lease, left }, keys_of_lease(space, id))))
+        Ok(Some((LeaseLeft { lease, left }, keys_of_lease(space, shown))))
     }
 
     /// See [`EtcdStoreExt::lease_ids`](super::ext::EtcdStoreExt::lease_ids).
-    pub(super) async fn list_leases(&self, caller: &Caller) -> Result<impl Cursor<Option<i64>> + use<>, EtcdError> {
+    pub(super) async fn list_leases(&self, caller: &Caller) -> Result<impl Cursor<i64> + use<>, EtcdError> {
         let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
-        let (keys, authorizer) = (view.state.etcd().clone(), self.authorized.authorizer(caller, &view.state)?);
-        authorizer.rights().demand_any(Resource::EtcdKey, Access::Read)?;
-        let leases = etcd_leases(&keys);
-        let is_visible = move |id: &i64| acl::etcd::permit_lease(&keys, authorizer.rights(), *id, Access::Read).is_ok();
-        Ok(leases.map(move |lease| Some(lease.id).filter(&is_visible)))
+        let (keys, authorizer) = (view.state.etcd(), self.authorized.authorizer(caller, &view.state)?);
+        let ids = etcd_leases(keys).map(|lease| lease.id);
+        if !authorizer.rights().allows_all(Resource::EtcdKey, "", Access::Read) {
+            for (seen, id) in (1_usize..).zip(std::iter::once(NO_LEASE).chain(ids.clone())) {
+                acl::etcd::permit_lease(keys, authorizer.rights(), id, Access::Read)?;
+                if seen.is_multiple_of(limits::ETCD_AUTHORIZED_LEASES) {
+                    tokio::task::yield_now().await;
+                }
+            }
+        }
+        Ok(ids)
     }
 }
