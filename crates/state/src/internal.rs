@@ -16,6 +16,12 @@ pub use crate::state::memory_plan::MemoryPlan;
 pub use crate::state::obstacles::{Blocked, blocked_locks};
 pub use crate::state::refusal::blame::{Blame, blame};
 
+/// The logins of etcd's users.
+pub mod logins {
+    pub use crate::state::cluster::LOGINS_VERSION;
+    pub use crate::state::users::change::NO_PASSWORD;
+}
+
 /// The datacenters that have joined with a token.
 pub mod datacenters {
     pub use crate::state::enrollment::datacenters::{

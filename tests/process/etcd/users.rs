@@ -86,6 +86,24 @@ fn a_new_password_ends_the_logins_and_watches_of_the_old_one() {
 }
 
 #[test]
+fn no_login_outlives_auth_disable_and_a_user_without_a_password_gets_none() {
+    let mut etcd = Etcd::with_users();
+    etcd.log_in("root", "secret");
+    etcd.auth("user/add", json!({"name": "certified", "options": {"no_password": true}}));
+    etcd.auth("user/add", json!({"name": "empty"}));
+    let change = |name: &str| json!({"name": name, "hashedPassword": STANDARD.encode(HASH)});
+    assert_eq!(etcd.call("auth/user/changepw", change("certified"))["code"], 9);
+    for password in ["secret", "!", ""] {
+        assert_eq!(etcd.call("auth/authenticate", json!({"name": "certified", "password": password}))["code"], 3);
+    }
+    etcd.auth("user/changepw", change("empty"));
+    etcd.auth("disable", json!({}));
+    etcd.auth("enable", json!({}));
+    assert_eq!(etcd.put("a", "")["message"], "etcdserver: invalid auth token");
+    etcd.log_in("empty", "secret");
+}
+
+#[test]
 fn under_default_deny_root_neither_opens_the_cluster_nor_gets_its_tokens() {
     let mut etcd = Etcd::start(&[ACL]);
     let weak = etcd.token_with(r#"etcd_key_prefix "" { policy = "write" } acl = "read""#);

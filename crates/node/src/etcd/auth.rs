@@ -5,6 +5,7 @@ pub(super) mod messages;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use quorate_state::internal::logins::{LOGINS_VERSION, NO_PASSWORD};
 use quorate_state::internal::{Cursor, role_names, user_names};
 
 use self::messages::{
@@ -74,7 +75,7 @@ async fn is_token(call: &Call, secret: &str) -> Result<bool, Status> {
 async fn log_in(call: &Call, name: &str, user: Option<&User>, password: String) -> Result<Secret, Status> {
     let address = call.caller.address();
     let attempt = call.service.logins.admit(address, user.map(|_| name), limits::LOGIN_TIMEOUT).await?;
-    let is_right = match user.and_then(|user| user.password.as_ref()) {
+    let is_right = match user.and_then(|user| user.password.as_ref()).filter(|stored| stored.hash.0 != NO_PASSWORD) {
         Some(stored) => call.service.passwords.verify(address, password, &stored.hash).await?,
         None => false,
     };
@@ -99,12 +100,21 @@ pub(super) async fn disable(call: &Call, _: Empty) -> Result<HeaderOnly, Status>
         read(call).await?;
         return Err(WriteError::<EtcdError>::Refused(Refusal::AuthenticationRequired).into());
     }
-    write(call, Change::Disable).await
+    let salt = call.service.world.entropy.uuid();
+    write(call, if has_logins_version(call).await { Change::DisableAndLogOut(salt) } else { Change::Disable }).await
+}
+
+/// This server may not have heard of the newest version yet.
+async fn has_logins_version(call: &Call) -> bool {
+    let is_reached = || call.service.store().here(State::cluster_version) >= LOGINS_VERSION;
+    is_reached() || (call.service.keys.authorized().catch_up().await && is_reached())
 }
 
 pub(super) async fn add_user(call: &Call, request: UserAddRequest) -> Result<HeaderOnly, Status> {
     let password = match request.options {
-        Some(options) if options.no_password => None,
+        Some(options) if options.no_password => {
+            has_logins_version(call).await.then(|| with_new_secret(call, Secret(NO_PASSWORD.into())))
+        }
         _ => stored_password(call, request.password, &request.hashed_password).await?,
     };
     write(call, Change::AddUser { user: request.name, id: call.service.world.entropy.uuid(), password }).await
@@ -131,7 +141,11 @@ async fn stored_password(call: &Call, password: String, hashed: &str) -> Result<
     } else {
         return Ok(None);
     };
-    Ok(Some(Password { hash, secret: Secret(call.service.world.entropy.uuid().simple().to_string()) }))
+    Ok(Some(with_new_secret(call, hash)))
+}
+
+fn with_new_secret(call: &Call, hash: Secret) -> Password {
+    Password { hash, secret: Secret(call.service.world.entropy.uuid().simple().to_string()) }
 }
 
 pub(super) async fn delete_user(call: &Call, request: NameRequest) -> Result<HeaderOnly, Status> {

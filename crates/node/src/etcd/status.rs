@@ -205,6 +205,11 @@ impl From<users::Invalid> for Status {
             users::Invalid::PermissionNotGranted => PERMISSION_NOT_GRANTED,
             users::Invalid::NoRootUser => NO_ROOT_USER,
             users::Invalid::NoRootRole => NO_ROOT_ROLE,
+            // etcd reports a success, and sets no password.
+            users::Invalid::PasswordBarred => Status::new(
+                Code::FailedPrecondition,
+                "the user was added without a password, and cannot get one: delete the user, and add it again",
+            ),
             _ => INVALID_AUTH_MANAGEMENT,
         }
     }

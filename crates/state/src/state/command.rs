@@ -293,7 +293,7 @@ impl Command {
             | Command::Places { .. }
             | Command::SessionCreateWithin { .. } => BASE_VERSION,
             Command::Enrollment(change) => change.first_version(),
-            Command::Users(_) => super::ISOLATION_VERSION,
+            Command::Users(change) => change.first_version(),
             Command::Acl(change) => change.first_version(),
             Command::Cluster(change) => change.first_version(),
             Command::Replica { change, .. } => change.first_version(),

@@ -80,6 +80,9 @@ impl Estimate<'_> {
             Command::Migration(change) => change.work().unwrap_or(self.uncounted()),
             Command::ZooKeeper(change) => self.zookeeper(change),
             Command::Folder(change) if matches!(**change, FolderChange::Report { .. }) => 1,
+            Command::Users(change) if matches!(**change, super::users::Change::DisableAndLogOut(_)) => {
+                self.sum(self.state.users.user_names().map(|_| 1).chain([1]))
+            }
             Command::Users(change) => {
                 change.changed_role().map_or(1, |role| self.sum(self.state.users.members(role).map(|_| 1).chain([1])))
             }

@@ -59,6 +59,18 @@ fn a_change_refuses_the_writes_under_way_of_the_users_that_it_concerns() {
 }
 
 #[test]
+fn disabling_replaces_the_tokens_only_if_authentication_was_on() {
+    let token = |state: &State| state.users().user(ROOT).unwrap().token().unwrap();
+    let (state, disable) = (changed(empty(), add(ROOT, ADMIN)), Change::DisableAndLogOut(SHOP));
+    assert_eq!(token(&changed(state.clone(), [disable.clone()])), token(&state));
+    let after = changed(state.clone(), [Change::Enable, disable.clone(), Change::Enable]);
+    assert!(after.users().by_token(&token(&state).0).is_none() && after.users().by_token(&token(&after).0).is_some());
+    assert!(after == load(rows(&after)).unwrap());
+    let sealed = codec::hex(&codec::seal(&entry(Command::Users(disable.into()))).unwrap());
+    assert_eq!(sealed[10..], *"0000230b100000000000000000000000000000000a00");
+}
+
+#[test]
 fn a_restore_neither_disables_authentication_nor_leaves_it_without_root() {
     let own = changed(changed(empty(), add(ROOT, ADMIN)), [Change::Enable]);
     let state = restored(own.clone(), &changed(empty(), add("shop", SHOP)));

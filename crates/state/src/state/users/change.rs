@@ -2,14 +2,21 @@
 //! authorized again (A1).
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 use super::{Enabled, Password, Permission, ROOT, Role, User, Users};
+use crate::codec;
 use crate::limits::{MAX_ACL_LINKS, MAX_NAME, MAX_ROLE_BYTES, MAX_ROLE_PERMISSIONS};
+use crate::secret::Secret;
+use crate::state::cluster::LOGINS_VERSION;
 use crate::state::etcd::{End, KeyRange};
 use crate::state::refusal::Refusal;
 use crate::state::session::key_of;
-use crate::state::{AclMode, Key, Reply, State, Step, Subject};
+use crate::state::{AclMode, ISOLATION_VERSION, Key, Reply, State, Step, Subject};
+
+/// In place of the hash, it marks a user who never gets a password. No password has this hash.
+pub const NO_PASSWORD: &str = "!";
 
 /// Add new changes at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,15 +24,42 @@ use crate::state::{AclMode, Key, Reply, State, Step, Subject};
 pub enum Change {
     Enable,
     Disable,
-    AddUser { user: String, id: Uuid, password: Option<Password> },
-    SetPassword { user: String, password: Option<Password> },
-    DeleteUser { user: String },
-    GrantRole { user: String, role: String },
-    RevokeRole { user: String, role: String },
-    AddRole { role: String },
-    DeleteRole { role: String },
-    GrantPermission { role: String, permission: Permission },
-    RevokePermission { role: String, range: KeyRange },
+    AddUser {
+        user: String,
+        id: Uuid,
+        password: Option<Password>,
+    },
+    SetPassword {
+        user: String,
+        password: Option<Password>,
+    },
+    DeleteUser {
+        user: String,
+    },
+    GrantRole {
+        user: String,
+        role: String,
+    },
+    RevokeRole {
+        user: String,
+        role: String,
+    },
+    AddRole {
+        role: String,
+    },
+    DeleteRole {
+        role: String,
+    },
+    GrantPermission {
+        role: String,
+        permission: Permission,
+    },
+    RevokePermission {
+        role: String,
+        range: KeyRange,
+    },
+    /// [`Change::Disable`] that also replaces the token of every user, by means of this random number.
+    DisableAndLogOut(Uuid),
 }
 
 /// Why a [`Change`] is refused. Add new reasons at the end.
@@ -45,6 +79,8 @@ pub enum Invalid {
     NoRootRole,
     /// It would take the user or the role `root` away while authentication is enabled.
     RootRequired,
+    /// The user was added with the option `no_password`.
+    PasswordBarred,
 }
 
 impl From<Invalid> for Refusal {
@@ -54,6 +90,10 @@ impl From<Invalid> for Refusal {
 }
 
 impl Change {
+    pub(in crate::state) fn first_version(&self) -> u8 {
+        if matches!(self, Change::DisableAndLogOut(_)) { LOGINS_VERSION } else { ISOLATION_VERSION }
+    }
+
     /// The role whose members it concerns.
     pub(in crate::state) fn changed_role(&self) -> Option<&str> {
         match self {
@@ -75,7 +115,14 @@ impl Change {
 
 impl State {
     pub(in crate::state) fn change_users(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply, Refusal> {
-        require(*change != Change::Disable || self.acl_mode() != AclMode::Deny, Refusal::AuthenticationRequired)?;
+        let disables = matches!(change, Change::Disable | Change::DisableAndLogOut(_));
+        require(!disables || self.acl_mode() != AclMode::Deny, Refusal::AuthenticationRequired)?;
+        if let Change::SetPassword { user, .. } = change
+            && self.cluster_version() >= LOGINS_VERSION
+        {
+            let old = self.users.user(user).and_then(|user| user.password.as_ref());
+            require(old.is_none_or(|old| old.hash.0 != NO_PASSWORD), Invalid::PasswordBarred)?;
+        }
         require(!(change.removes_root() && self.users.is_enabled()), Invalid::RootRequired)?;
         self.users_mut().change(change, step)?;
         step.touch(Subject::Acl, key_of(Uuid::nil()));
@@ -93,6 +140,11 @@ impl Users {
                 step.touch(Subject::Revoked, Key::default());
             }
             Change::Disable => drop(self.enabled.remove(b"")),
+            Change::DisableAndLogOut(salt) => {
+                if self.enabled.remove(b"").is_some() {
+                    self.log_out_all(*salt, step);
+                }
+            }
             Change::AddUser { user, id, password } => {
                 require(!user.is_empty(), Invalid::EmptyUserName)?;
                 require(self.user(user).is_none() && self.by_id(*id).is_none(), Invalid::UserExists)?;
@@ -140,6 +192,17 @@ impl Users {
             }
         }
         Ok(())
+    }
+
+    fn log_out_all(&mut self, salt: Uuid, step: &mut Step<'_>) {
+        let before = self.users.clone();
+        for (name, user) in before.prefix(b"", None) {
+            let Some(Password { hash, secret }) = &user.password else { continue };
+            let digest = Sha256::new().chain_update(salt.as_bytes()).chain_update(&secret.0).finalize();
+            let password = Some(Password { hash: hash.clone(), secret: Secret(codec::hex(&digest[..16])) });
+            step.touch(Subject::Revoked, key_of(user.id));
+            self.users.insert(name.clone(), User { password, ..User::clone(user) });
+        }
     }
 
     fn revoke_role(&mut self, user: &str, role: &str, step: &mut Step<'_>) -> Result<(), Refusal> {

@@ -5,7 +5,7 @@
 //!
 //! Start at [`Change`].
 
-mod change;
+pub(crate) mod change;
 pub(super) mod tables;
 
 use std::sync::Arc;
@@ -30,7 +30,7 @@ pub const ROOT: &str = "root";
 pub struct User {
     /// Stands where a token has its accessor id.
     pub id: Uuid,
-    /// `None` for a user who has only a certificate.
+    /// `None` for an empty one, with which nobody can log in.
     pub password: Option<Password>,
     /// Their names, sorted.
     pub roles: Vec<String>,
