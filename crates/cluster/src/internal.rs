@@ -14,6 +14,7 @@ pub use crate::store::etcd::writer::EtcdWriter;
 pub use crate::store::ext::StoreExt;
 pub use crate::store::restore::{Restorer, restore_as};
 pub use crate::store::stream::{LongChanges, ScanBudget, Scanned};
+pub use crate::store::zookeeper::inspect::ZooKeeperStoreExt;
 pub use crate::store::zookeeper::session::ZooKeeperSessionExt;
 pub use crate::turns::{Turn, Turns};
 

@@ -24,11 +24,26 @@ fn the_words_lead_from_a_lock_to_its_holder() {
     }
     let id = holder.hello.session;
     let dump = server.word("dump");
-    assert!(dump.ends_with(&format!("Sessions with Ephemerals (1):\n{id:#x}:\n\t/lock\n")), "{dump}");
-    let line = format!(" /{}[1](queued=0,recved=3,sent=3", holder.stream.local_addr().unwrap());
-    assert!(server.word("cons").starts_with(&format!("{line},sid={id:#x},est=")));
+    let address = holder.stream.local_addr().unwrap();
+    assert!(dump.contains(&format!("Sessions with Ephemerals (1):\n{id:#x}:\n\t/lock\nConnections dump:\n")), "{dump}");
+    assert!(dump.contains(&format!("\tip: /{address} sessionId: {id:#x}\n")), "{dump}");
+    let (line, cons) = (format!(" /{address}[1](queued=0,recved=3,sent=3"), server.word("cons"));
+    assert!(cons.starts_with(&format!("{line},sid={id:#x},lop=EXIS,est=")), "{cons}");
+    assert!(cons.contains(&format!(",to=40000,lcxid=0x7,lzxid={:#x},lresp=", holder.zxid)), "{cons}");
+    let names = cons.lines().next().unwrap().split(',').skip(9).map(|field| field.split_once('=').unwrap().0);
+    assert_eq!(Vec::from_iter(names), ["lresp", "llat", "minlat", "avglat", "maxlat"]);
     assert!(server.word("stat").contains(&format!("Clients:\n{line})\n")));
     assert_eq!(server.word("wchs"), "2 connections watching 1 paths\nTotal watches:2\n");
+    for path in ["/hidden/lock", "/hidden/absent/too", "/absent/too"] {
+        let _ = other.read(opcode::EXISTS, path, true);
+    }
+    let second = other.hello.session;
+    let (low, high) = (id.min(second), id.max(second));
+    assert_eq!(server.word("wchp"), format!("/absent/too\n\t{second:#x}\n/lock\n\t{low:#x}\n\t{high:#x}\n\n"));
+    let (wchc, parts) =
+        (server.word("wchc"), [format!("{id:#x}\n\t/lock\n"), format!("{second:#x}\n\t/absent/too\n\t/lock\n")]);
+    assert!(parts.iter().all(|part| wchc.contains(part)) && !wchc.contains("hidden"), "{wchc}");
+    assert!(server.word("conf").contains("secureClientPort=-1\ntickTime=2000\n"));
     assert!(server.word("mntr").contains("zk_quorum_size\t1\n"));
     drop((holder, other));
     wait_until("no connections", || server.word("cons") == "\n");
@@ -38,7 +53,7 @@ fn the_words_lead_from_a_lock_to_its_holder() {
 fn a_stranger_sees_no_sessions() {
     let server = Server::start(&[ACL]);
     let _session = server.open();
-    assert!(["cons", "dump"].iter().all(|word| server.word(word).contains("needs operator")));
+    assert!(["cons", "dump", "wchc", "wchp"].iter().all(|word| server.word(word).contains("needs operator")));
     assert!(server.word("stat").contains("Clients:\n\n"));
     assert_eq!(server.agent.put("/v1/agent/token/default?token=root", r#"{"Token": "root"}"#).status, 200);
     assert!(server.word("cons").contains("sid="));

@@ -97,7 +97,7 @@ async fn run(
     // The client is silent until it has the answer.
     lease.hear(world.clock.now());
     let ((input, socket), (sender, inbox)) = (tokio::io::split(stream), mpsc::channel(limits::ZOOKEEPER_BATCH));
-    let registration = service.connections.register(peer, &answer, world.clock.wall());
+    let registration = service.connections.register(peer, &answer, world);
     let mut output = Output::new(world, socket, &lease, &registration.stats);
     output.frames.frame(|out| answer.write(out.int(0)));
     let pipeline = Pipeline::new(service, session, output, zxid, (budget, account), implicit_token);

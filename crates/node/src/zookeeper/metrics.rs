@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use super::Service;
 use crate::api::metrics::Labels;
@@ -90,12 +91,15 @@ impl Counters {
         Outstanding { arrived, _counted: self.outstanding.clone() }
     }
 
-    pub fn reply(&self, request: &Outstanding, now: Instant) {
-        let ([shortest, sum, longest], micros) = (&self.latency, now.since(request.arrived).as_micros() as u64);
+    /// Returns the latency of the request.
+    pub fn reply(&self, request: &Outstanding, now: Instant) -> Duration {
+        let latency = now.since(request.arrived);
+        let ([shortest, sum, longest], micros) = (&self.latency, latency.as_micros() as u64);
         self.replied.fetch_add(1, Relaxed);
         shortest.fetch_max(!micros, Relaxed);
         sum.fetch_add(micros, Relaxed);
         longest.fetch_max(micros, Relaxed);
+        latency
     }
 
     pub fn send_events(&self, events: usize) {

@@ -52,6 +52,8 @@ impl Queued {
 
 /// A request under way. If the connection ends first, the audit log says that its outcome is unknown.
 struct Begun {
+    xid: i32,
+    opcode: i32,
     audited: Option<Audited>,
     outstanding: Outstanding,
     _permit: Permit,
@@ -257,12 +259,13 @@ impl<'a> Pipeline<'a> {
         let (context, caller) = (&self.service.context, &self.session.client.caller);
         let audited = request.audited().and_then(|(name, paths)| context.audit(caller, name, paths));
         let Request { xid, opcode, parts, body } = request;
-        Some((ReplyTo { xid, opcode, parts }, body, Begun { audited, outstanding, _permit: permit }))
+        Some((ReplyTo { xid, opcode, parts }, body, Begun { xid, opcode, audited, outstanding, _permit: permit }))
     }
 
     fn end(&self, mut begun: Begun, status: Result<(), Code>) {
-        self.output.stats.reply();
-        self.service.counters.reply(&begun.outstanding, self.service.world.clock.now());
+        let now = self.service.world.clock.now();
+        let latency = self.service.counters.reply(&begun.outstanding, now);
+        self.output.stats.reply(begun.xid, begun.opcode, now, latency);
         if let Some(audited) = begun.audited.take() {
             audited.end(match status {
                 Ok(()) => 200,
@@ -290,6 +293,7 @@ impl<'a> Pipeline<'a> {
     /// Sends the events that precede a reply with this zxid.
     async fn promise(&mut self, zxid: u64) -> Result<(), Closed> {
         self.promised = zxid;
+        self.output.stats.set_zxid(zxid);
         self.send_events(zxid).await
     }
 

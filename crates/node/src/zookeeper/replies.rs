@@ -90,9 +90,11 @@ impl ReplyTo {
     }
 }
 
+/// As in ZooKeeper, an event that a client has missed while it was away has no zxid.
 pub(super) fn event(out: &mut Writer, event: &Event) {
+    let zxid = if event.zxid == 0 { -1 } else { event.zxid.cast_signed() };
     out.frame(|out| {
-        _ = out.int(EVENT).long(-1).int(0).int(event.kind as i32).int(CONNECTED).bytes(event.path.as_bytes())
+        _ = out.int(EVENT).long(zxid).int(0).int(event.kind as i32).int(CONNECTED).bytes(event.path.as_bytes())
     });
 }
 

@@ -1,18 +1,23 @@
 //! The four-letter words, which come in place of the first frame. They carry no token. So everybody gets the
 //! counts, and the token of the certificate or the default token decides about the lists.
 
+use std::iter::once;
+
+use quorate_cluster::internal::ZooKeeperStoreExt;
+
 use super::Service;
 use super::metrics::Traffic;
 use crate::budget::{Account, Permit, Resource};
 use crate::error::Result;
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::state::{FACTS_VERSION, State};
+use crate::state::{FACTS_VERSION, Key, State};
 use crate::store::zookeeper::Client;
 
 /// Clients read the version to choose their features. The Go client demands a date, and builds of quorate have none.
 const VERSION: &str = "3.9.0-quorate, built on 01/01/1970 00:00 UTC";
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
+const WORDS: &str = "conf, cons, dump, envi, isro, mntr, ruok, srvr, stat, wchc, wchp and wchs";
 
 /// A response in chunks. The first is no larger than a connection's buffer, and those of lists are charged before they
 /// are made.
@@ -58,7 +63,7 @@ impl Text {
 }
 
 pub(super) async fn respond(service: &Opaque<Service>, word: String, client: Client) -> Result<Text> {
-    let is_long = matches!(word.as_str(), "cons" | "dump" | "stat" | "wchs");
+    let is_long = matches!(word.as_str(), "cons" | "dump" | "stat" | "wchc" | "wchp" | "wchs");
     let shared = service.clone();
     let work = move || {
         let mut text = Text { account: client.account.clone(), chunks: Vec::new() };
@@ -82,15 +87,18 @@ fn render(service: &Service, word: &str, client: &Client, text: &mut Text) -> St
     match word {
         "ruok" => "imok".into(),
         "isro" => if is_serving && !store.here(State::delays_zookeeper) { "rw" } else { "null" }.into(),
-        "envi" => format!("Environment:\nzookeeper.version={VERSION}\nquorate.version={}\n", store.identity().version),
-        "conf" => format!(
-            "clientPort={}\nminSessionTimeout={}\nmaxSessionTimeout={}\n",
-            service.port,
-            service.settings.min_session_timeout.as_millis(),
-            service.settings.max_session_timeout.as_millis(),
+        "envi" => format!(
+            "Environment:\nzookeeper.version={VERSION}\nhost.name={}\nos.name={}\nos.arch={}\nquorate.version={}\n",
+            store.identity().name,
+            std::env::consts::OS,
+            std::env::consts::ARCH,
+            store.identity().version,
         ),
-        "srvr" | "stat" | "mntr" | "cons" | "dump" | "wchs" if !is_serving => NOT_SERVING.into(),
-        "cons" | "dump" if !may_inspect => format!("{word} is not executed because it needs operator = \"read\".\n"),
+        "conf" => configuration(service),
+        "srvr" | "stat" | "mntr" | "cons" | "dump" | "wchc" | "wchp" | "wchs" if !is_serving => NOT_SERVING.into(),
+        "cons" | "dump" | "wchc" | "wchp" if !may_inspect => {
+            format!("{word} is not executed because it needs operator = \"read\".\n")
+        }
         "cons" => {
             list_connections(service, true, text);
             "\n".into()
@@ -98,6 +106,10 @@ fn render(service: &Service, word: &str, client: &Client, text: &mut Text) -> St
         "dump" => {
             store.here(|state| dump(service, client, state, text));
             String::new()
+        }
+        "wchc" | "wchp" => {
+            store.here(|state| list_watches(service, client, state, word == "wchp", text));
+            "\n".into()
         }
         "wchs" => format!(
             "{} connections watching {} paths\nTotal watches:{}\n",
@@ -142,8 +154,22 @@ fn render(service: &Service, word: &str, client: &Client, text: &mut Text) -> St
             let others = others.map(|(name, count)| (name, count.to_string()));
             own.into_iter().chain(others).map(|(name, value)| format!("zk_{name}\t{value}\n")).collect()
         }
-        _ => format!("{word} is not executed because it is not in the whitelist.\n"),
+        _ => format!("{word} is not executed because quorate does not have it. It has {WORDS}.\n"),
     }
+}
+
+fn configuration(service: &Service) -> String {
+    let settings = &service.settings;
+    let secure_port = settings.tls.as_ref().map_or(-1, |_| i32::from(settings.tls_port.unwrap_or(service.port)));
+    let [shortest, longest] = [settings.min_session_timeout, settings.max_session_timeout].map(|it| it.as_millis());
+    // In ZooKeeper, the shortest timeout is two ticks.
+    format!(
+        "clientPort={}\nsecureClientPort={secure_port}\ntickTime={}\nmaxClientCnxns={}\n\
+         minSessionTimeout={shortest}\nmaxSessionTimeout={longest}\n",
+        service.port,
+        shortest / 2,
+        limits::ZOOKEEPER_CONNECTIONS_PER_CLIENT,
+    )
 }
 
 fn mode(service: &Service) -> &'static str {
@@ -188,14 +214,35 @@ fn list_connections(service: &Service, with_sessions: bool, text: &mut Text) {
     text.list(service.connections.list().iter().map(|connection| connection.line(with_sessions)));
 }
 
-/// The sessions of the whole cluster, and their ephemeral nodes.
+/// Each path with its sessions, or each session with its paths.
+fn list_watches(service: &Service, client: &Client, state: &State, by_path: bool, text: &mut Text) {
+    let visible = |path: Key| {
+        let path = String::from_utf8_lossy(path.as_bytes()).into_owned();
+        service.nodes.may_see(client, state, &path).then_some(path)
+    };
+    if by_path {
+        let paths = service.nodes.watches_by_path().filter_map(|(path, sessions)| Some((visible(path)?, sessions)));
+        text.list(paths.flat_map(|(path, sessions)| {
+            once(format!("{path}\n")).chain(sessions.into_iter().map(|id| format!("\t{id:#x}\n")))
+        }));
+    } else {
+        text.list(service.nodes.watches_by_session().flat_map(|(id, paths)| {
+            once(format!("{id:#x}\n")).chain(paths.filter_map(visible).map(|path| format!("\t{path}\n")))
+        }));
+    }
+}
+
+/// The sessions of the whole cluster, their ephemeral nodes, and the connections of this server.
 fn dump(service: &Service, client: &Client, state: &State, text: &mut Text) {
     let namespace = state.zookeeper();
     text.push(&format!("SessionTracker dump:\nGlobal Sessions({}):\n", namespace.counts().sessions));
     text.list(namespace.sessions().map(|it| format!("{:#x}\t{}ms\n", it.id, it.timeout.as_millis())));
     let paths = |session| service.nodes.visible_ephemerals(client, state, session).into_iter().flatten();
     let owners = || namespace.sessions().map(|it| it.id).filter(|id| paths(*id).next().is_some());
-    let lines = |id: i64| std::iter::once(format!("{id:#x}:\n")).chain(paths(id).map(|path| format!("\t{path}\n")));
+    let lines = |id: i64| once(format!("{id:#x}:\n")).chain(paths(id).map(|path| format!("\t{path}\n")));
     text.push(&format!("ephemeral nodes dump:\nSessions with Ephemerals ({}):\n", owners().count()));
     text.list(owners().flat_map(lines));
+    let connections = service.connections.list();
+    text.push(&format!("Connections dump:\nConnections Sets (1)/({}):\n", connections.len()));
+    text.list(connections.iter().map(|connection| connection.dump_line()));
 }

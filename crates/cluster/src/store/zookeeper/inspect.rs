@@ -1,12 +1,53 @@
 //! What monitoring sees of sessions and watches, without a session of its own.
 
-use std::iter::{Peekable, successors};
+use std::collections::BTreeSet;
+use std::iter::{Peekable, from_fn, successors};
 
 use super::{Client, ZooKeeperStore};
 use crate::acl::{Access, Resource};
 use crate::error::Result;
-use crate::state::State;
 use crate::state::zookeeper::{Permission, path};
+use crate::state::{Key, State};
+
+/// The methods of [`ZooKeeperStore`] that only quorate's own crates call. Each step locks a table only for a moment, so
+/// the lists are no snapshot.
+pub trait ZooKeeperStoreExt {
+    /// The paths that connections to this server watch, in order, each with their sessions.
+    fn watches_by_path(&self) -> impl Iterator<Item = (Key, BTreeSet<i64>)>;
+
+    /// The session of each connection that has a watch, with its paths.
+    fn watches_by_session(&self) -> impl Iterator<Item = (i64, impl Iterator<Item = Key>)>;
+
+    /// Whether a client may know of a path: it may list the nearest ancestor that exists.
+    fn may_see(&self, client: &Client, state: &State, path: &str) -> bool;
+}
+
+impl ZooKeeperStoreExt for ZooKeeperStore {
+    fn watches_by_path(&self) -> impl Iterator<Item = (Key, BTreeSet<i64>)> {
+        self.merged_paths().map(move |path| {
+            let sessions = self.tables.iter().flat_map(|table| table.sessions_of(&path)).collect();
+            (path, sessions)
+        })
+    }
+
+    fn watches_by_session(&self) -> impl Iterator<Item = (i64, impl Iterator<Item = Key>)> {
+        self.tables.iter().flat_map(|table| {
+            let connections = successors(table.connection_after(0), move |(id, _)| table.connection_after(*id));
+            connections.map(move |(id, session)| {
+                (session, successors(table.path_after(id, None), move |last| table.path_after(id, Some(last))))
+            })
+        })
+    }
+
+    fn may_see(&self, client: &Client, state: &State, path: &str) -> bool {
+        let Ok(rights) = self.rights(&client.caller, state) else { return false };
+        let mut ancestors = successors(path::parent(path), |own| path::parent(own).filter(|parent| parent != own));
+        ancestors.find_map(|own| Some((own, state.zookeeper().get(own)?))).is_some_and(|(own, node)| {
+            rights.demand(own.as_bytes(), Access::Read).is_ok()
+                && rights.is_listed(&node.acl, &client.credentials, Permission::Read)
+        })
+    }
+}
 
 impl ZooKeeperStore {
     /// Whether a client may see the sessions and addresses of others. It needs no leader.
@@ -41,17 +82,21 @@ impl ZooKeeperStore {
 
     /// The number of different paths that they watch. It visits all of them.
     pub fn watched_paths(&self) -> usize {
+        self.merged_paths().count()
+    }
+
+    fn merged_paths(&self) -> impl Iterator<Item = Key> {
         // Each table's paths are sorted, so merging them needs only a page of each.
         let mut tables = Vec::from_iter(self.tables.iter().map(|table| {
-            let pages =
-                successors(Some(table.paths_after(None)), |page| Some(table.paths_after(Some(page.last()?.clone()))));
+            let pages = successors(Some(table.paths_after(None)), move |page| {
+                Some(table.paths_after(Some(page.last()?.clone())))
+            });
             pages.flatten().peekable()
         }));
-        let mut count = 0;
-        while let Some(least) = tables.iter_mut().filter_map(Peekable::peek).min().cloned() {
+        from_fn(move || {
+            let least = tables.iter_mut().filter_map(Peekable::peek).min().cloned()?;
             tables.iter_mut().for_each(|paths| drop(paths.next_if_eq(&least)));
-            count += 1;
-        }
-        count
+            Some(least)
+        })
     }
 }

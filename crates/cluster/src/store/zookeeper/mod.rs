@@ -4,7 +4,7 @@
 //! may send anything to a client, and `watches.rs` finds the events for it.
 
 mod admission;
-mod inspect;
+pub(crate) mod inspect;
 mod lease;
 mod read;
 mod rights;
@@ -114,7 +114,8 @@ impl ZooKeeperStore {
         let end = self.store().inner.watch.wait(Scope::Key(Subject::ZooKeeperSession, key))?;
         let table = &self.tables[self.connections.fetch_add(1, Relaxed) % self.tables.len()];
         let lease = Lease::new(self.clone(), &row, client.caller.clone(), asked, end);
-        Ok(Some((Session::new(self.clone(), row, client, table.watcher()), lease)))
+        let watcher = table.watcher(row.id);
+        Ok(Some((Session::new(self.clone(), row, client, watcher), lease)))
     }
 
     /// Writes a command once, also across an election, and waits until this server has applied it. `None` if the rights

@@ -132,6 +132,9 @@ impl Resumed {
     }
 
     /// Each watch with the event that it has missed, if it has. Persistent watches get no replay.
+    ///
+    /// Such an event has the zxid 0. A Stat does not tell when a node was deleted, and a client that resumed after a
+    /// newer zxid would lose the events of its other watches.
     pub(super) fn missed<'a>(
         &'a self,
         namespace: &'a Namespace,
@@ -140,7 +143,7 @@ impl Resumed {
             paths.iter().map(move |path| {
                 let node = namespace.get(path).map(Arc::as_ref);
                 let acl = || node.map(|node| node.acl.clone()).unwrap_or_default();
-                let event = |kind| Event { zxid: namespace.zxid(), kind, path: path.as_str().into(), acl: acl() };
+                let event = |kind| Event { zxid: 0, kind, path: path.as_str().into(), acl: acl() };
                 (path.as_str(), watches, missed(node, self.zxid).map(event))
             })
         };

@@ -102,6 +102,7 @@ impl Watchers {
 }
 
 struct Connection {
+    session: i64,
     paths: BTreeSet<Key>,
     events: VecDeque<Event>,
     memory: Memory,
@@ -162,10 +163,30 @@ impl WatchTable {
         self.lock().paths.range(range).take(limits::WATCHED_PATHS_PAGE).map(|(path, _)| path.clone()).collect()
     }
 
-    pub fn watcher(self: &Arc<Self>) -> Watcher {
+    /// The sessions that watch a path.
+    pub fn sessions_of(&self, path: &Key) -> Vec<i64> {
+        let inner = self.lock();
+        let ids = inner.paths.get(path).into_iter().flat_map(|watchers| watchers.with(Watches::ANY.0));
+        ids.filter_map(|id| Some(inner.connections.get(&id)?.session)).collect()
+    }
+
+    /// The next connection that has a watch, and its session.
+    pub fn connection_after(&self, last: u64) -> Option<(u64, i64)> {
+        let inner = self.lock();
+        let (id, connection) = inner.connections.range(last + 1..).find(|(_, own)| !own.paths.is_empty())?;
+        Some((*id, connection.session))
+    }
+
+    /// The next path that a connection watches.
+    pub fn path_after(&self, connection: u64, last: Option<&Key>) -> Option<Key> {
+        let range = (last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        self.lock().connections.get(&connection)?.paths.range::<Key, _>(range).next().cloned()
+    }
+
+    pub fn watcher(self: &Arc<Self>, session: i64) -> Watcher {
         let mut inner = self.lock();
         inner.last_id += 1;
-        Watcher { table: self.clone(), id: inner.last_id, ready: Arc::default(), has_joined: false.into() }
+        Watcher { table: self.clone(), id: inner.last_id, session, ready: Arc::default(), has_joined: false.into() }
     }
 
     /// Fires watches as the state changes. While there are none, writes wake nothing. Never returns.
@@ -336,6 +357,7 @@ fn path_bytes(path: &Key) -> usize {
 pub(super) struct Watcher {
     table: Arc<WatchTable>,
     id: u64,
+    session: i64,
     ready: Arc<Notify>,
     has_joined: AtomicBool,
 }
@@ -363,7 +385,8 @@ impl Watcher {
         if !self.has_joined.swap(true, Relaxed) {
             let memory = Memory { account: account.clone(), used: 0, permits: Vec::new() };
             let (paths, events) = Default::default();
-            inner.connections.insert(self.id, Connection { paths, events, memory, ready: self.ready.clone() });
+            let (session, ready) = (self.session, self.ready.clone());
+            inner.connections.insert(self.id, Connection { session, paths, events, memory, ready });
             self.table.usage.notify_one();
         }
         // A client that reconnects can set its watches before it presents its token.
@@ -439,8 +462,8 @@ mod tests {
     fn connect(table: &mut Inner, budgets: &Arc<Budgets>, id: u64) {
         let account = budgets.connection().account(Client::Host(Host::new(None, "")));
         let memory = Memory { account, used: 0, permits: Vec::new() };
-        let connection = Connection { paths: BTreeSet::new(), events: VecDeque::new(), memory, ready: Arc::default() };
-        table.connections.insert(id, connection);
+        let (session, paths, events, ready) = Default::default();
+        table.connections.insert(id, Connection { session, paths, events, memory, ready });
     }
 
     #[test]

@@ -20,6 +20,9 @@ pub const ANY: i32 = 3;
 pub const PERSISTENT: i32 = 4;
 pub const RECURSIVE: i32 = 5;
 
+/// That of an event which a client has missed while it was away.
+const NO_ZXID: i64 = -1;
+
 pub struct Session {
     pub who: Who,
     /// What it sends with `addauth`.
@@ -29,8 +32,8 @@ pub struct Session {
     pub connection: Option<Client>,
     pub watches: BTreeSet<(String, i32)>,
     /// The events that must come before its next reply, and those that have come.
-    due: Vec<(i32, String)>,
-    heard: Vec<(i32, String)>,
+    due: Vec<(i32, String, i64)>,
+    heard: Vec<(i32, String, i64)>,
     /// That of its last reply.
     pub zxid: u64,
     /// When its last request with a reply was sent.
@@ -103,7 +106,7 @@ impl Session {
     }
 
     /// One event serves all watches. Those that fire once are used up, also if the session may not hear of it.
-    pub fn fire(&mut self, (kind, path, acl): &Event) {
+    pub fn fire(&mut self, (kind, path, acl, zxid): &Event) {
         let mut is_fired = false;
         self.watches.retain(|(own, watch)| {
             let fires = match *watch {
@@ -116,7 +119,7 @@ impl Session {
             !fires || *watch >= PERSISTENT
         });
         if is_fired && self.who.authorize(path, false).is_ok() && self.who.is_listed(acl, READ) {
-            self.due.push((*kind, path.clone()));
+            self.due.push((*kind, path.clone(), *zxid));
         }
     }
 
@@ -146,18 +149,18 @@ impl Session {
             match missed {
                 None => drop(self.watches.insert((path, watch))),
                 Some(_) if now.nodes.get(&path).is_some_and(|node| !self.who.is_listed(&node.content.acl, READ)) => {}
-                Some(kind) => self.due.push((kind, path)),
+                Some(kind) => self.due.push((kind, path, NO_ZXID)),
             }
         }
         [vec![Field::Long(seen)], lists.concat()].concat()
     }
 }
 
-/// Its type and its path.
-fn event(reply: &Reply) -> Option<(i32, String)> {
+/// Its type, its path and its zxid.
+fn event(reply: &Reply) -> Option<(i32, String, i64)> {
     let mut fields = reply.fields();
     let (kind, _state) = (fields.int().ok()?, fields.int());
-    Some((kind, fields.text().ok()?))
+    Some((kind, fields.text().ok()?, reply.zxid.cast_signed()))
 }
 
 fn write<'a>(out: &'a mut Writer, field: &Field) -> &'a mut Writer {

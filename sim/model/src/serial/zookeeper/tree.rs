@@ -37,7 +37,7 @@ pub const INVALID_ID: &str = "invalid";
 /// Permissions, scheme and id.
 pub type Grant = (i32, &'static str, String);
 /// Its type, its path, and who may hear of it.
-pub type Event = (i32, String, Vec<Grant>);
+pub type Event = (i32, String, Vec<Grant>, i64);
 
 /// A field of a request or of a reply.
 #[derive(Debug, Clone)]
@@ -213,7 +213,7 @@ impl Tree {
         match op.opcode {
             opcode::SET_DATA => {
                 (node.content.data, node.version, node.mzxid) = (op.data, old.version + 1, zxid);
-                self.events.push((CHANGED, path.into(), node.content.acl.clone()));
+                self.events.push((CHANGED, path.into(), node.content.acl.clone(), zxid));
             }
             opcode::SET_ACL => (node.content.acl, node.aversion) = (acl, old.aversion + 1),
             opcode::CHECK => return Ok(Vec::new()),
@@ -254,7 +254,8 @@ impl Tree {
         let parent = self.nodes.get_mut(split(path).0).expect("a node has a parent");
         (parent.cversion, parent.pzxid) = (parent.cversion + 1, zxid);
         parent.created += u32::from(kind == CREATED);
-        self.events.extend([(kind, path.into(), acl), (CHILDREN, split(path).0.into(), parent.content.acl.clone())]);
+        let of_parent = (CHILDREN, split(path).0.into(), parent.content.acl.clone(), zxid);
+        self.events.extend([(kind, path.into(), acl, zxid), of_parent]);
     }
 
     pub fn owned_by(&self, session: i64) -> Vec<String> {
