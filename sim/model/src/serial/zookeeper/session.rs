@@ -20,8 +20,8 @@ pub const ANY: i32 = 3;
 pub const PERSISTENT: i32 = 4;
 pub const RECURSIVE: i32 = 5;
 
-/// That of an event which a client has missed while it was away.
-const NO_ZXID: i64 = -1;
+/// That of an event which a client has missed while it was away. The client reads −1 as 0.
+const NO_ZXID: i64 = 0;
 
 pub struct Session {
     pub who: Who,
