@@ -79,6 +79,7 @@ fn a_wrong_jwt_gets_no_token_and_is_never_repeated() {
         (jwt(0, json!({"aud": ["bank"]})), "audience"),
         (jwt(0, json!({"job": "other"})), "Permission denied"),
         (jwt(0, json!({"job": null})), "Permission denied"),
+        (jwt(0, json!({"job": null, "_claim_names": {"job": "a"}})), "withheld the claim job"),
         (jwt(0, json!({"job": "a\" { policy = \"write\" }"})), "cannot be the name"),
         (format!("eyJhbGciOiJub25lIn0.{claims}."), "no signed JWT"),
         (jsonwebtoken::encode(&Header::new(Algorithm::HS256), &json!({"job": "web"}), &keyed).unwrap(), "HS256"),
@@ -88,6 +89,11 @@ fn a_wrong_jwt_gets_no_token_and_is_never_repeated() {
         assert!(!response.text().contains(&jwt) && !agent.log().contains(&jwt));
     }
     assert_eq!(agent.get("/v1/acl/tokens?token=root&authmethod=ci").json(), json!([]));
+    wait_until("the cause", || agent.log().contains("of which these are empty: value.job"));
+    let dangling = json!({"AuthMethod": "ci", "BindType": "role", "BindName": "gone"});
+    assert_eq!(agent.put("/v1/acl/binding-rule?token=root", dangling.to_string()).status, 200);
+    assert_eq!(login(&agent, &jwt(0, json!({"job": "other"}))).status, 403);
+    wait_until("the cause", || agent.log().contains("matches, but its role gone does not exist"));
     let mistyped = json!({"AuthMethod": "ci", "Selector": "value.jop != a", "BindType": "service", "BindName": "web"});
     assert!(agent.put("/v1/acl/binding-rule?token=root", mistyped.to_string()).text().contains("no claim value.jop"));
 }

@@ -36,9 +36,25 @@ fn redeem(issuer: &str, head: &str, form: &Parameters) -> Option<Value> {
     let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(&form["code_verifier"]));
     let mut claims = json!({"iss": issuer, "aud": request["client_id"], "sub": "user-1", "nonce": request["nonce"]});
     claims.as_object_mut()?.extend(changes.as_object()?.clone());
-    let access_token = changes["access_token"].as_str().unwrap_or("access");
+    let access_token = changes.get("access_token").cloned().unwrap_or(json!("access"));
     (is_client && challenge == request["code_challenge"] && form["redirect_uri"] == request["redirect_uri"])
         .then(|| json!({"id_token": jwt(0, claims), "access_token": access_token}))
+}
+
+/// The access token `signed:CHANGES` asks for a JWT. With the change `key`, the provider does not know its key.
+fn signed_user_info(issuer: &str, head: &str) -> Option<String> {
+    let changes: Value = serde_json::from_str(head.split_once("Bearer signed:")?.1.lines().next()?).ok()?;
+    let mut claims = json!({"iss": issuer, "sub": "user-1", "groups": ["developers"], "iat": null, "exp": null});
+    claims.as_object_mut()?.extend(changes.as_object()?.clone());
+    Some(jwt(u8::from(changes["key"] == true), claims))
+}
+
+/// The code `STATUS:ERROR:NAME` is refused with these, and with words that quote the request's credentials.
+fn refusal(head: &str, form: &Parameters) -> Option<String> {
+    let [status, error, _] = Vec::from_iter(form.get("code")?.split(':'))[..] else { return None };
+    let way = if head.contains("Authorization: Basic") { "header" } else { "form" };
+    let words = format!("{status} in the {way}, not with {} and s:cret", form["code"]);
+    Some(format!("HTTP/1.1 {status} No\r\n\r\n{}", json!({"error": error, "error_description": words})))
 }
 
 fn respond(issuer: &str, mut stream: &TcpStream) {
@@ -47,6 +63,11 @@ fn respond(issuer: &str, mut stream: &TcpStream) {
     let length = head.iter().find_map(|line| line.strip_prefix("Content-Length: ")?.parse().ok());
     let body = std::io::read_to_string(reader.take(length.unwrap_or(0))).unwrap();
     let head = head.join("\n");
+    let signed = signed_user_info(issuer, &head).map(|jwt| format!("HTTP/1.1 200 OK\r\n\r\n{jwt}"));
+    if let Some(response) = signed.or_else(|| refusal(&head, &parameters(&body))) {
+        let _ = stream.write_all(response.as_bytes());
+        return;
+    }
     let document = match head.split(' ').nth(1).unwrap() {
         "/keys" => Some(json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": PUBLIC[0]}]})),
         "/token" => redeem(issuer, &head, &parameters(&body)),
@@ -128,7 +149,8 @@ fn a_wrong_login_gets_its_cause_and_no_token() {
     let other = begin(&agent);
     let valid = code(&request, json!({}));
     let with_claims = |changes| callback(&agent, &request["state"], &code(&request, changes), NONCE);
-    for (response, cause) in [
+    let with_signed = |changes: Value| with_claims(json!({"access_token": format!("signed:{changes}")}));
+    let logins = [
         (auth_url(&agent, "http://localhost:8550/other", NONCE), "AllowedRedirectURIs"),
         (auth_url(&agent, "http://localhost:1@127.0.0.2/oidc/callback", NONCE), "AllowedRedirectURIs"),
         (callback(&agent, &request["state"], &valid, "another nonce"), "ClientNonce"),
@@ -143,15 +165,64 @@ fn a_wrong_login_gets_its_cause_and_no_token() {
         (with_claims(json!({"groups": ["guests"]})), "Permission denied"),
         (with_claims(json!({"sub": "user-2"})), "another subject"),
         (with_claims(json!({"access_token": "revoked"})), "has not sent the user info"),
+        (with_claims(json!({"access_token": null})), "has not sent the user info"),
+        (with_claims(json!({"exp": null})), "lacks the claim exp"),
+        (with_claims(json!({"iat": null})), "lacks the claim iat"),
+        (with_signed(json!({"key": true})), "has not sent the user info"),
+        (with_signed(json!({"exp": 2})), "has not sent the user info"),
+        (with_signed(json!({"iss": "other"})), "another issuer"),
+        (with_signed(json!({"aud": "bank"})), "another client"),
+        (with_signed(json!({"sub": "user-2"})), "another subject"),
+        (with_signed(json!({"groups": null, "_claim_names": {"groups": "a"}})), "withheld the claim groups"),
+        (callback(&agent, &request["state"], "", NONCE), "no Code"),
         (agent.request("POST", "/v1/acl/login", br#"{"AuthMethod": "staff"}"#), "no bearer token"),
+        (agent.request("POST", "/v1/acl/login", br#"{"AuthMethod": "typo"}"#), "not found"),
+    ];
+    wait_until("a line for each login", || agent.log().matches("a login has failed").count() == logins.len());
+    for (response, cause) in logins.into_iter().chain([
         (set_method(&agent, &json!({"OIDCClientID": "a"})), "set OIDCDiscoveryURL"),
         (set_method(&agent, &json!({"JWKSURL": "a"})), "JWKSURL"),
-    ] {
+    ]) {
         assert!(response.status >= 400 && response.text().contains(cause), "{cause}: {}", response.text());
     }
     assert_eq!(agent.get("/v1/acl/tokens?token=root&authmethod=staff").json(), json!([]));
-    wait_until("the cause in the log", || agent.log().contains("cannot get the user info"));
+    for cause in ["/user: 400 Bad Request", "no binding rule matches its claims", "issued no access token"] {
+        assert!(agent.log().contains(cause), "{cause}: {}", agent.log());
+    }
     assert!(!agent.log().contains(&valid) && !agent.log().contains("s:cret"));
+}
+
+#[test]
+fn groups_come_from_user_info_in_either_form() {
+    let mut config = provider("store", "s:cret");
+    config["BoundAudiences"] = "store".into();
+    let agent = agent_with(&config);
+    let request = begin(&agent);
+    for changes in
+        [json!({"groups": null}), json!({"_claim_names": {"groups": "a"}}), json!({"access_token": "signed:{}"})]
+    {
+        let response = callback(&agent, &request["state"], &code(&request, changes), NONCE);
+        assert_eq!(response.status, 200, "{}", response.text());
+    }
+}
+
+#[test]
+fn a_code_is_used_once_and_only_the_operator_reads_why_it_was_refused() {
+    let agent = agent_with(&provider("store", "s:cret"));
+    let request = begin(&agent);
+    let is_problem = || agent.get("/v1/operator/problems?token=root").text().contains("logins_fail");
+    for (status, error, is_repeated, is_outage) in
+        [(400, "invalid_grant", false, false), (500, "server_error", false, true), (401, "invalid_client", true, true)]
+    {
+        let response = callback(&agent, &request["state"], &format!("{status}:{error}:private"), NONCE);
+        assert!(response.status >= 400 && !response.text().contains(error), "{}", response.text());
+        let words = |way: &str| format!("{error}: {status} in the {way}, not with *** and ***");
+        wait_until("the provider's words", || agent.log().contains(&words("header")));
+        assert_eq!((agent.log().contains(&words("form")), is_problem()), (is_repeated, is_outage), "{error}");
+    }
+    assert!(!agent.log().contains(":private") && !agent.log().contains("s:cret"));
+    assert_eq!(callback(&agent, &request["state"], &code(&request, json!({})), NONCE).status, 200);
+    assert!(!is_problem());
 }
 
 #[test]

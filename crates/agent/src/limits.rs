@@ -401,6 +401,10 @@ pub(crate) const REPLICA_UPKEEP: Duration = Duration::from_millis(250);
 /// Timeout of a request to an identity provider, and the largest response.
 pub(crate) const LOGIN_FETCH: Duration = Duration::from_secs(5);
 pub(crate) const LOGIN_DOCUMENT: usize = MIB;
+/// Characters of the cause of a failed login in the log.
+pub(crate) const LOGIN_CAUSE: usize = 2000;
+/// Faulty binding rules that this cause names.
+pub(crate) const LOGIN_RULES_NAMED: usize = 5;
 /// How long a user may take to log in at an OIDC provider.
 pub(crate) const OIDC_LOGIN: Duration = Duration::from_secs(10 * 60);
 /// Longest `state` parameter in an OIDC provider's URL, in bytes. Web servers commonly take request lines of 8 KiB.

@@ -48,7 +48,7 @@ pub(super) fn check_with(rule: &BindingRule, known: &BTreeSet<String>) -> Result
 
 /// Refuses a claim that the method lacks, because `!=` would select every login with it. A selector can also name all
 /// claims of a kind, to ask whether a login has one: `"job" in value`.
-fn selector(rule: &BindingRule, known: &BTreeSet<String>) -> Result<Filter<Claims>, String> {
+pub(super) fn selector(rule: &BindingRule, known: &BTreeSet<String>) -> Result<Filter<Claims>, String> {
     let filter = Filter::parse(&rule.selector).map_err(|error| format!("Selector: {error}"))?;
     let is_known = |path: &String| known.contains(path) || KINDS.contains(&path.as_str());
     match crate::filter::paths(&rule.selector).into_iter().find(|path| !is_known(path)) {

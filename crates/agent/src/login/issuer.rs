@@ -9,8 +9,10 @@ use std::sync::Arc;
 use serde_json::Value;
 use tokio::sync::watch;
 
+use super::failure::LoginError;
+use super::is_https;
 use super::keys::KeySet;
-use super::{Remote, is_https};
+use super::remote::Remote;
 use crate::limits;
 use crate::world::{Instant, World};
 
@@ -36,6 +38,8 @@ struct Cache {
     running: Option<Instant>,
     /// The last fetch that has ended, and whether it has succeeded.
     last: Option<(Instant, bool)>,
+    /// Why the last fetch that has failed did so.
+    error: String,
 }
 
 /// An issuer with its discovery document.
@@ -45,27 +49,22 @@ pub struct Provider<'a> {
 }
 
 impl Provider<'_> {
-    pub fn endpoint(&self, name: &str) -> Result<&str, String> {
+    pub fn endpoint(&self, name: &str) -> Result<&str, LoginError> {
         let allows_http = !self.metadata["issuer"].as_str().is_some_and(is_https);
         let url =
             self.metadata[name].as_str().filter(|url| is_https(url) || (allows_http && url.starts_with("http://")));
-        url.ok_or_else(|| format!("the provider's discovery document has no {name} with HTTPS"))
+        url.ok_or_else(|| {
+            LoginError::from(format!("the provider's discovery document has no {name} with HTTPS")).outage()
+        })
     }
 
-    /// Posts the form, if there is one. The request has credentials, so it follows no redirect.
-    pub async fn request(
-        &self,
-        world: &World,
-        endpoint: &str,
-        authorization: Option<String>,
-        form: Option<String>,
-    ) -> Result<Value, String> {
-        let mut headers = self.remote.headers.clone();
-        headers.retain(|(name, _)| name != "Content-Type");
-        headers.extend(form.as_ref().map(|_| ("Content-Type".into(), "application/x-www-form-urlencoded".into())));
-        headers.extend(authorization.map(|value| ("Authorization".into(), value)));
-        let remote = Remote { tls: self.remote.tls.clone(), headers, redirects: false };
-        remote.json(world, self.endpoint(endpoint)?, form).await
+    /// For requests with credentials, which follow no redirect.
+    pub fn with_credentials(&self, authorization: Option<String>) -> Remote {
+        let mut remote = self.remote.clone();
+        remote.headers.retain(|(name, _)| name != "Content-Type");
+        remote.headers.extend(authorization.map(|value| ("Authorization".into(), value)));
+        remote.redirects = false;
+        remote
     }
 }
 
@@ -75,7 +74,7 @@ impl Issuer {
     }
 
     /// The keys for a login that has begun at this moment.
-    pub async fn keys(self: &Arc<Self>, world: &World, asked: Instant) -> Result<Arc<KeySet>, String> {
+    pub async fn keys(self: &Arc<Self>, world: &World, asked: Instant) -> Result<Arc<KeySet>, LoginError> {
         let cached = self.cache.borrow().keys.as_ref().map(|(fetched, _)| asked.since(*fetched));
         match cached {
             Some(age) if age < limits::JWKS_FRESH => {}
@@ -100,7 +99,7 @@ impl Issuer {
     }
 
     /// The discovery document is as fresh as the keys.
-    pub async fn provider<'a>(self: &'a Arc<Self>, world: &World) -> Result<Provider<'a>, String> {
+    pub async fn provider<'a>(self: &'a Arc<Self>, world: &World) -> Result<Provider<'a>, LoginError> {
         self.keys(world, world.clock.now()).await?;
         Ok(Provider { remote: &self.remote, metadata: self.cache.borrow().metadata.clone() })
     }
@@ -112,12 +111,18 @@ impl Issuer {
     }
 
     /// Keys that were fetched after this moment.
-    pub async fn newest_keys(self: &Arc<Self>, world: &World, since: Instant) -> Result<Arc<KeySet>, String> {
-        if self.fetched_since(world, since).await { self.cached() } else { Err(unreachable()) }
+    pub async fn newest_keys(self: &Arc<Self>, world: &World, since: Instant) -> Result<Arc<KeySet>, LoginError> {
+        if self.fetched_since(world, since).await { self.cached() } else { Err(self.unreachable()) }
     }
 
-    fn cached(&self) -> Result<Arc<KeySet>, String> {
-        self.cache.borrow().keys.as_ref().map(|(_, keys)| keys.clone()).ok_or_else(unreachable)
+    fn cached(&self) -> Result<Arc<KeySet>, LoginError> {
+        let keys = self.cache.borrow().keys.as_ref().map(|(_, keys)| keys.clone());
+        keys.ok_or_else(|| self.unreachable())
+    }
+
+    fn unreachable(&self) -> LoginError {
+        let cause = self.cache.borrow().error.clone();
+        LoginError::new("cannot fetch the keys of the issuer: the server's log says why", cause).outage()
     }
 
     /// Waits for the end of a fetch that began at this moment or later. Returns whether it has succeeded.
@@ -151,12 +156,15 @@ impl Issuer {
     async fn refresh(self: Arc<Self>, world: World, begins: Instant) {
         world.clock.sleep_until(begins).await;
         let fetched = self.fetch(&world).await;
-        let keys = fetched.inspect_err(|error| tracing::warn!(%error, "cannot fetch the keys of an auth method")).ok();
+        if let Err(error) = &fetched {
+            // Logins may go on with the cached keys, and then log nothing.
+            tracing::warn!(error, "cannot fetch the keys of an auth method");
+        }
         self.cache.send_modify(|cache| {
-            (cache.running, cache.last) = (None, Some((begins, keys.is_some())));
-            if let Some((keys, metadata)) = keys {
-                cache.keys = Some((begins, keys.into()));
-                cache.metadata = metadata.into();
+            (cache.running, cache.last) = (None, Some((begins, fetched.is_ok())));
+            match fetched {
+                Ok((keys, metadata)) => (cache.keys, cache.metadata) = (Some((begins, keys.into())), metadata.into()),
+                Err(error) => cache.error = error,
             }
         });
     }
@@ -166,7 +174,7 @@ impl Issuer {
             Location::Jwks(url) => (url.clone(), Value::Null),
             Location::Discovery(issuer) => {
                 let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-                let document = self.remote.json(world, &url, None).await?;
+                let document = self.document(world, &url).await?;
                 if document["issuer"] != **issuer {
                     return Err(format!("OIDCDiscoveryURL must be the issuer, which is {}", document["issuer"]));
                 }
@@ -177,13 +185,13 @@ impl Issuer {
                 (url.into(), document)
             }
         };
-        Ok((KeySet::of_jwks(&self.remote.json(world, &url, None).await?)?, metadata))
+        Ok((KeySet::of_jwks(&self.document(world, &url).await?)?, metadata))
     }
-}
 
-/// The client has no token, so it does not learn the URL.
-fn unreachable() -> String {
-    "cannot fetch the keys of the issuer: the server's log says why".into()
+    async fn document(&self, world: &World, url: &str) -> Result<Value, String> {
+        let document = self.remote.json(world, url, None, &[]).await;
+        document.map_err(|error| error.to_string().chars().take(limits::LOGIN_CAUSE).collect())
+    }
 }
 
 #[cfg(test)]
@@ -225,7 +233,7 @@ mod tests {
             // The machine may have started less than five minutes ago, so the logins are dated ahead.
             let later = now + limits::JWKS_FRESH;
             issuer.cache.send_modify(|cache| cache.keys = Some((now, old.clone())));
-            let is_old = |keys: Option<Result<Arc<KeySet>, String>>| Arc::ptr_eq(&keys.unwrap().unwrap(), &old);
+            let is_old = |keys: Option<Result<Arc<KeySet>, LoginError>>| Arc::ptr_eq(&keys.unwrap().unwrap(), &old);
 
             assert!(is_old(Some(issuer.keys(&world, later + limits::JWKS_PAUSE).await)));
             let (mut hanging, _) = listener.accept().await.unwrap();

@@ -8,11 +8,12 @@ use jsonwebtoken::{Algorithm, AlgorithmFamily};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::failure::LoginError;
 use super::issuer::{Issuer, Location, Provider};
 use super::keys::KeySet;
-use super::{Remote, Verified, identity, is_https};
+use super::remote::Remote;
+use super::{Verified, claims, identity, is_https};
 use crate::api::duration::GoDuration;
-use crate::api::login::Claims;
 use crate::world::World;
 
 /// The default for the life of a JWT that names only its beginning or only its end, in seconds.
@@ -106,15 +107,28 @@ impl Verifier {
         Ok(Verifier { config, algorithms, keys })
     }
 
-    pub async fn provider(&self, world: &World) -> Result<Provider<'_>, String> {
+    pub async fn provider(&self, world: &World) -> Result<Provider<'_>, LoginError> {
         match &self.keys {
             Keys::Fetched(issuer) => issuer.provider(world).await,
             Keys::Configured(_) => Err("the method has no OIDCDiscoveryURL".into()),
         }
     }
 
+    pub async fn verify(&self, world: &World, jwt: &str) -> Result<Verified, LoginError> {
+        let all = self.claims(world, jwt).await?;
+        Ok(Verified { claims: claims::mapped(&self.config, &[&all])?, identity: identity::of_claims(&all) })
+    }
+
     /// All claims of a valid JWT.
-    pub async fn claims(&self, world: &World, jwt: &str) -> Result<Value, String> {
+    pub async fn claims(&self, world: &World, jwt: &str) -> Result<Value, LoginError> {
+        let claims = self.signed_claims(world, jwt).await?;
+        self.check_times(&claims, world)?;
+        self.check_parties(&claims)?;
+        Ok(claims)
+    }
+
+    /// Checks only the signature.
+    pub async fn signed_claims(&self, world: &World, jwt: &str) -> Result<Value, LoginError> {
         let (jwt, began) = (jwt.trim(), world.clock.now());
         let header = jsonwebtoken::decode_header(jwt).map_err(|_| "this is no signed JWT with a known algorithm")?;
         let is_allowed = self.algorithms.is_empty() || self.algorithms.contains(&header.alg);
@@ -122,7 +136,8 @@ impl Verifier {
             return Err(format!(
                 "the JWT is signed with {:?}, or has extensions, which this method refuses",
                 header.alg
-            ));
+            )
+            .into());
         }
         let claims = match &self.keys {
             Keys::Configured(keys) => keys.verify(jwt, &header)?,
@@ -137,27 +152,24 @@ impl Verifier {
                 match verified {
                     Ok(claims) => claims,
                     Err(why) => match issuer.newest_keys(world, began).await? {
-                        newest if Arc::ptr_eq(&newest, &cached) => return Err(why),
+                        newest if Arc::ptr_eq(&newest, &cached) => return Err(why.into()),
                         newest => newest.verify(jwt, &header)?,
                     },
                 }
             }
         };
-        self.check_times(&claims, world.clock.wall().0 as f64 / 1000.0)?;
-        self.check_parties(&claims)?;
         Ok(claims)
     }
 
-    pub fn verified(&self, claims: &Value) -> Result<Verified, String> {
-        Ok(Verified { claims: self.mapped(claims)?, identity: identity::of_claims(claims) })
+    pub fn check_times(&self, claims: &Value, world: &World) -> Result<(), LoginError> {
+        let now = world.clock.wall().0 as f64 / 1000.0;
+        self.check_times_at(claims, now).map_err(|why| {
+            let [iat, nbf, exp] = ["iat", "nbf", "exp"].map(|name| &claims[name]);
+            LoginError::new(why, format!("it has iat {iat}, nbf {nbf} and exp {exp}, and the time is {now:.0}"))
+        })
     }
 
-    pub fn lacks_mapped(&self, claims: &Value) -> bool {
-        let mut names = self.config.claim_mappings.keys().chain(self.config.list_claim_mappings.keys());
-        names.any(|name| find(claims, name).is_none())
-    }
-
-    fn check_times(&self, claims: &Value, now: f64) -> Result<(), String> {
+    fn check_times_at(&self, claims: &Value, now: f64) -> Result<(), String> {
         // Zero means the default, and less means none.
         let leeway = |setting: GoDuration, default| match setting.to_std() {
             Some(time) if time.is_zero() => default,
@@ -186,54 +198,28 @@ impl Verifier {
         }
     }
 
-    fn check_parties(&self, claims: &Value) -> Result<(), String> {
+    fn check_parties(&self, claims: &Value) -> Result<(), LoginError> {
         let Config { bound_issuer, discovery_url, bound_audiences, .. } = &self.config;
         if [bound_issuer, discovery_url].iter().any(|issuer| !issuer.is_empty() && claims["iss"] != ***issuer) {
-            return Err("invalid issuer claim (iss)".into());
+            return Err(mismatch("invalid issuer claim (iss)", claims, "iss"));
         }
         let audiences = list(&claims["aud"]);
         match bound_audiences.is_empty() {
             // A JWT for another service must not work here by default.
             true if !audiences.is_empty() && discovery_url.is_empty() => {
-                Err("the JWT has an audience (aud), and the method has no BoundAudiences".into())
+                Err(mismatch("the JWT has an audience (aud), and the method has no BoundAudiences", claims, "aud"))
             }
             false if !audiences.iter().any(|own| bound_audiences.iter().any(|bound| own == bound)) => {
-                Err("aud claim does not match any bound audience".into())
+                Err(mismatch("aud claim does not match any bound audience", claims, "aud"))
             }
             _ => Ok(()),
         }
     }
-
-    fn mapped(&self, claims: &Value) -> Result<Claims, String> {
-        let text = |name: &str, value: &Value| match value {
-            Value::String(text) => Ok(text.clone()),
-            // Some issuers write every number with a fraction.
-            Value::Number(number)
-                if let Some(whole) = number.as_f64().filter(|n| number.is_f64() && n.fract() == 0.0) =>
-            {
-                Ok(whole.to_string())
-            }
-            Value::Bool(_) | Value::Number(_) => Ok(value.to_string()),
-            _ => Err(format!("the claim {name} is no text, number or truth value")),
-        };
-        let mut mapped = Claims::default();
-        for (name, target) in &self.config.claim_mappings {
-            let Some(value) = find(claims, name) else { continue };
-            mapped.value.insert(target.clone(), text(name, value)?);
-        }
-        for (name, target) in &self.config.list_claim_mappings {
-            let Some(values) = find(claims, name).map(list) else { continue };
-            let texts: Result<Vec<String>, String> = values.iter().map(|value| text(name, value)).collect();
-            mapped.list.insert(target.clone(), texts?.into_iter().filter(|text| !text.is_empty()).collect());
-        }
-        Ok(mapped)
-    }
 }
 
-/// By its name, or by a JSON pointer.
-fn find<'a>(claims: &'a Value, name: &str) -> Option<&'a Value> {
-    let found = if name.starts_with('/') { claims.pointer(name) } else { claims.get(name) };
-    found.filter(|value| !value.is_null())
+/// A refusal because of a claim, whose value goes into the log.
+pub fn mismatch(message: &str, claims: &Value, name: &str) -> LoginError {
+    LoginError::new(message, format!("its {name} is {}", claims[name]))
 }
 
 /// A single value counts as a list.

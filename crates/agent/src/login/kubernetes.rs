@@ -1,9 +1,12 @@
 //! The auth method `kubernetes`: the API server reviews the token of a service account.
 
+use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Remote, Verified, identity};
+use super::failure::LoginError;
+use super::remote::{Remote, redacted};
+use super::{Verified, identity};
 use crate::api::login::Claims;
 use crate::world::World;
 
@@ -26,6 +29,7 @@ pub struct Config {
 pub struct Verifier {
     remote: Remote,
     url: String,
+    reviewer: String,
 }
 
 impl Verifier {
@@ -38,19 +42,18 @@ impl Verifier {
         remote.headers.push(("Authorization".into(), format!("Bearer {}", reviewer.trim())));
         // The requests have credentials.
         remote.redirects = false;
-        Ok(Verifier { remote, url: url.trim_end_matches('/').into() })
+        Ok(Verifier { remote, url: url.trim_end_matches('/').into(), reviewer: reviewer.trim().into() })
     }
 
-    pub async fn verify(&self, world: &World, token: &str) -> Result<Verified, String> {
+    pub async fn verify(&self, world: &World, token: &str) -> Result<Verified, LoginError> {
+        let secrets = [self.reviewer.as_str(), token.trim()];
         let review =
             json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token.trim()}});
         let url = format!("{}/apis/authentication.k8s.io/v1/tokenreviews", self.url);
-        let status = &self.request(world, &url, Some(review)).await?["status"];
+        let status = &self.request(world, &url, Some(review), &secrets).await?["status"];
         if status["authenticated"] != true {
-            return Err(format!(
-                "Kubernetes refuses the token: {}",
-                status["error"].as_str().unwrap_or("not authenticated")
-            ));
+            let words = status["error"].as_str().map_or("not authenticated".into(), |words| redacted(words, &secrets));
+            return Err(format!("Kubernetes refuses the token: {words}").into());
         }
         let is_name =
             |name: &str| !name.is_empty() && name.bytes().all(|c| c.is_ascii_alphanumeric() || b"-.".contains(&c));
@@ -59,7 +62,7 @@ impl Verifier {
             user.and_then(|user| user.split_once(':')).filter(|(namespace, name)| is_name(namespace) && is_name(name));
         let (namespace, name) = user.ok_or("the token is not that of a service account")?;
         let url = format!("{}/api/v1/namespaces/{namespace}/serviceaccounts/{name}", self.url);
-        let account = self.request(world, &url, None).await?;
+        let account = self.request(world, &url, None, &secrets).await?;
         let name = account["metadata"]["annotations"][SERVICE_NAME].as_str().unwrap_or(name);
         let values = [namespace, name, status["user"]["uid"].as_str().unwrap_or_default()];
         let serviceaccount =
@@ -68,11 +71,20 @@ impl Verifier {
         Ok(Verified { claims: Claims { serviceaccount, ..Claims::default() }, identity })
     }
 
-    /// The client has no token, so it does not learn the URL.
-    async fn request(&self, world: &World, url: &str, body: Option<Value>) -> Result<Value, String> {
-        self.remote.json(world, url, body.map(|body| body.to_string())).await.map_err(|error| {
-            tracing::warn!(%error, "cannot ask Kubernetes about a login");
-            "cannot ask Kubernetes about the token: the server's log says why".into()
+    async fn request(
+        &self,
+        world: &World,
+        url: &str,
+        body: Option<Value>,
+        secrets: &[&str],
+    ) -> Result<Value, LoginError> {
+        self.remote.json(world, url, body.map(|body| body.to_string()), secrets).await.map_err(|error| {
+            // The response to an empty token.
+            let is_outage = error.status != Some(StatusCode::BAD_REQUEST);
+            LoginError {
+                is_outage,
+                ..LoginError::new("cannot ask Kubernetes about the token: the server's log says why", error)
+            }
         })
     }
 }

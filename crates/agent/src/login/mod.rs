@@ -1,25 +1,28 @@
 //! Login: exchanges a credential of another system for a token.
 //!
 //! An auth method verifies the credential and returns its [`Claims`]. Its binding rules then turn the claims into
-//! rights (`binding.rs`). This module never writes to the state. Start with [`Verifiers::authenticate`].
+//! rights (`binding.rs`). This module never writes to the state. It logs each credential that it refuses
+//! (`failure.rs`). Start with [`Verifiers::authenticate`].
 
 pub mod binding;
+mod claims;
+pub(crate) mod failure;
 mod identity;
 mod issuer;
 mod jwt;
 mod keys;
 mod kubernetes;
 mod oidc;
+mod remote;
 #[cfg(test)]
 mod tests;
+pub(crate) mod unbound;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
-use crate::agent::probe::{self, Question};
 use crate::api::decode::{self, Unknown};
 use crate::api::login::{Claims, OidcAuthUrlRequest, OidcCallbackRequest};
 use crate::import::Report;
@@ -27,8 +30,8 @@ use crate::limits;
 use crate::state::Acl;
 use crate::state::acl::{AuthMethod, Identity, Indexed};
 use crate::sync::{Mutex, MutexExt};
-use crate::tls::{self, Trust};
-use crate::world::World;
+use crate::world::{ProblemKind, World};
+use failure::LoginError;
 
 const NOT_OIDC: &str = "the auth method is not of the type oidc: log in with a bearer token";
 
@@ -144,11 +147,14 @@ impl Verifiers {
         method: &Indexed<AuthMethod>,
         credential: &str,
     ) -> Result<Verified, String> {
-        match &*self.of(method)? {
-            Verifier::Jwt(verifier) => verifier.verified(&verifier.claims(world, credential).await?),
-            Verifier::Kubernetes(verifier) => verifier.verify(world, credential).await,
-            Verifier::Oidc(_) => Err("an auth method of the type oidc takes no bearer token: leave it out".into()),
-        }
+        let verification = async {
+            match &*self.of(method)? {
+                Verifier::Jwt(verifier) => verifier.verify(world, credential).await,
+                Verifier::Kubernetes(verifier) => verifier.verify(world, credential).await,
+                Verifier::Oidc(_) => Err("an auth method of the type oidc takes no bearer token: leave it out".into()),
+            }
+        };
+        conclude(world, method, Box::pin(verification).await)
     }
 
     /// Begins a login in a browser, and returns the provider's URL for it.
@@ -161,9 +167,13 @@ impl Verifiers {
         method: &Indexed<AuthMethod>,
         request: &OidcAuthUrlRequest,
     ) -> Result<String, String> {
-        let verifier = self.of(method)?;
-        let Verifier::Oidc(verifier) = &*verifier else { return Err(NOT_OIDC.into()) };
-        verifier.auth_url(world, request).await
+        let url = async {
+            match &*self.of(method)? {
+                Verifier::Oidc(verifier) => verifier.auth_url(world, request).await,
+                _ => Err(NOT_OIDC.into()),
+            }
+        };
+        url.await.map_err(|error: LoginError| error.record(world, &method.value.name))
     }
 
     /// Finishes a login that any server has begun. Also returns the `Meta` of the first request.
@@ -176,12 +186,16 @@ impl Verifiers {
         method: &Indexed<AuthMethod>,
         request: &OidcCallbackRequest,
     ) -> Result<(Verified, BTreeMap<String, String>), String> {
-        let verifier = self.of(method)?;
-        let Verifier::Oidc(verifier) = &*verifier else { return Err(NOT_OIDC.into()) };
-        verifier.exchange(world, request).await
+        let exchange = async {
+            match &*self.of(method)? {
+                Verifier::Oidc(verifier) => verifier.exchange(world, request).await,
+                _ => Err(NOT_OIDC.into()),
+            }
+        };
+        conclude(world, method, Box::pin(exchange).await)
     }
 
-    fn of(&self, method: &Indexed<AuthMethod>) -> Result<Arc<Verifier>, String> {
+    fn of(&self, method: &Indexed<AuthMethod>) -> Result<Arc<Verifier>, LoginError> {
         let (key, mut known) = ((method.create_index, method.value.name.clone()), self.0.locked());
         // A method that is written again keeps its keys, which matters while their issuer is down.
         if let Some((former, verifier)) = known.get(&key)
@@ -190,7 +204,8 @@ impl Verifiers {
             return Ok(verifier.clone());
         }
         // An imported method may have settings of a later Consul.
-        let verifier = Arc::new(Verifier::new(&method.value, Unknown::Ignored)?);
+        let verifier = Verifier::new(&method.value, Unknown::Ignored).map_err(|why| LoginError::from(why).outage())?;
+        let verifier = Arc::new(verifier);
         known.retain(|(_, name), _| *name != key.1);
         if known.len() >= limits::LOGIN_VERIFIERS {
             known.pop_first();
@@ -200,39 +215,9 @@ impl Verifiers {
     }
 }
 
-/// A server that a method names.
-struct Remote {
-    tls: tls::Client,
-    headers: Vec<(String, String)>,
-    /// Whether it may redirect, on its own host.
-    redirects: bool,
-}
-
-impl Remote {
-    /// `url` and `authorities` are each the name of a setting and its value.
-    fn new(url: (&str, &str), authorities: (&str, &str)) -> Result<Remote, String> {
-        let parsed = url.1.parse::<http::Uri>();
-        if !parsed.is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some()) {
-            return Err(format!("{} is not of the form https://HOST:PORT/PATH", url.0));
-        }
-        let trust = match authorities.1 {
-            "" => Trust::Authorities,
-            pem => Trust::These(tls::authorities_in(pem).map_err(|why| format!("{}: {why}", authorities.0))?.into()),
-        };
-        // Kubernetes has its keys only as `application/jwk-set+json`.
-        let headers =
-            [("Accept", "application/json, */*"), ("Content-Type", "application/json"), ("User-Agent", "quorate")];
-        let headers = headers.map(|(name, value)| (name.into(), value.into())).into();
-        Ok(Remote { tls: tls::Client { trust, ..tls::Client::default() }, headers, redirects: true })
-    }
-
-    /// Posts the body, if there is one.
-    async fn json(&self, world: &World, url: &str, body: Option<String>) -> Result<Value, String> {
-        let (method, body) = body.map_or(("GET", String::new()), |body| ("POST", body));
-        let question =
-            Question { url, method, headers: &self.headers, body: &body, redirects: self.redirects, tls: &self.tls };
-        let answer = Box::pin(probe::fetch(world, &question, limits::LOGIN_FETCH, limits::LOGIN_DOCUMENT)).await?;
-        serde_json::from_slice(&answer)
-            .map_err(|error| format!("the answer of the identity provider is not JSON: {error}"))
-    }
+/// Ends a verification. Only a whole one shows that the method works again.
+fn conclude<T>(world: &World, method: &Indexed<AuthMethod>, outcome: Result<T, LoginError>) -> Result<T, String> {
+    let verified = outcome.map_err(|error| error.record(world, &method.value.name))?;
+    world.problems().resolve(ProblemKind::LoginsFail, &method.value.name);
+    Ok(verified)
 }

@@ -13,7 +13,7 @@ use hyper::client::conn::http1;
 use hyper::ext::ReasonPhrase;
 use hyper::header::{
     ACCEPT, ACCEPT_ENCODING, AUTHORIZATION, CONNECTION, CONTENT_ENCODING, CONTENT_LENGTH, COOKIE, HOST, HeaderName,
-    HeaderValue, LOCATION, PROXY_AUTHORIZATION, TRAILER, TRANSFER_ENCODING, USER_AGENT,
+    HeaderValue, LOCATION, PROXY_AUTHORIZATION, TRAILER, TRANSFER_ENCODING, USER_AGENT, WWW_AUTHENTICATE,
 };
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
@@ -46,6 +46,23 @@ const DEFAULTS: [(HeaderName, &str); 4] = [
     (CONNECTION, "close"),
 ];
 
+/// What is known of a response before its body.
+struct Head {
+    status: StatusCode,
+    phrase: String,
+    challenge: String,
+}
+
+/// A response with any status.
+pub(crate) struct Fetched {
+    /// Such as `GET https://example.com: 404 Not Found`.
+    pub summary: String,
+    pub status: StatusCode,
+    /// The header `WWW-Authenticate`, or empty.
+    pub challenge: String,
+    pub body: Vec<u8>,
+}
+
 /// Takes a part of a body, and says whether it wants more.
 type Sink<'a> = &'a mut (dyn FnMut(&[u8]) -> bool + Send);
 
@@ -58,7 +75,7 @@ pub async fn look(world: &World, question: &Question<'_>, timeout: Duration, out
         body.total() < limits::PROBE_ANSWER
     };
     let asked = world.timeout(timeout, ask(world, question, Reach::AnyHost, timeout, &mut status, &mut keep)).await;
-    let Some((status, phrase)) = status else {
+    let Some(Head { status, phrase, .. }) = status else {
         let error = asked.unwrap_or_else(|| Err(late(timeout))).err().unwrap_or_else(|| late(timeout));
         return critical(format!("{what}: {}", reason(&error)));
     };
@@ -70,6 +87,17 @@ pub async fn look(world: &World, question: &Question<'_>, timeout: Duration, out
 /// # Errors
 /// With the URL, also if the status is not 2xx.
 pub async fn fetch(world: &World, question: &Question<'_>, timeout: Duration, most: usize) -> Result<Vec<u8>, String> {
+    let Fetched { summary, status, body, .. } = fetch_response(world, question, timeout, most).await?;
+    if status.is_success() { Ok(body) } else { Err(summary) }
+}
+
+/// [`fetch`] that also returns a refusal.
+pub(crate) async fn fetch_response(
+    world: &World,
+    question: &Question<'_>,
+    timeout: Duration,
+    most: usize,
+) -> Result<Fetched, String> {
     let (mut status, mut body) = (None, Vec::new());
     let mut keep = |part: &[u8]| {
         body.extend(part);
@@ -77,13 +105,13 @@ pub async fn fetch(world: &World, question: &Question<'_>, timeout: Duration, mo
     };
     let asked = ask(world, question, Reach::SameHost, timeout, &mut status, &mut keep);
     let asked = super::within(world, timeout, asked).await;
-    let why = match (asked, status) {
-        (Err(error), _) => reason(&error),
-        (_, Some((status, phrase))) if !status.is_success() => phrase,
-        _ if body.len() > most => format!("the answer has more than {most} bytes"),
-        _ => return Ok(body),
-    };
-    Err(format!("{} {}: {why}", question.method, shown(question.url)))
+    let about = |what: &str| format!("{} {}: {what}", question.method, shown(question.url));
+    asked.map_err(|error| about(&reason(&error)))?;
+    let Head { status, phrase, challenge } = status.ok_or_else(|| about("there is no response"))?;
+    if body.len() > most {
+        return Err(about(&format!("the answer has more than {most} bytes ({phrase})")));
+    }
+    Ok(Fetched { summary: about(&phrase), status, challenge, body })
 }
 
 /// A URL without its password, because everybody who can read the catalog can read the output.
@@ -142,7 +170,7 @@ async fn ask(
     question: &Question<'_>,
     reach: Reach,
     patience: Duration,
-    status: &mut Option<(StatusCode, String)>,
+    status: &mut Option<Head>,
     output: Sink<'_>,
 ) -> io::Result<()> {
     let mut message = Message::new(question)?;
@@ -174,7 +202,9 @@ async fn ask(
             if question.redirects && message.follow(&response)? {
                 return reach.check(&from, &message.uri).map(|()| false);
             }
-            *status = Some((response.status(), phrase(&response)));
+            let challenge = response.headers().get(WWW_AUTHENTICATE).and_then(|value| value.to_str().ok());
+            let challenge = challenge.unwrap_or_default().to_owned();
+            *status = Some(Head { status: response.status(), phrase: phrase(&response), challenge });
             read(response, output).await;
             Ok(true)
         };

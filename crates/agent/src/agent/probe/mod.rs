@@ -27,6 +27,7 @@ use crate::state::catalog::Status;
 use crate::tls::{self, Certificates, Trust};
 use crate::world::World;
 pub use command::{Unended, run};
+pub(crate) use http::{Fetched, fetch_response};
 pub use http::{Question, fetch};
 #[doc(hidden)]
 pub use http::{basic, port};

@@ -75,8 +75,8 @@ impl Config {
         let (shared, own): (Map<_, _>, Map<_, _>) =
             fields.into_iter().partition(|(name, _)| SHARED.iter().any(|shared| same_name(name, shared)));
         let invalid = |error| format!("Config: {error}");
-        let own: Config = decode::from_value(own.into(), unknown).map_err(invalid)?;
-        let shared: jwt::Config = decode::from_value(shared.into(), unknown).map_err(invalid)?;
+        let own: Config = decode::from_value_weakly(own.into(), unknown).map_err(invalid)?;
+        let shared: jwt::Config = decode::from_value_weakly(shared.into(), unknown).map_err(invalid)?;
         if shared.discovery_url.is_empty() || own.client_id.is_empty() || own.redirect_uris.is_empty() {
             return Err("set OIDCDiscoveryURL, OIDCClientID and AllowedRedirectURIs".into());
         }

@@ -5,16 +5,20 @@
 
 mod config;
 mod flow;
+mod user_info;
 
 use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use http::StatusCode;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde_json::Value;
 
+use super::failure::LoginError;
 use super::issuer::Provider;
-use super::{Verified, jwt};
+use super::remote::RemoteError;
+use super::{Verified, claims, identity, jwt};
 use crate::api::decode::Unknown;
 use crate::api::login::{OidcAuthUrlRequest, OidcCallbackRequest};
 use crate::limits;
@@ -36,7 +40,7 @@ impl Verifier {
         Ok(Verifier { method: method.name.clone(), config, id_tokens: jwt::Verifier::new(shared)? })
     }
 
-    pub async fn auth_url(&self, world: &World, request: &OidcAuthUrlRequest) -> Result<String, String> {
+    pub async fn auth_url(&self, world: &World, request: &OidcAuthUrlRequest) -> Result<String, LoginError> {
         let config = &self.config;
         config.check_redirect(&request.redirect_uri)?;
         let key = self.key(&request.client_nonce)?;
@@ -74,7 +78,7 @@ impl Verifier {
         &self,
         world: &World,
         request: &OidcCallbackRequest,
-    ) -> Result<(Verified, BTreeMap<String, String>), String> {
+    ) -> Result<(Verified, BTreeMap<String, String>), LoginError> {
         let key = self.key(&request.client_nonce)?;
         let flow = key.decode(&request.state).filter(|flow| world.clock.wall().0 < flow.expires);
         let flow = flow.ok_or("the State has expired, or is for another AuthMethod or ClientNonce: log in again")?;
@@ -82,20 +86,24 @@ impl Verifier {
         self.config.check_redirect(&flow.redirect_uri)?;
         let provider = self.id_tokens.provider(world).await?;
         let tokens = self.redeem(world, &provider, &request.code, &key, &flow).await?;
-        let id_token = tokens["id_token"].as_str().ok_or("the provider has sent no ID token")?;
-        let mut claims = self.id_tokens.claims(world, id_token).await?;
-        self.check_id_token(&claims, &key.nonce(&flow))?;
-        if let Some(access_token) = tokens["access_token"].as_str()
-            && self.id_tokens.lacks_mapped(&claims)
-            && !provider.metadata["userinfo_endpoint"].is_null()
-        {
+        // The provider itself has sent these tokens, so the client is not to blame for a fault in them.
+        let id_token = self.id_token(world, &tokens).await.map_err(LoginError::outage)?;
+        if id_token["nonce"] != key.nonce(&flow) {
+            return Err("the ID token is from another login (nonce)".into());
+        }
+        let mappings = &self.id_tokens.config;
+        let mut user_info = Value::Null;
+        if !claims::is_complete(mappings, &id_token) && !provider.metadata["userinfo_endpoint"].is_null() {
             // Without the groups, a selector with `not in` would admit everybody.
-            add_user_info(world, &provider, access_token, &mut claims).await?;
+            let fetch = self.user_info(world, &provider, &tokens, &id_token);
+            user_info = Box::pin(fetch).await.map_err(LoginError::outage)?;
         }
+        let all = user_info::merged(&id_token, &user_info);
         if self.config.logs_claims {
-            tracing::debug!(method = self.method, %claims, "claims of a login");
+            tracing::debug!(method = self.method, claims = %all, "claims of a login");
         }
-        Ok((self.id_tokens.verified(&claims)?, flow.meta))
+        let claims = claims::mapped(mappings, &[&id_token, &user_info])?;
+        Ok((Verified { claims, identity: identity::of_claims(&all) }, flow.meta))
     }
 
     fn key(&self, client_nonce: &str) -> Result<FlowKey, String> {
@@ -113,20 +121,26 @@ impl Verifier {
         code: &str,
         key: &FlowKey,
         flow: &Flow,
-    ) -> Result<Value, String> {
+    ) -> Result<Value, LoginError> {
+        if code.is_empty() {
+            return Err("the request has no Code: pass the parameter code of the provider's redirect".into());
+        }
         let Config { client_id, client_secret, .. } = &self.config;
+        let (url, verifier) = (provider.endpoint("token_endpoint")?, key.code_verifier(flow));
+        let (escaped_secret, escaped_code) = (escaped(client_secret).to_string(), escaped(code).to_string());
+        let credentials = STANDARD.encode(format!("{}:{escaped_secret}", escaped(client_id)));
+        let secrets: [&str; 6] = [&credentials, &escaped_secret, client_secret, &verifier, &escaped_code, code];
         let mut parameters = vec![
             ("grant_type", "authorization_code".into()),
             ("code", code.into()),
             ("redirect_uri", flow.redirect_uri.clone()),
         ];
-        parameters.extend(self.config.uses_pkce().then(|| ("code_verifier", key.code_verifier(flow))));
+        parameters.extend(self.config.uses_pkce().then(|| ("code_verifier", verifier.clone())));
         let methods = provider.metadata["token_endpoint_auth_methods_supported"].as_array();
         let offers = |name: &str| methods.is_none_or(|all| all.iter().any(|method| method == name));
         // A provider can offer both ways to send the secret, and accept only one of them from each client.
         let mut attempts = Vec::new();
         if offers("client_secret_basic") && !client_secret.is_empty() {
-            let credentials = STANDARD.encode(format!("{}:{}", escaped(client_id), escaped(client_secret)));
             attempts.push((Some(format!("Basic {credentials}")), form(&parameters)));
         }
         if offers("client_secret_post") || attempts.is_empty() {
@@ -135,52 +149,55 @@ impl Verifier {
         }
         let mut errors = Vec::new();
         for (authorization, body) in attempts {
-            match provider.request(world, "token_endpoint", authorization, Some(body)).await {
+            let mut remote = provider.with_credentials(authorization);
+            remote.headers.push(("Content-Type".into(), "application/x-www-form-urlencoded".into()));
+            match remote.json(world, url, Some(body), &secrets).await {
                 Ok(tokens) => return Ok(tokens),
                 Err(error) => errors.push(error),
             }
+            if !errors.iter().all(leaves_code_unused) {
+                break;
+            }
         }
-        tracing::warn!(method = self.method, ?errors, "cannot redeem the code of a login");
+        // Anybody can send a wrong code.
+        let is_wrong_code = errors.iter().any(|error| error.code == "invalid_grant")
+            || errors.iter().all(|error| error.code == "invalid_request");
+        let mut causes = Vec::from_iter(errors.iter().map(ToString::to_string));
+        causes.dedup();
         let cure = "log in again. If that fails too, check OIDCClientSecret and the server's log";
-        Err(format!("the provider has not accepted the Code: {cure}"))
+        let error = LoginError::new(format!("the provider has not accepted the Code: {cure}"), causes.join("; "));
+        Err(LoginError { is_outage: !is_wrong_code, ..error })
     }
 
-    /// What OpenID Connect Core, 3.1.3.7, demands beyond a valid JWT of the issuer.
-    fn check_id_token(&self, claims: &Value, nonce: &str) -> Result<(), String> {
+    /// Its claims, after what OpenID Connect Core, 2 and 3.1.3.7, demand beyond a valid JWT of the issuer. The caller checks
+    /// the nonce.
+    async fn id_token(&self, world: &World, tokens: &Value) -> Result<Value, LoginError> {
+        let jwt = tokens["id_token"].as_str().ok_or("the provider has sent no ID token")?;
+        let claims = self.id_tokens.claims(world, jwt).await?;
         let is_client = |party: &Value| *party == self.config.client_id;
-        if !jwt::list(&claims["aud"]).iter().any(is_client) || !jwt::list(&claims["azp"]).iter().all(is_client) {
-            return Err("the ID token is for another client than OIDCClientID (aud, azp)".into());
+        let other_client = "the ID token is for another client than OIDCClientID (aud, azp)";
+        if !jwt::list(&claims["aud"]).iter().any(is_client) {
+            return Err(jwt::mismatch(other_client, &claims, "aud"));
         }
-        if claims["nonce"] != nonce {
-            return Err("the ID token is from another login (nonce)".into());
+        if !jwt::list(&claims["azp"]).iter().all(is_client) {
+            return Err(jwt::mismatch(other_client, &claims, "azp"));
         }
         if claims["sub"].as_str().is_none_or(str::is_empty) {
             return Err("the ID token names no subject (sub)".into());
         }
-        Ok(())
+        if let Some(name) = ["exp", "iat"].into_iter().find(|name| claims[*name].is_null()) {
+            return Err(format!("the ID token lacks the claim {name}, which OpenID Connect requires").into());
+        }
+        Ok(claims)
     }
 }
 
-/// Some providers tell groups only here. The claims of the ID token stay.
-async fn add_user_info(
-    world: &World,
-    provider: &Provider<'_>,
-    access_token: &str,
-    claims: &mut Value,
-) -> Result<(), String> {
-    let response = provider.request(world, "userinfo_endpoint", Some(format!("Bearer {access_token}")), None).await;
-    let user_info = response.map_err(|error| {
-        tracing::warn!(error, "cannot get the user info of a login");
-        "the provider has not sent the user info: log in again. If that fails too, check the server's log"
-    })?;
-    match user_info {
-        Value::Object(mut merged) if merged.get("sub") == claims.get("sub") => {
-            merged.extend(claims.as_object().cloned().unwrap_or_default());
-            *claims = merged.into();
-            Ok(())
-        }
-        _ => Err("the user info is about another subject".into()),
-    }
+/// Whether the provider has refused the request before it came to the code. A code may be sent once (RFC 6749, 4.1.2), and
+/// a provider can revoke the tokens of one that comes again.
+fn leaves_code_unused(error: &RemoteError) -> bool {
+    let is_refusal =
+        matches!(error.status, Some(StatusCode::BAD_REQUEST | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN));
+    is_refusal && error.code != "invalid_grant"
 }
 
 /// Leaves out empty values.

@@ -176,6 +176,9 @@ kinds! {
     WrongPassword, "wrong_password", Warning, EXTERNAL,
         "a client sends a wrong user name or password",
         "correct the credentials of the client, or set the user's password again";
+    LoginsFail, "logins_fail", Warning, EVENT,
+        "the logins of an auth method fail",
+        "correct the auth method's settings, or repair its identity provider";
     HandshakeFailed, "handshake_failed", Warning, EXTERNAL,
         "the TLS handshake of a client has failed",
         "let the client use TLS and trust this node's CA; with verify_incoming, give it a certificate of ca_file";

@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::body::Body;
 use futures_util::future::try_join_all;
 use http::{Method, StatusCode};
+use quorate_agent::internal::{log_failed_login, why_unbound};
 use quorate_cluster::internal::StoreExt;
 use uuid::Uuid;
 
@@ -118,19 +119,25 @@ async fn login(call: ServerCall, body: Body) -> Outcome {
             return Ok(response);
         }
     }
-    Err(method_changed())
+    Err(method_changed(&name))
 }
 
-pub(super) fn method_changed() -> Failure {
-    Failure::internal("The auth method has just changed: log in again")
+/// Logs why a login has failed. The verifiers log their own refusals, because they know more than the response says.
+fn logged(method: &str, failure: Failure) -> Failure {
+    log_failed_login(method, &failure.to_string());
+    failure
+}
+
+pub(super) fn method_changed(method: &str) -> Failure {
+    logged(method, Failure::internal("The auth method has just changed: log in again"))
 }
 
 /// The method of a login, if this datacenter can store its tokens.
 pub(super) async fn usable_method(call: &ServerCall, name: &str) -> Result<Arc<Indexed<AuthMethod>>, Failure> {
     let unknown = || Failure::new(StatusCode::FORBIDDEN, format!("ACL not found: auth method {name:?} not found"));
-    let row = stored(call, |acl| acl.auth_method(name).cloned()).await?.ok_or_else(unknown)?;
-    check_locality(call, &row.value)?;
-    check_copy(call)?;
+    let row = stored(call, |acl| acl.auth_method(name).cloned()).await.and_then(|row| row.ok_or_else(unknown));
+    let row = row.map_err(|failure| logged(name, failure))?;
+    check_locality(call, &row.value).and_then(|()| check_copy(call)).map_err(|failure| logged(name, failure))?;
     Ok(row)
 }
 
@@ -138,9 +145,33 @@ pub(super) async fn usable_method(call: &ServerCall, name: &str) -> Result<Arc<I
 pub(super) async fn issue_token(
     call: &ServerCall,
     row: &Indexed<AuthMethod>,
-    Verified { claims, identity, .. }: Verified,
+    verified: Verified,
     meta: &BTreeMap<String, String>,
 ) -> Result<Option<Response>, Failure> {
+    let (method, subject) = (&row.value.name, verified.identity.name.clone());
+    match try_issue_token(call, row, verified, meta).await.map_err(|failure| logged(method, failure))? {
+        Issued::Token(response) => Ok(Some(response)),
+        Issued::MethodChanged => Ok(None),
+        Issued::Unbound(why) => {
+            log_failed_login(method, &format!("the login of {subject:?} gets no permissions: {why}"));
+            Err(Failure::new(StatusCode::FORBIDDEN, "Permission denied"))
+        }
+    }
+}
+
+enum Issued {
+    Token(Response),
+    MethodChanged,
+    /// Why the binding rules give nothing. Only the operator learns it.
+    Unbound(String),
+}
+
+async fn try_issue_token(
+    call: &ServerCall,
+    row: &Indexed<AuthMethod>,
+    Verified { claims, identity, .. }: Verified,
+    meta: &BTreeMap<String, String>,
+) -> Result<Issued, Failure> {
     let world = &call.edge.world;
     let method = &row.value;
     let datacenter = &call.edge.identity.datacenter;
@@ -148,15 +179,21 @@ pub(super) async fn issue_token(
     let is_current = |acl: &Acl| {
         acl.auth_method(&method.name).is_some_and(|now| (now.create_index, &now.value) == (row.create_index, method))
     };
-    let Some(acl) = stored(call, |acl| is_current(acl).then(|| Box::new(acl.clone()))).await? else { return Ok(None) };
+    let Some(acl) = stored(call, |acl| is_current(acl).then(|| Box::new(acl.clone()))).await? else {
+        return Ok(Issued::MethodChanged);
+    };
     let bind = {
         let (method, datacenter) = (method.clone(), datacenter.clone());
-        move || binding::bind(&acl, &method, &claims, &datacenter)
+        move || {
+            let bound = binding::bind(&acl, &method, &claims, &datacenter)?;
+            let unbound = (bound == Bound::default()).then(|| why_unbound(&acl, &method, &claims));
+            Ok::<_, String>((bound, unbound))
+        }
     };
     let bound = call.offload().run_if_costly(bind).await?;
-    let bound = bound.map_err(|why| Failure::internal(format!("A binding rule fails: {why}")))?;
-    if bound == Bound::default() {
-        return Err(Failure::new(StatusCode::FORBIDDEN, "Permission denied"));
+    let (bound, unbound) = bound.map_err(|why| Failure::internal(format!("A binding rule fails: {why}")))?;
+    if let Some(why) = unbound {
+        return Ok(Issued::Unbound(why));
     }
     let (id, created) = (world.entropy.uuid(), call.edge.access.time());
     let life = Some(method.max_token_ttl).filter(|life| !life.is_zero());
@@ -172,7 +209,7 @@ pub(super) async fn issue_token(
     let extension = Extension { auth_method: Some(method.name.clone()), templates: bound.templates };
     let change = IdentityChange::CreateToken { accessor: id, token, life, extension, identity };
     write_unchecked(call, change.for_version(call.store.unchecked().here(State::cluster_version))).await?;
-    answer(call, &made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?).map(Some)
+    answer(call, &made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?).map(Issued::Token)
 }
 
 async fn logout(call: ServerCall) -> Outcome {

@@ -57,7 +57,7 @@ async fn callback(call: ServerCall, body: Body) -> Outcome {
     let exchanged = call.edge.verifiers.oidc_callback(&call.edge.world, &method, &request).await;
     let (verified, meta) = exchanged.map_err(Failure::internal)?;
     // The provider accepts a code only once, so this login cannot be verified again.
-    issue_token(&call, &method, verified, &meta).await?.ok_or_else(method_changed)
+    issue_token(&call, &method, verified, &meta).await?.ok_or_else(|| method_changed(&request.auth_method))
 }
 
 async fn methods(call: ServerCall) -> Outcome {
