@@ -1,3 +1,4 @@
 //! What only quorate's own crates need. This module promises nothing: any release can change or remove its items.
 
+pub use crate::folder::reporter::Reporter;
 pub use crate::snapshot::reported::ReportedUpload;

@@ -6,7 +6,7 @@ pub use crate::acl::control::shed_compiled_rules;
 pub use crate::acl::rights::RightsExt;
 pub use crate::state::acl::identity::{create_token, spelled_accessor, subject_of};
 pub use crate::state::catalog::ext::CatalogExt;
-pub use crate::state::cluster::{KEPT_TOKEN_VERSION, SHARES_VERSION};
+pub use crate::state::cluster::{INSTANCE_VERSION, KEPT_TOKEN_VERSION, SHARES_VERSION};
 pub use crate::state::cursor::{
     Cursor, child_names, ephemerals, etcd_changes, etcd_leases, etcd_timers_after, instances_after, key_count,
     keys_of_lease, role_names, scanned, session_ids_after, user_names, znode_events_after, zookeeper_timers_after,

@@ -5,6 +5,7 @@
 
 mod drafts;
 mod follower;
+pub(crate) mod reporter;
 mod rollout;
 mod rules;
 

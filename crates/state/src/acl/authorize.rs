@@ -220,7 +220,9 @@ fn on_folder(state: &State, rights: &Demands<'_>, change: &FolderChange) -> Resu
         }
         FolderChange::Publish { prefix, name, .. } | FolderChange::Discard { prefix, name } => on_draft(prefix, name),
         // Hosts must not be able to change the folder that they follow, so `read` is the permission to report.
-        FolderChange::Report { prefix, .. } | FolderChange::RetireHost { prefix, .. } => {
+        FolderChange::Report { prefix, .. }
+        | FolderChange::InstanceReport { prefix, .. }
+        | FolderChange::RetireHost { prefix, .. } => {
             rights.exercise(|rights| rights.demand(Resource::Key, prefix.as_bytes(), Read))
         }
         // Only the server that has staged the parts proposes this.

@@ -35,6 +35,8 @@ pub const MERGE_VERSION: u8 = 10;
 pub const SHARES_VERSION: u8 = 11;
 /// The first version in which a restore can keep the token of its caller.
 pub const KEPT_TOKEN_VERSION: u8 = 11;
+/// The first version in which reports tell hosts with one name apart.
+pub const INSTANCE_VERSION: u8 = 11;
 /// The first version in which `auth disable` ends the logins of etcd's users, and a user can be barred from passwords.
 pub const LOGINS_VERSION: u8 = 11;
 

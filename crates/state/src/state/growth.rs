@@ -174,5 +174,10 @@ fn operation_may_grow(operation: &Operation) -> bool {
 
 /// Whether it adds rows that the quota does not count.
 pub(super) fn stages_or_reports(change: &FolderChange) -> bool {
-    matches!(change, FolderChange::Stage { .. } | FolderChange::Report { report: Some(_), .. })
+    matches!(
+        change,
+        FolderChange::Stage { .. }
+            | FolderChange::Report { report: Some(_), .. }
+            | FolderChange::InstanceReport { report: Some(_), .. }
+    )
 }

@@ -79,7 +79,11 @@ impl Estimate<'_> {
             Command::Etcd(change) => self.etcd(change),
             Command::Migration(change) => change.work().unwrap_or(self.uncounted()),
             Command::ZooKeeper(change) => self.zookeeper(change),
-            Command::Folder(change) if matches!(**change, FolderChange::Report { .. }) => 1,
+            Command::Folder(change)
+                if matches!(**change, FolderChange::Report { .. } | FolderChange::InstanceReport { .. }) =>
+            {
+                1
+            }
             Command::Users(change) if matches!(**change, super::users::Change::DisableAndLogOut(_)) => {
                 self.sum(self.state.users.user_names().map(|_| 1).chain([1]))
             }

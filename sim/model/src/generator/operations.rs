@@ -53,6 +53,8 @@ pub const NOT_GENERATED: &[(&str, &str)] = &[
     ("/v1/acl/replication", "the workload `datacenters`"),
     ("/v1/acl/bootstrap", "the configuration has done it, so only its refusal is generated"),
     ("/oidc", "they need a provider: `tests/process/oidc.rs`. The token is written as by `/v1/acl/login`"),
+    ("report/{*prefix}?instance", "not modelled: `testscripts/folder/hosts_with_one_name_report_apart`"),
+    ("report/{*prefix}?previous", "the same"),
     ("/v1/acl/token/self?subject", "not modelled: a name for the web page"),
     ("/v1/acl/templated-polic", "they show constants"),
     ("/v1/connect/ca/", "`serial/authority.rs`, and the workload `mesh`"),

@@ -5,8 +5,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Report, ReportRow, row_key, split};
-use crate::codec::stored;
+use crate::codec::{Grown, Stored};
 use crate::limits::{INCIDENTS_PER_CLIENT, MAX_INCIDENTS};
+use crate::state::cluster::INSTANCE_VERSION;
 use crate::state::index::{OrdMap, OrdSet};
 use crate::state::table::{Row, Table, id};
 use crate::state::{ISOLATION_VERSION, Key, State, Step, Subject};
@@ -21,7 +22,12 @@ pub(in crate::state) struct Incident {
     revision: u64,
 }
 
-stored!(Incident, "incident of a rollout", version ISOLATION_VERSION);
+impl Stored for Incident {
+    const NAME: &'static str = "incident of a rollout";
+    const VERSION: u8 = INSTANCE_VERSION;
+    const OLDEST: u8 = ISOLATION_VERSION;
+    const GROWN: &'static [Grown] = ReportRow::GROWN;
+}
 
 impl Row for Incident {
     const TABLE: u8 = id::INCIDENTS;
@@ -129,6 +135,10 @@ impl State {
         last.report = last.report.shortened();
         let incident = Incident { host: host.into(), is_dropout, last, revision: step.revision };
         self.folders_mut().incidents.insert(key, incident, step);
+    }
+
+    pub(super) fn has_incidents(&self, prefix: &Key, host: &str) -> bool {
+        self.folders.incidents.rows.under(dropout_key(prefix, host)).next().is_some()
     }
 
     pub(super) fn forget_incidents(&mut self, prefix: &Key, host: &str, step: &mut Step<'_>) {

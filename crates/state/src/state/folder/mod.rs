@@ -9,6 +9,7 @@
 mod drafts;
 mod expiry;
 mod incidents;
+mod instances;
 mod merge;
 mod protection;
 mod reports;
@@ -39,6 +40,7 @@ pub use stamp::{Annotated, Stamp};
 pub(super) use versions::Displaced;
 pub use versions::{Content, Erasure, Value, Version, Versions};
 
+use super::cluster::INSTANCE_VERSION;
 use super::table::{Row, Table};
 use super::{FACTS_VERSION, Key, KvRow, LogTime, MERGE_VERSION, Reply, State, Step};
 use crate::limits::{DRAFTS_BEYOND_QUOTA, MAX_DRAFTS, MAX_NAME, MAX_REPORTS, MAX_UPLOADS, UPLOADS_PER_CLIENT};
@@ -111,6 +113,16 @@ pub enum FolderChange {
         /// Keys, with the [`id`](Draft::id) of the draft.
         bases: Vec<(Key, u64)>,
     },
+    /// [`FolderChange::Report`] of a host that may share its name with others.
+    InstanceReport {
+        prefix: Key,
+        host: String,
+        /// Identifies the process. It is not 0.
+        instance: u64,
+        /// The instance of the host's last report, if the host knows one.
+        previous: Option<u64>,
+        report: Option<Report>,
+    },
 }
 
 impl FolderChange {
@@ -125,6 +137,7 @@ impl FolderChange {
             | FolderChange::Discard { .. }
             | FolderChange::Erase { .. }
             | FolderChange::Report { .. } => FACTS_VERSION,
+            FolderChange::InstanceReport { .. } => INSTANCE_VERSION,
             FolderChange::RetireHost { .. } => super::ISOLATION_VERSION,
             FolderChange::SetExtendedRule { .. } | FolderChange::Merge { .. } | FolderChange::EraseCopies { .. } => {
                 MERGE_VERSION
@@ -267,9 +280,14 @@ impl State {
                 FolderChange::Abandon { upload } => drop(state.folders_mut().uploads.take(*upload)),
                 FolderChange::Discard { prefix, name } => state.discard(prefix, name, step),
                 FolderChange::Erase { erasure, .. } => state.erase(erasure, step),
-                FolderChange::Report { prefix, host, report } => state.report(prefix, host, report.as_ref(), step)?,
+                FolderChange::Report { prefix, host, report } => {
+                    state.report(prefix, host, 0, report.as_ref(), step)?
+                }
+                FolderChange::InstanceReport { prefix, host, instance, previous, report } => {
+                    state.report_instance(prefix, host, (*instance, *previous), report.as_ref(), step)?
+                }
                 FolderChange::RetireHost { prefix, host } => {
-                    state.report(prefix, host, None, step)?;
+                    state.report(prefix, host, 0, None, step)?;
                     state.forget_incidents(prefix, host, step);
                 }
             }

@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{check_name, row, row_key, split};
+use super::{check_name, row_key, split};
+use crate::codec::{Grown, Stored};
 use crate::limits::{DUE_KEYS, MAX_NAME, MAX_REPORT_ERROR, MAX_REPORTS, REPORT_TTL, REPORTS_PER_CLIENT};
+use crate::state::cluster::INSTANCE_VERSION;
 use crate::state::index::{OrdMap, OrdSet};
 use crate::state::kv::check_length;
 use crate::state::refusal::{Entity, Refusal, Result};
-use crate::state::table::Table;
-use crate::state::{Key, LogTime, State, Step, Subject};
+use crate::state::table::{Row, Table, id};
+use crate::state::{FACTS_VERSION, ISOLATION_VERSION, Key, LogTime, State, Step, Subject};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Report {
@@ -34,9 +36,21 @@ pub struct ReportRow {
     pub time: u64,
     pub(super) client: String,
     until: LogTime,
+    /// The process that has sent it, or 0.
+    #[serde(default)]
+    pub(super) instance: u64,
 }
 
-row!(ReportRow, REPORTS, "report of a host");
+impl Stored for ReportRow {
+    const NAME: &'static str = "report of a host";
+    const VERSION: u8 = INSTANCE_VERSION;
+    const OLDEST: u8 = FACTS_VERSION;
+    const GROWN: &'static [Grown] = &[Grown { name: "ReportRow", until: ISOLATION_VERSION, fields: 4 }];
+}
+
+impl Row for ReportRow {
+    const TABLE: u8 = id::REPORTS;
+}
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Reports {
@@ -54,7 +68,7 @@ impl Reports {
         self.rows.insert(key, row);
     }
 
-    fn remove(&mut self, key: &Key) -> Option<Arc<ReportRow>> {
+    pub fn remove(&mut self, key: &Key) -> Option<Arc<ReportRow>> {
         let row = self.rows.remove(key.as_bytes())?;
         self.by_end.remove(&(row.until, key.clone()));
         match self.counts.get_mut(&row.client) {
@@ -95,6 +109,7 @@ impl State {
         &mut self,
         prefix: &Key,
         host: &str,
+        instance: u64,
         report: Option<&Report>,
         step: &mut Step<'_>,
     ) -> Result<()> {
@@ -127,7 +142,7 @@ impl State {
         if reports.rows.len() >= MAX_REPORTS || reports.counts.get(&client).is_some_and(|n| *n >= REPORTS_PER_CLIENT) {
             return Err(Refusal::TooManyReports);
         }
-        let row = ReportRow { report: report.clone(), time: stamp.time, client, until };
+        let row = ReportRow { report: report.clone(), time: stamp.time, client, until, instance };
         if is_new {
             step.touch(Subject::Report, prefix.clone());
             self.track_report(prefix, host, &row, step);

@@ -153,10 +153,10 @@ impl State {
     ) -> Vec<ExpectedHost<'_>> {
         let mut hosts = BTreeMap::new();
         for (host, row) in self.reports(folder.as_bytes()) {
-            hosts.extend(state(&host, &row.report).map(|state| (host, (state, row))));
+            hosts.extend(state(row.own_name(&host), &row.report).map(|state| (host, (state, row))));
         }
         for Incident { host, is_dropout, last, .. } in self.incidents_since(folder, revision) {
-            let state = match state(host, &last.report) {
+            let state = match state(last.own_name(host), &last.report) {
                 _ if !is_dropout => is_failure(&last.report).then_some(HostState::Failed),
                 None | Some(HostState::Applied) => None,
                 Some(HostState::Failed) => Some(HostState::Failed),

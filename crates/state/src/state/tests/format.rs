@@ -563,6 +563,31 @@ fn zookeepers_key_space_keeps_its_format() {
 }
 
 #[test]
+fn reports_of_instances_keep_their_bytes() {
+    use crate::state::folder::{FolderChange, Report};
+    let report = Some(Report { revision: 1, draft: "d".into(), error: "e".into() });
+    let change =
+        FolderChange::InstanceReport { prefix: "a".into(), host: "h".into(), instance: 7, previous: Some(6), report };
+    let entry = entry(change.into());
+    assert_eq!(entry.command.first_version(), 11);
+    let mut state = State::default();
+    state.upgrade(11, true);
+    state.apply(1, &entry, &mut Vec::new());
+    let (_, row) = state.reports(b"a").next().unwrap();
+    let (_, incident) = (crate::state::folder::tables::INCIDENTS.of)(&state).prefix(b"", None).next().unwrap();
+    let found =
+        [codec::seal(&entry), codec::seal(row), codec::seal(&**incident)].map(|bytes| codec::hex(&bytes.unwrap()));
+    assert_eq!(
+        found,
+        [
+            "045cdc3c7e00001f0c0161016807010601010164016500",
+            "0bb9076f3001016401650000fce093040007",
+            "0b579f0cb101680001016401650000fce09304000702"
+        ]
+    );
+}
+
+#[test]
 fn rollouts_keep_their_bytes() {
     use crate::state::folder::{FolderChange, Report};
     let mut state = State::default();

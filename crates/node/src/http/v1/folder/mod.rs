@@ -29,6 +29,11 @@ const WRITE: &[Right] = &[Right::Key(Access::Write)];
 const OPERATE: &[Right] = &[Right::Key(Access::Write), Right::Operator(Access::Write)];
 const DRAFT: Parameter = text("name", "The name of the draft.");
 
+const INSTANCE: &[Parameter] = &[
+    number("instance", "A random number above 0 that identifies the reporting process among hosts with one name."),
+    number("previous", "The `instance` of this host's last accepted report."),
+];
+
 pub static ROUTES: &[Route] = &[
     Route::summary(
         "/v1/folder/rules",
@@ -164,7 +169,7 @@ pub static ROUTES: &[Route] = &[
         Method::PUT,
         ("/v1/folder/report/{*prefix}", READ),
         "Reports which revision of a folder a host has applied, or why it has not.",
-        (&[], Content::Json("The report.")),
+        (&[INSTANCE], Content::Json("The report.")),
         |call, body| boxed(write::report(call, body)),
     ),
     change(
@@ -172,10 +177,13 @@ pub static ROUTES: &[Route] = &[
         ("/v1/folder/report/{*prefix}", READ),
         "Removes the report of a host.",
         (
-            &[&[
-                text("host", "The name of the host."),
-                flag("retire", "Also removes the host from the rollouts that expect it."),
-            ]],
+            &[
+                &[
+                    text("host", "The name of the host."),
+                    flag("retire", "Also removes the host from the rollouts that expect it."),
+                ],
+                INSTANCE,
+            ],
             Content::Nothing,
         ),
         |call, _| boxed(write::delete_report(call)),

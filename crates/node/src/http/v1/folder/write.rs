@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use axum::body::Body;
 use http::{HeaderMap, StatusCode};
 use quorate_cluster::internal::AuthorizedStoreExt;
+use quorate_state::internal::INSTANCE_VERSION;
 
 use super::{no_draft, prefix, rollout};
 use crate::api::decode::Unknown;
@@ -186,24 +187,30 @@ pub async fn report(call: ServerCall, body: Body) -> Outcome {
     let api::Report { host, revision, draft, mut error } = body::json(&call, &body, Unknown::Refused)?;
     // A refusal would hide that the host has failed.
     error.truncate(error.floor_char_boundary(limits::MAX_REPORT_ERROR));
-    change(
-        &call,
-        FolderChange::Report { prefix: prefix(&call)?, host, report: Some(Report { revision, draft, error }) },
-    )
-    .await
+    change(&call, report_of(&call, host, Some(Report { revision, draft, error }))?).await
+}
+
+/// Stores or removes a report. During an upgrade it counts without its instance, because a refusal would hide the host.
+fn report_of(call: &ServerCall, host: String, report: Option<Report>) -> Result<FolderChange, Failure> {
+    let prefix = prefix(call)?;
+    let knows_instances = call.store.unchecked().here(|state| state.cluster_version()) >= INSTANCE_VERSION;
+    match (call.query.precondition("instance")?, call.query.precondition("previous")?) {
+        (Some(0), _) | (None, Some(_)) => Err(Failure::bad_request("Invalid instance: send a random number above 0")),
+        (Some(instance), previous) if knows_instances => {
+            Ok(FolderChange::InstanceReport { prefix, host, instance, previous, report })
+        }
+        _ => Ok(FolderChange::Report { prefix, host, report }),
+    }
 }
 
 /// `DELETE /v1/folder/report/:prefix`
 pub async fn delete_report(call: ServerCall) -> Outcome {
     let prefix = prefix(&call)?;
     let host = required(&call, "host")?;
+    call.query.check_exclusive(&["retire", "instance"])?;
     // Below that version, rollouts remember nothing of a host without a report.
     let retires = call.query.switch("retire")?
         && call.store.unchecked().here(|state| state.cluster_version()) >= ISOLATION_VERSION;
-    let removal = if retires {
-        FolderChange::RetireHost { prefix, host }
-    } else {
-        FolderChange::Report { prefix, host, report: None }
-    };
+    let removal = if retires { FolderChange::RetireHost { prefix, host } } else { report_of(&call, host, None)? };
     change(&call, removal).await
 }

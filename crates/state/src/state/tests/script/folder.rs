@@ -3,7 +3,8 @@
 //! ```text
 //! rule PREFIX [versions=N] [review=true] [format=F]       drop-rule PREFIX       erase KEY REVISION [history=N]
 //! push PREFIX EDIT... [base=N] [parts=N] [draft=NAME]       upload PART EDIT...
-//! publish PREFIX NAME REVISION       discard PREFIX NAME       report PREFIX HOST [REVISION]
+//! publish PREFIX NAME REVISION       discard PREFIX NAME
+//! report PREFIX HOST [REVISION] [instance=N] [previous=N]
 //! merge PREFIX NAME REVISION EDIT... [base=N] [parts=N]
 //! versions PREFIX      drafts      reports PREFIX      folder PREFIX [at=N] [since=N]       reads
 //! ```
@@ -55,10 +56,16 @@ pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
         "discard" => FolderChange::Discard { prefix, name: next(args)? },
         _ => {
             let (host, revision) = (next(args)?, args.next_pos().map(|revision| revision.parse()).transpose()?);
-            FolderChange::Report {
-                prefix,
-                host,
-                report: revision.map(|revision| Report { revision, ..Report::default() }),
+            let report = revision.map(|revision| Report { revision, ..Report::default() });
+            match args.lookup_parse("instance")? {
+                None => FolderChange::Report { prefix, host, report },
+                Some(instance) => FolderChange::InstanceReport {
+                    prefix,
+                    host,
+                    instance,
+                    previous: args.lookup_parse("previous")?,
+                    report,
+                },
             }
         }
     };
