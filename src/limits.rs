@@ -66,6 +66,8 @@ pub(crate) const SYNC_RETRY: Duration = Duration::from_millis(250);
 pub(crate) const SYNC_RETRY_CAP: Duration = Duration::from_secs(10);
 /// How long a stopping `kv sync` tries to delete its report.
 pub(crate) const SYNC_FAREWELL: Duration = Duration::from_secs(2);
+/// The numbers among which a `kv sync` draws its instance. `kv status` shows it for hosts with one name.
+pub(crate) const SYNC_INSTANCES: u64 = 999_999_999_999;
 /// Files that `kv sync` writes concurrently, so that they share disk flushes.
 pub(crate) const SYNC_WRITES: usize = 16;
 /// How often `kv sync` checks whether a command that prints nothing has ended.

@@ -158,3 +158,79 @@ fn the_files_that_a_check_creates_reach_no_generation() {
         assert_eq!(desk.shell("ls out/..gen-*.manifest").lines().count(), 2);
     }
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_watchers_of_a_file_hear_of_its_changes_and_of_no_others() {
+    use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
+
+    for flags in ["-once", "-once -only-current"] {
+        let desk = Desk::new();
+        let sync = format!("sync {flags} -revert app out grep_-qv_bad_out/a");
+        desk.kv("put app/a first");
+        desk.kv("put app/same 1");
+        desk.kv(&sync);
+        for (value, code) in [("second", 0), ("third", 0), ("bad", 1)] {
+            let events = inotify::init(CreateFlags::NONBLOCK | CreateFlags::CLOEXEC).unwrap();
+            inotify::add_watch(&events, desk.path("out"), WatchFlags::MOVED_TO | WatchFlags::CREATE).unwrap();
+            let inode = inotify::add_watch(&events, desk.path("out/a"), WatchFlags::DELETE_SELF).unwrap();
+            desk.kv(&format!("put app/a {value}"));
+            desk.exits(code, &sync);
+
+            let mut buffer = [std::mem::MaybeUninit::uninit(); 4096];
+            let mut reader = inotify::Reader::new(&events, &mut buffer);
+            let (mut names, mut is_deleted) = (Vec::new(), false);
+            while let Ok(event) = reader.next() {
+                is_deleted |= event.wd() == inode;
+                names.extend(event.file_name().map(|name| name.to_string_lossy().into_owned()));
+            }
+            names.retain(|name| !name.starts_with(".."));
+            // A revert is a second change.
+            assert_eq!(
+                (names, is_deleted),
+                (vec!["a".to_owned(); 1 + usize::from(code != 0)], true),
+                "{flags} {value}"
+            );
+        }
+        assert_eq!(desk.read("out/a").unwrap(), "third");
+    }
+}
+
+#[test]
+fn a_directory_that_is_removed_or_replaced_gets_its_files_and_its_lock_again() {
+    let desk = Desk::new();
+    desk.shell("mkdir first; ln -s first out");
+    desk.kv("put app/a 0");
+    let _running = Running::start(&desk, "sync -only-current app out true");
+    desk.kv("status -wait app");
+    for change in ["mkdir second; ln -sfn second out", "rm out", "rm -r out", "mv out old", "rm -r .out.kv-sync"] {
+        wait_until("the last write", || desk.read("out/..instance").is_some());
+        desk.shell(change);
+        desk.write("in/a", change);
+        desk.kv("push -wait in app");
+        assert_eq!(desk.read("out/a").unwrap(), change);
+        has(&desk.exits(1, "sync -once app out"), "another kv sync");
+    }
+    assert_eq!(fs::metadata(desk.path(".out.kv-sync")).unwrap().permissions().mode() & 0o077, 0);
+}
+
+#[test]
+fn the_command_runs_again_after_a_file_was_missing() {
+    let desk = Desk::new();
+    desk.kv("put app/a 1");
+    for _ in 0..2 {
+        desk.kv("sync -once app out cat_out/a_>>runs");
+        desk.shell("rm out/a");
+    }
+    assert_eq!(desk.read("runs").unwrap(), "11");
+}
+
+#[test]
+fn a_daemon_of_the_command_can_print_after_the_sync_has_ended() {
+    let desk = Desk::new();
+    desk.write("start", "(while test -e start && ! test -e ended; do sleep 0.1; done; seq 100000 && touch printed) &");
+    desk.kv("put app/a 1");
+    desk.kv("sync -once app out sh start");
+    desk.write("ended", "");
+    wait_until("the daemon", || desk.read("printed").is_some());
+}

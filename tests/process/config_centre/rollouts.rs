@@ -165,3 +165,23 @@ fn an_atomic_import_never_writes_its_keys_one_by_one() {
     desk.kv("import -atomic @2");
     assert_eq!(desk.agent.get("/v1/kv/app/0").json()[0]["ModifyIndex"], desk.revision());
 }
+
+#[test]
+fn the_success_of_a_host_does_not_hide_the_failure_of_another_with_its_name() {
+    let desk = Desk::new();
+    desk.kv("put app/a 1");
+    for dir in ["one", "one", "two"] {
+        desk.kv(&format!("sync -once -host=vm app {dir}"));
+        has(&desk.kv("status app"), "1 of 1 hosts");
+    }
+    desk.kv("put app/a 2");
+    desk.exits(1, "sync -once -host=vm app one false");
+    desk.kv("sync -once -host=vm app two");
+    let status = desk.exits(2, "status app");
+    has(&status, &format!("1 of 2 hosts have {}; vm#", desk.revision()));
+    has(&status, "several hosts have the same name (vm)");
+    desk.kv("sync -once -host=vm app one");
+    has(&desk.kv("status app"), "2 of 2 hosts");
+    desk.write("in/a", "3");
+    has(&desk.exits(1, "push -draft=d -canary=Host_==_vm -wait -timeout=1ms in app"), "0 of 2 canaries");
+}

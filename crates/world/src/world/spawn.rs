@@ -31,6 +31,14 @@ pub trait Program: AsyncRead + Send + Unpin {
     async fn end(&mut self) -> io::Result<Option<i32>>;
     /// Kills the program and everything that it has started. Does nothing if somebody has waited for its end.
     fn kill(&mut self);
+    /// Discards all further output, also after this process has ended. So children that still write get no broken pipe.
+    /// After a success, read no more.
+    ///
+    /// # Errors
+    /// Those of the operating system. The output can still be read.
+    fn discard_output(&mut self) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 /// What a program gets besides its arguments.

@@ -6,6 +6,7 @@ mod legacy;
 mod undo;
 mod wait;
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use anyhow::bail;
@@ -88,6 +89,11 @@ pub async fn status(cx: &mut Context, status: Status) -> anyhow::Result<ExitCode
     for host in hosts.iter().filter(|host| !host.error.is_empty() && host.state != HostState::Failed) {
         writeln!(cx.out, "{}", failure(host))?;
     }
+    let shared = BTreeSet::from_iter(hosts.iter().filter_map(|host| shared_name(&host.host)));
+    if !shared.is_empty() {
+        let names = some(shared.into_iter().map(String::from), ", ");
+        writeln!(cx.err, "Warning: several hosts have the same name ({names}): give each its own with -host")?;
+    }
     let has_failed = hosts.iter().any(|host| !host.error.is_empty() || host.state == HostState::Lost);
     Ok(if has_failed { FAILED.into() } else { ExitCode::SUCCESS })
 }
@@ -128,6 +134,11 @@ async fn read(
 
 fn with_state(hosts: &[RolloutHost], state: HostState) -> impl Iterator<Item = &RolloutHost> {
     hosts.iter().filter(move |host| host.state == state)
+}
+
+/// The servers list a host as `NAME#INSTANCE` if another one has its name.
+fn shared_name(host: &str) -> Option<&str> {
+    host.rsplit_once('#').filter(|(_, instance)| instance.parse::<u64>().is_ok()).map(|(name, _)| name)
 }
 
 fn failure(host: &RolloutHost) -> String {

@@ -68,7 +68,9 @@ async fn attend(
             None => ended = program.end().now_or_never().transpose()?.map(|code| (code, world.clock.now())),
             // The command has started a daemon, which holds the pipe. Without a reader, its next line would kill it.
             Some((code, at)) if world.clock.now().since(at) >= limits::SYNC_COMMAND_POLL => {
-                world.spawn(async move { tokio::io::copy(&mut program, &mut tokio::io::sink()).await });
+                if program.discard_output().is_err() {
+                    world.spawn(async move { tokio::io::copy(&mut program, &mut tokio::io::sink()).await });
+                }
                 return Ok(code);
             }
             Some(_) => {}

@@ -13,6 +13,8 @@
 //!
 //! With `-only-current`, every generation but the current one is in the *annex*, a directory beside this one.
 
+mod watchers;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -23,7 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use super::names::{self, RESERVED};
 use crate::limits;
-use crate::world::{FileType, Lock, OpenMode, World};
+use crate::world::{FileType, Lock, OpenMode, WallTime, World};
 
 const DATA: &str = "..data";
 /// Becomes [`DATA`] by a rename.
@@ -36,6 +38,8 @@ const GENERATION: &str = "..gen-";
 const PENDING: &str = "..pending";
 /// The fingerprint of the files that were reverted, and in the next line why.
 const REJECTED: &str = "..rejected";
+/// The instance of the last report. It is missing while the servers may have a later one.
+const INSTANCE: &str = "..instance";
 /// No program takes a file with this ending for its configuration.
 const MANIFEST: &str = ".manifest";
 /// The ending in earlier releases.
@@ -62,6 +66,9 @@ struct Manifest {
     files: BTreeMap<String, bool>,
     #[serde(default)]
     executables: BTreeSet<String>,
+    /// The files in which it differs from the generation before.
+    #[serde(default)]
+    changed: BTreeSet<String>,
 }
 
 struct Generation {
@@ -75,6 +82,7 @@ pub struct Staged {
     pub path: PathBuf,
     /// Otherwise it is the current one.
     pub is_new: bool,
+    changed: BTreeSet<String>,
 }
 
 pub struct Directory {
@@ -83,7 +91,8 @@ pub struct Directory {
     prefix: String,
     annex: PathBuf,
     only_current: bool,
-    _lock: Box<dyn Lock>,
+    /// With the creation time of its file. `None` after a failure to open the directory again.
+    lock: Option<(Box<dyn Lock>, Option<WallTime>)>,
 }
 
 impl Directory {
@@ -97,9 +106,9 @@ impl Directory {
             }
             lock => lock.with_context(|| failed("lock", &root))?,
         };
+        let lock = Some((lock, world.disk.created(&root.join(LOCK)).await.with_context(|| failed("lock", &root))?));
         let annex = root.with_file_name(format!(".{}.kv-sync", root.file_name().unwrap_or_default().display()));
-        let directory =
-            Directory { world: world.clone(), root, prefix: prefix.into(), annex, only_current, _lock: lock };
+        let directory = Directory { world: world.clone(), root, prefix: prefix.into(), annex, only_current, lock };
         directory.rename_old_manifests().await?;
         if only_current {
             let cure = "-only-current needs a writable directory beside DIR, in the same mount";
@@ -110,6 +119,39 @@ impl Directory {
         }
         directory.tidy().await?;
         Ok(directory)
+    }
+
+    /// Opens the directory again if somebody has removed it or its annex, or if `path` leads to another one now.
+    pub async fn reopen_if_replaced(&mut self, path: &Path) -> anyhow::Result<()> {
+        let disk = &self.world.disk;
+        let locked = self.lock.as_ref().map(|(_, created)| *created);
+        let is_intact = disk.canonicalize(path).await.is_ok_and(|root| root == self.root)
+            && disk.created(&self.root.join(LOCK)).await.is_ok_and(|created| Some(created) == locked)
+            && (!self.only_current || disk.file_type(&self.annex).await.is_ok());
+        if !is_intact {
+            // It may be the lock of the new directory.
+            self.lock = None;
+            let reopened = Directory::open(&self.world, path, &self.prefix, self.only_current).await?;
+            *self = reopened;
+        }
+        Ok(())
+    }
+
+    /// The instance that has last reported on this directory. It is forgotten until [`Directory::set_instance`], because an
+    /// outdated one would make this host look like a second one.
+    pub async fn take_instance(&self) -> anyhow::Result<Option<u64>> {
+        let instance = self.marker(INSTANCE).await.and_then(|text| text.parse().ok());
+        self.remove(&self.root.join(INSTANCE)).await?;
+        self.sync_dir(&self.root).await?;
+        Ok(instance)
+    }
+
+    pub async fn set_instance(&self, instance: u64) -> anyhow::Result<()> {
+        let text = instance.to_string();
+        if self.lock.is_none() || self.marker(INSTANCE).await.as_ref() == Some(&text) {
+            return Ok(());
+        }
+        self.set_marker(INSTANCE, text.into()).await
     }
 
     async fn rename_old_manifests(&self) -> anyhow::Result<()> {
@@ -159,7 +201,7 @@ impl Directory {
         let unchanged = self.unchanged(current.as_ref(), files).await;
         match current {
             Some(now) if unchanged.len() == files.len() && now.manifest.files.len() == files.len() => {
-                Ok(Staged { path: self.root.join(&now.name), name: now.name, is_new: false })
+                Ok(Staged { path: self.root.join(&now.name), name: now.name, is_new: false, changed: BTreeSet::new() })
             }
             _ => self.write_generation(current.as_ref(), revision, files, &unchanged).await,
         }
@@ -185,7 +227,7 @@ impl Directory {
             if tentative {
                 self.set_marker(PENDING, staged.name.clone().into()).await?;
             }
-            self.switch(&staged.name).await?;
+            self.switch(&staged.name, &staged.changed).await?;
         }
         Ok(self.root.join(&staged.name))
     }
@@ -210,7 +252,7 @@ impl Directory {
         // The program may have read the other files.
         self.remove(&self.root.join(APPLIED)).await?;
         match &now.manifest.previous {
-            Some(previous) => self.switch(previous).await?,
+            Some(previous) => self.switch(previous, &now.manifest.changed).await?,
             None => {
                 self.remove(&self.root.join(DATA)).await?;
                 self.sync_dir(&self.root).await?;
@@ -339,12 +381,16 @@ impl Directory {
         }
         let disk = &self.world.disk;
         let name = format!("{GENERATION}{revision}-{:08x}", self.world.entropy.u64() >> 32);
+        let former = current.into_iter().flat_map(|now| now.manifest.files.keys());
+        let changed =
+            BTreeSet::from_iter(files.keys().chain(former).filter(|name| !unchanged.contains(*name)).cloned());
         let manifest = Manifest {
             prefix: self.prefix.clone(),
             revision,
             previous: current.map(|now| now.name.clone()),
             files: files.iter().map(|(name, file)| (name.clone(), file.private)).collect(),
             executables: files.iter().filter(|(_, file)| file.executable).map(|(name, _)| name.clone()).collect(),
+            changed: changed.clone(),
         };
         // The manifest comes first. Without it, the files of a killed process would count as foreign.
         let manifest = File { bytes: &serde_json::to_vec(&manifest)?, private: false, executable: false };
@@ -368,11 +414,12 @@ impl Directory {
         let syncs: Vec<_> = parents.iter().map(|parent| self.sync_dir(new.join(parent))).collect();
         stream::iter(syncs).buffer_unordered(limits::SYNC_WRITES).try_collect::<()>().await?;
 
-        Ok(Staged { name, path: new, is_new: true })
+        Ok(Staged { name, path: new, is_new: true, changed })
     }
 
-    async fn switch(&self, name: &str) -> anyhow::Result<()> {
+    async fn switch(&self, name: &str, changed: &BTreeSet<String>) -> anyhow::Result<()> {
         let disk = &self.world.disk;
+        self.note_changes(changed).await?;
         self.rename(&self.locate(name).await, &self.root.join(name)).await?;
         // The links of new names lead nowhere until the switch.
         self.link_names(name).await?;
@@ -392,7 +439,7 @@ impl Directory {
         }
     }
 
-    /// Removes old generations and the links of deleted names.
+    /// Removes old generations and the links of deleted names, and notifies the watchers of changed files.
     pub async fn tidy(&self) -> anyhow::Result<()> {
         let current = self.current().await?;
         let listed = self.world.disk.list(&self.root).await.with_context(|| failed("read", &self.root))?;
@@ -411,7 +458,10 @@ impl Directory {
                 self.remove(&self.root.join(name)).await?;
             }
         }
-        Ok(())
+        match &current {
+            Some(now) => Box::pin(self.notify_watchers(now)).await,
+            None => Ok(()),
+        }
     }
 
     /// Moves the foreign files of a generation to the current one. Then removes it, unless it is the previous one.
@@ -479,6 +529,8 @@ impl Directory {
         let taken = BTreeSet::from_iter(disk.list(&self.root).await.with_context(|| failed("read", &self.root))?);
         for name in names.iter().filter(|name| !taken.contains(*name)) {
             let Some(file_type) = self.file_type(&dir.join(name)).await? else { continue };
+            // The program may have missed the file.
+            self.remove(&self.root.join(APPLIED)).await?;
             let link = self.root.join(name);
             let linked = disk.symlink(&Path::new(DATA).join(name), &link, file_type).await;
             linked.with_context(|| failed("create the link", &link))?;

@@ -16,6 +16,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use quorate_base::backoff::Backoff;
+use quorate_client::internal::Reporter;
 
 pub use names::{RESERVED, collides, parents};
 
@@ -29,7 +30,7 @@ use crate::cli::http_flags::HttpFlags;
 use crate::client::folder::Follower;
 use crate::client::http::Http;
 use crate::limits;
-use crate::world::Instant;
+use crate::world::{Instant, World};
 use generations::{Directory, File, Files};
 
 /// Mirrors a folder of keys to a local directory, and runs a command after each change
@@ -109,7 +110,8 @@ pub async fn run(cx: &mut Context, sync: Sync) -> anyhow::Result<ExitCode> {
     if sync.revert && directory.revert().await? {
         writeln!(cx.err, "Warning: the command has not succeeded with the last change, so the former files are back")?;
     }
-    let mut host = Host { sync, timeout, prefix, http, follower, directory, is_first_draft: false };
+    let reporter = new_reporter(&cx.world, directory.take_instance().await?);
+    let mut host = Host { sync, timeout, prefix, http, follower, reporter, directory, is_first_draft: false };
     let ended = (cx.ended)();
     if host.sync.once {
         return tokio::select! {
@@ -122,8 +124,12 @@ pub async fn run(cx: &mut Context, sync: Sync) -> anyhow::Result<ExitCode> {
         () = ended => {}
     }
     // Otherwise `push -wait` would wait for this host until its report expires.
-    cx.world.timeout(limits::SYNC_FAREWELL, host.http.folder_forget(&host.prefix, &name)).await;
+    cx.world.timeout(limits::SYNC_FAREWELL, host.reporter.forget(&host.http, &host.prefix, &name)).await;
     Ok(ExitCode::SUCCESS)
+}
+
+fn new_reporter(world: &World, previous: Option<u64>) -> Reporter {
+    Reporter::new(1 + world.entropy.below(limits::SYNC_INSTANCES), previous)
 }
 
 struct Host {
@@ -132,6 +138,7 @@ struct Host {
     prefix: String,
     http: Http,
     follower: Follower,
+    reporter: Reporter,
     directory: Directory,
     /// Whether all files are from a draft that this process has written into an empty directory.
     is_first_draft: bool,
@@ -147,7 +154,7 @@ impl Host {
             (outcome, _) => outcome?,
         };
         let report = self.apply(cx).await;
-        if let Err(error) = self.http.folder_report(&self.prefix, &report).await {
+        if let Err(error) = self.report(&report).await {
             writeln!(cx.err, "Warning: cannot report: {error}")?;
         }
         if !report.error.is_empty() {
@@ -174,7 +181,7 @@ impl Host {
                     (due, last, reported) = (cx.world.clock.now() + limits::SYNC_INTERVAL, Some(report), false);
                 }
                 if let Some(report) = last.as_ref().filter(|_| !reported) {
-                    self.http.folder_report(&self.prefix, report).await.context("cannot report")?;
+                    self.report(report).await.context("cannot report")?;
                 }
                 anyhow::Ok(())
             };
@@ -196,6 +203,13 @@ impl Host {
         }
     }
 
+    async fn report(&mut self, report: &Report) -> crate::error::Result<()> {
+        self.reporter.report(&self.http, &self.prefix, report).await?;
+        // Without it, the next process reports as a rebuilt host does.
+        let _ = self.directory.set_instance(self.reporter.instance()).await;
+        Ok(())
+    }
+
     async fn apply(&mut self, cx: &mut Context) -> Report {
         let mut report = self.follower.report();
         if let Err(error) = Box::pin(self.try_apply(cx, &report)).await {
@@ -206,6 +220,7 @@ impl Host {
     }
 
     async fn try_apply(&mut self, cx: &mut Context, report: &Report) -> anyhow::Result<()> {
+        self.directory.reopen_if_replaced(&self.sync.dir).await?;
         let files = self.files();
         let has_files = self.directory.has_files().await?;
         let has_published = !self.is_first_draft && has_files;

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use futures_util::future::try_join_all;
+use quorate_client::internal::Reporter;
 
 use crate::api::folder::Host;
 use crate::cli::context::Context;
@@ -39,8 +40,9 @@ pub async fn run(cx: &mut Context, simulate: Simulate) -> anyhow::Result<ExitCod
     let (events, mut received) = tokio::sync::mpsc::channel(simulate.hosts as usize);
     let hosts = (1..=simulate.hosts).map(|number| {
         let host = Host { host: format!("{}{number}", simulate.name), ..Host::default() };
-        follow(http.another(), &prefix, host, &events)
+        follow(http.another(), &prefix, host, super::new_reporter(&cx.world, None), &events)
     });
+    let hosts = try_join_all(hosts);
     let count = async {
         let mut counts = std::collections::BTreeMap::new();
         while let Some(event) = received.recv().await {
@@ -54,20 +56,20 @@ pub async fn run(cx: &mut Context, simulate: Simulate) -> anyhow::Result<ExitCod
         }
         anyhow::Ok(())
     };
-    tokio::try_join!(try_join_all(hosts), count)?;
+    tokio::try_join!(hosts, count)?;
     Ok(ExitCode::SUCCESS)
 }
 
 type Events = tokio::sync::mpsc::Sender<(&'static str, u64)>;
 
-async fn follow(http: Http, prefix: &str, host: Host, events: &Events) -> anyhow::Result<()> {
+async fn follow(http: Http, prefix: &str, host: Host, mut reporter: Reporter, events: &Events) -> anyhow::Result<()> {
     let mut follower = Follower::new(&http, prefix, host, Consistency::Default);
     loop {
         let changed = follower.next(limits::SYNC_INTERVAL).await?;
         if changed {
             events.send(("received", follower.revision())).await?;
         }
-        http.folder_report(prefix, &follower.report()).await?;
+        reporter.report(&http, prefix, &follower.report()).await?;
         if changed {
             events.send(("reported", follower.revision())).await?;
         }

@@ -2,12 +2,13 @@
 
 use std::fs::File;
 use std::io::{self, Seek, Write};
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::pin::Pin;
 use std::process::Stdio;
 use std::task::{Context, Poll};
 
 use async_trait::async_trait;
+use rustix::io::ioctl_fionbio;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::unix::pipe::Receiver;
@@ -62,6 +63,23 @@ impl Program for Running {
         if let Some(leader) = id {
             kill_tree(leader);
         }
+    }
+
+    /// Passes the pipe to `cat`, which ends with the last writer.
+    fn discard_output(&mut self) -> io::Result<()> {
+        let mut command = Command::new("cat");
+        command.stdin(self.output.as_fd().try_clone_to_owned()?).stdout(Stdio::null()).stderr(Stdio::null());
+        command.current_dir("/").process_group(0);
+        // Both descriptors share this flag.
+        ioctl_fionbio(&self.output, false)?;
+        let starting = os::Starting::begin();
+        let started = command.spawn();
+        drop(starting);
+        if started.is_err() {
+            ioctl_fionbio(&self.output, true)?;
+        }
+        // The runtime waits for the end of a dropped process.
+        started.map(drop)
     }
 }
 
