@@ -3,9 +3,11 @@
 //!
 //! The wait needs no row: the cluster's id says that it was founded for a restore, and the epoch says whether one has
 //! happened. So the wait never begins again, and a request that has passed [`Store::require_data`] needs no second check.
+//! A server that has no cluster yet cannot know whether another founder expects a restore, so it lets no request pass.
 
 use super::Store;
 use super::ext::StoreExt;
+use crate::api::NO_LEADER;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::restore::Stage;
@@ -21,10 +23,26 @@ impl Store {
     /// Checks that the cluster has its data. A protocol calls this before it serves a client.
     ///
     /// # Errors
-    /// [`Error::Busy`] if the cluster waits for a restore. [`Error::Retry`] if only this server may lack the data.
+    /// [`Error::Busy`] if the cluster waits for a restore. [`Error::Retry`] if only this server may lack the data, or has no
+    /// cluster.
     pub async fn require_data(&self) -> Result<()> {
         // Boxed, so that the future of every request stays small.
+        if self.cluster_id().is_none() && !self.awaits_restore() {
+            Box::pin(self.wait_for_cluster()).await?;
+        }
         if self.awaits_restore() { Box::pin(self.confirm_wait()).await } else { Ok(()) }
+    }
+
+    /// Waits as long as a request waits for a leader.
+    async fn wait_for_cluster(&self) -> Result<()> {
+        let world = self.world();
+        let founded = async {
+            while self.cluster_id().is_none() {
+                world.sleep(limits::FORWARD_RETRY).await;
+            }
+        };
+        let waited = world.timeout(world.entropy.timeout(limits::LEADER_WAIT), founded).await;
+        waited.ok_or_else(|| Error::Retry(NO_LEADER.into()))
     }
 
     /// Another server may just have acknowledged the restore.
@@ -71,7 +89,9 @@ impl Store {
         let problems = self.world().problems();
         let datacenter = &self.identity().datacenter;
         while self.cluster_id().is_none() || self.awaits_restore() {
-            if let Err(Error::Busy(_)) = self.require_data().await {
+            if self.awaits_restore()
+                && let Err(Error::Busy(_)) = self.require_data().await
+            {
                 let cause = "a founding server had Consul's data directory, or await_restore";
                 problems.report(ProblemKind::AwaitingRestore, datacenter, cause);
             }

@@ -376,8 +376,11 @@ async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Respons
     if call.requires_leader && !call.service.store().knows_leader() {
         return Err(status::NO_LEADER);
     }
-    if route.needs_data() {
-        call.service.store().require_data().await.map_err(|why| Status::new(Code::Unavailable, why.to_string()))?;
+    if route.needs_data()
+        && let Err(why) = call.service.store().require_data().await
+    {
+        let awaits_restore = call.service.store().awaits_restore();
+        return Err(if awaits_restore { Status::new(Code::Unavailable, why.to_string()) } else { why.into() });
     }
     // A call keeps its token.
     let open = call.account.acquire_now(Resource::Streams, 1 + call.caller.token().len() / limits::UNCOUNTED_BYTES)?;

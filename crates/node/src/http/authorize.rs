@@ -12,9 +12,12 @@ impl Call {
     /// Checks that the cluster has its data, and the rights that the route declares, unless they depend on a key, a node or
     /// a service.
     pub async fn admit(&self) -> Result<(), Failure> {
-        if let Some(store) = self.edge.backend.store().filter(|store| store.awaits_restore() && self.route.needs_data())
+        if let Some(store) = self.edge.backend.store()
+            && (store.cluster_id().is_none() || store.awaits_restore())
+            && self.route.needs_data()
+            && let Err(error) = store.require_data().await
         {
-            store.require_data().await.map_err(Failure::unavailable)?;
+            return Err(if store.awaits_restore() { Failure::unavailable(error) } else { error.into() });
         }
         if self.edge.enforces_tokens() == Some(false) {
             return Ok(());

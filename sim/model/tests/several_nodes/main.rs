@@ -157,7 +157,7 @@ cases! {
     replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota failback_of_keys
         lost_source;
     restore: large_restore restore_into_another_cluster interrupted_restore delays_after_a_recovery
-        memory_of_the_smallest_server
+        memory_of_the_smallest_server requests_before_the_founding
         restore_and_other_features;
     retention: short_history rows_that_end long_history_of_etcd indexes_over_a_restart;
     secondary: down_policies secondary_without_a_copy copies_of_rights secondary_with_own_tokens promotion

@@ -27,6 +27,21 @@ async fn session(client: &Client<'_>, fields: Value) -> Checked<String> {
     client.create("/v1/session/create", fields).await
 }
 
+/// Only another founder expects a restore, so this server learns of it while the requests wait.
+pub async fn requests_before_the_founding(t: &Testbed) -> Checked {
+    t.start("s1", &["bootstrap_expect = 2"]).await?;
+    let client = t.at("s1");
+    client.refuses("GET /v1/catalog/services?stale", Value::Null, "No cluster leader").await?;
+    let read = client.expect("GET /v1/kv/a", Value::Null, status(503));
+    let write = client.expect("PUT /v1/kv/b", "v".into(), status(503));
+    let founding = async {
+        t.sleep(0.5).await;
+        t.start("s2", &["bootstrap_expect = 2", "await_restore = true"]).await
+    };
+    let ((read, write), founded) = join(join(read, write), founding).await;
+    founded.and(read).and(write).map(drop)
+}
+
 pub async fn large_restore(t: &Testbed) -> Checked {
     t.found(&["s1"], &["limits { kv_max_value_size = 4000000 }"]).await?;
     let client = t.at("s1");
