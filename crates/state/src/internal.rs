@@ -11,6 +11,7 @@ pub use crate::state::cursor::{
     Cursor, child_names, ephemerals, etcd_changes, etcd_leases, etcd_timers_after, instances_after, key_count,
     keys_of_lease, role_names, scanned, session_ids_after, user_names, znode_events_after, zookeeper_timers_after,
 };
+pub use crate::state::etcd::migration::check_lease_not_copied;
 pub use crate::state::ext::{StateExt, check_loaded_version};
 pub use crate::state::memory_plan::MemoryPlan;
 pub use crate::state::obstacles::{Blocked, blocked_locks};

@@ -96,6 +96,21 @@ fn the_source_ends_leases_until_the_cutover_and_then_the_cluster_does() {
 }
 
 #[test]
+fn the_copy_promises_a_lease_no_time_before_the_cutover() {
+    let [source, target] = [(); 2].map(|()| Etcd::start(&[]));
+    let import = importer(&source, &target, "-quiet-period=0s");
+    source.call("lease/grant", json!({"TTL": 600, "ID": 7}));
+    source.call("kv/put", json!({"key": STANDARD.encode("lock"), "lease": 7}));
+    let _follower = import.follow();
+    let refused = target.call("lease/keepalive", json!({"ID": 7}));
+    assert!(refused["result"].is_null() && refused.to_string().contains("read-only copy"), "{refused}");
+    let left = target.call("lease/timetolive", json!({"ID": 7}));
+    assert!(left["TTL"].is_null() && left["grantedTTL"] == "600", "{left}");
+    import.succeeds("-cutover");
+    assert_eq!(target.call("lease/keepalive", json!({"ID": 7}))["result"]["TTL"], "600");
+}
+
+#[test]
 fn a_secured_source_is_not_followed_into_an_open_cluster() {
     let [source, closed] = [(); 2].map(|()| Etcd::start(&[ACL]));
     let open = Etcd::start(&[]);

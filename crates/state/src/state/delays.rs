@@ -44,6 +44,11 @@ impl Delays {
         self.until(key).is_some_and(|until| until > now)
     }
 
+    /// Whether a key is delayed by its own row, and not just by the delay of all locks.
+    pub fn holds_own(&self, key: &Key, now: LogTime) -> bool {
+        self.rows.get(key.as_bytes()).is_some_and(|delay| delay.until > now)
+    }
+
     /// When the key's delay ends. This moment may be over.
     pub fn until(&self, key: &Key) -> Option<LogTime> {
         self.rows.get(key.as_bytes()).map(|delay| delay.until).max(self.all())

@@ -143,6 +143,7 @@ pub struct State {
     /// The same.
     sizing: Arc<table::Table<sizing::Sizing>>,
     migrations: Arc<table::Table<migration::Migration>>,
+    originals: Arc<table::Table<migration::Original>>,
     folders: Arc<folder::Folders>,
     zookeeper: Arc<zookeeper::Namespace>,
 }

@@ -123,6 +123,8 @@ pub(super) mod id {
     /// One row with the last rotation of secrets.
     pub const ROTATION: u8 = 93;
     pub const DATACENTERS: u8 = 94;
+    /// The nodes that an import from ZooKeeper puts back if it is cancelled.
+    pub const ORIGINALS: u8 = 97;
 }
 
 pub(super) trait Row: Stored + Eq {

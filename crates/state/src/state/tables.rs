@@ -665,6 +665,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &enrollment::roll::ROLL,
     &enrollment::rotation::ROTATION,
     &enrollment::datacenters::DATACENTERS,
+    &super::migration::ORIGINALS,
 ];
 
 /// The tables of the catalog share their indexes.

@@ -192,20 +192,28 @@ fn delay_name(key: &str) -> String {
     format!("etcd:{}", key.rfind('/').map_or(key, |slash| &key[..=slash]))
 }
 
+/// The name under which a key is delayed that a restore has taken from its lease.
+fn taken_name(key: &str) -> String {
+    format!("etcd key:{key}")
+}
+
 /// After a restore, a condemned lease claims no key, and no claim is executed during its delay (G1.8).
 fn check_claims(model: &Model, operation: &Value) -> Refusable<()> {
     let operations = flattened(operation);
-    if operations.iter().flat_map(|(_, fields)| list(&fields["compare"])).all(|compare| compare["target"] == "MOD") {
-        return Ok(());
-    }
-    for (_, put) in operations.iter().filter(|(kind, _)| *kind == "put") {
+    let comparisons = Vec::from_iter(operations.iter().flat_map(|(_, fields)| list(&fields["compare"])));
+    for (_, put) in operations.iter().filter(|(kind, _)| *kind == "put" && !comparisons.is_empty()) {
         let key = decoded(&put["key"]);
+        let is_taken = model.is_delayed(&taken_name(&key));
+        if !is_taken && comparisons.iter().all(|compare| compare["target"] == "MOD") {
+            continue;
+        }
         let holder = model.tables.etcd_keys.get(&key).map_or(0, |row| number(&row["lease"]));
         let lease = if put["ignore_lease"] == true { holder } else { number(&put["lease"]) };
         if model.tables.condemned.contains(&lease) {
             return Err(error(NOT_FOUND));
         }
-        if lease != holder && model.tables.leases.contains_key(&lease) && model.is_delayed(&delay_name(&key)) {
+        let is_rival = lease != holder && model.tables.leases.contains_key(&lease);
+        if (is_taken && (is_rival || lease == 0)) || (is_rival && model.is_delayed(&delay_name(&key))) {
             return Err(status(503));
         }
     }
@@ -289,7 +297,14 @@ impl Model {
             if is_same && !is_foreign && !before.tables.condemned.contains(id) {
                 self.tables.condemned.remove(id);
             } else {
-                keys.iter().for_each(|(key, _)| self.delay(&delay_name(key), ttl * 1_000));
+                let lasts = self.tables.leases.get(id) >= Some(ttl);
+                for (key, _) in keys {
+                    self.delay(&delay_name(key), ttl * 1_000);
+                    let stays = lasts && self.tables.etcd_keys.get(key).is_some_and(|row| row["lease"] == *id);
+                    if !stays && self.cluster_version >= 11 {
+                        self.delay(&taken_name(key), ttl * 1_000);
+                    }
+                }
             }
         }
     }

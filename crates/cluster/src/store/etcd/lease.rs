@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use quorate_state::internal::{Cursor, etcd_leases, keys_of_lease};
+use quorate_state::internal::{Cursor, check_lease_not_copied, etcd_leases, keys_of_lease};
 
 use super::writer::EtcdWriter;
 use super::{EtcdError, EtcdStore};
 use crate::acl::{self, Access, Resource};
+use crate::error::Error;
 use crate::leader::{Left, Renewed, guarded, requests};
 use crate::limits;
 use crate::state::Key;
@@ -49,7 +50,7 @@ impl EtcdStore {
     /// Gives a lease its whole TTL again. `None` if it does not exist.
     ///
     /// # Errors
-    /// The caller may not write its keys, or there is no leader.
+    /// The caller may not write its keys, only the source of an import can renew it, or there is no leader.
     pub async fn renew(&self, caller: &Caller, id: i64) -> Result<Option<Lease>, EtcdError> {
         let raft = &self.store().inner.raft;
         let needs_newest = self.authorized.may_enforce(caller) && !self.store().here(guarded::is_supported);
@@ -61,6 +62,15 @@ impl EtcdStore {
             match self.permit(caller, &view.state, |rights| acl::etcd::permit_lease(keys, rights, id, Access::Write)) {
                 Err(_) if !is_newest => continue,
                 permitted => permitted?,
+            }
+            // Not as a lease that is gone: a client that keeps trying has it again after the cutover.
+            match check_lease_not_copied(&view.state, id) {
+                Err(_) if !is_newest => continue,
+                Err(refusal) => {
+                    raft.report_refusal(&refusal);
+                    return Err(Error::Request(refusal.to_string()).into());
+                }
+                Ok(()) => {}
             }
             let guard = self.authorized.guard(caller, &view.state)?;
             let renewed = match keys.lease(id) {
@@ -89,6 +99,10 @@ impl EtcdStore {
         let shown = if with_keys { id } else { NO_LEASE };
         self.permit(caller, &view.state, |rights| acl::etcd::permit_lease(space, rights, shown, Access::Read))?;
         let Some(lease) = space.lease(id) else { return Ok(None) };
+        if check_lease_not_copied(&view.state, id).is_err() {
+            // The source can end it at any moment.
+            return Ok(Some((LeaseLeft { lease, left: Duration::ZERO }, keys_of_lease(space, id))));
+        }
         let Left(left) = requests::send(&self.store().inner.raft, requests::EtcdLease(lease.timer())).await?;
         let left = left.first().copied().flatten().unwrap_or(lease.life());
         Ok(Some((LeaseLeft { lease, left }, keys_of_lease(space, shown))))

@@ -1,16 +1,19 @@
 //! etcd's locks in a restore or a recovery (G1.8, G1.9).
 //!
 //! A lock is a recipe of clients, so the state sees only *claims*: transactions that put a leased key under a condition.
-//! Conditions on mod revisions alone make no claim, because Kubernetes writes its events with them.
 //!
 //! A holder believes in its lock while its lease is renewed. So a restore *condemns* every lease whose keys it may have
 //! changed: the lease is not renewed, makes no claim, and runs out. For its TTL, nobody claims a key in the directories of
 //! its keys. That covers both kinds of recipes: rivals that want the same key, and rivals that queue beside it.
+//!
+//! Conditions on mod revisions alone make no claim, because Kubernetes writes its events with them. From
+//! [`SHARES_VERSION`] on, such a put still waits wherever it can take a lock away: see [`State::check_claim`].
 
 use std::time::Duration;
 
 use super::{Change, KeySpace, Lease, Op, Put, Refusal, Target, Txn};
 use crate::limits::{ETCD_LOCK_LIFE, MAX_RECOVERY_DELAY};
+use crate::state::cluster::SHARES_VERSION;
 use crate::state::lifecycle::Restoring;
 use crate::state::refusal::{self, Result};
 use crate::state::{ISOLATION_VERSION, Key, LogTime, Reply, Standing, State, Step};
@@ -25,10 +28,20 @@ fn delay_key(key: &Key) -> Key {
     Key::from(&[DELAY, directory].concat()[..])
 }
 
+/// The key of the delay of one key that a restore has taken from its lease. No directory has such a name.
+fn taken_key(key: &Key) -> Key {
+    Key::from(&[DELAY, b"/", key.as_bytes(), b"\0"].concat()[..])
+}
+
+/// The end of the keys `NAME/LEASE`, with which a lease queues for locks and elections.
+fn queue_suffix(lease: i64) -> String {
+    format!("/{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs())
+}
+
 impl Txn {
-    /// The puts of all branches that are claims if they have a lease.
+    /// The puts of all branches, if there is any comparison.
     fn conditional_puts(&self) -> impl Iterator<Item = &Put> {
-        let is_conditional = self.comparisons().any(|compare| !matches!(compare.target, Target::Modified(_)));
+        let is_conditional = self.comparisons().next().is_some();
         self.operations().take_while(move |_| is_conditional).filter_map(|operation| match operation {
             Op::Put(put) => Some(put),
             _ => None,
@@ -51,9 +64,8 @@ impl KeySpace {
         self.keys_of(lease).map(|key| (key, self.create_revision(key)))
     }
 
-    /// The keys `NAME/LEASE`, with which a lease queues for locks and elections.
     fn queue_keys(&self, lease: i64) -> impl Iterator<Item = &Key> {
-        let suffix = format!("/{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs());
+        let suffix = queue_suffix(lease);
         self.keys_of(lease).filter(move |key| key.as_bytes().ends_with(suffix.as_bytes()))
     }
 }
@@ -70,7 +82,7 @@ impl State {
     }
 
     /// A restore grants all other leases anew.
-    fn is_condemned_lease(&self, lease: Lease) -> bool {
+    pub(super) fn is_condemned_lease(&self, lease: Lease) -> bool {
         lease.granted < self.epoch
     }
 
@@ -95,19 +107,38 @@ impl State {
         if let Change::Txn(txn) = change
             && version >= ISOLATION_VERSION
         {
+            let is_claim = txn.comparisons().any(|compare| !matches!(compare.target, Target::Modified(_)));
             for put in txn.conditional_puts() {
-                let holder = self.etcd.get(&put.key).map(|row| row.lease);
-                let Some(lease) = put.lease.or(holder).and_then(|id| self.etcd.lease(id)) else { continue };
-                if self.is_condemned_lease(lease) {
-                    return Ok(Reply::Etcd(Err(Refusal::LeaseNotFound)));
-                }
-                let is_delayed = |key: Key| self.delays.holds(&key, step.time);
-                if holder != Some(lease.id) && (is_delayed(DELAY.into()) || is_delayed(delay_key(&put.key))) {
-                    return Err(refusal::Refusal::EtcdClaimDelayed);
+                if let Some(refusal) = self.check_claim(put, is_claim, step.time)? {
+                    return Ok(Reply::Etcd(Err(refusal)));
                 }
             }
         }
         self.etcd.change(change, version, step).map(Reply::Etcd)
+    }
+
+    /// Checks a conditional put, and returns the error of etcd's API if it gets one. A put that is no claim counts as one
+    /// if its key was taken from a lease, or is that of a queue. With a lease as short as those of locks, it also waits
+    /// while the lost keys are unknown, and so all claims are delayed.
+    fn check_claim(&self, put: &Put, is_claim: bool, now: LogTime) -> Result<Option<Refusal>> {
+        let knows_all_recipes = self.cluster_version() >= SHARES_VERSION;
+        let holder = self.etcd.get(&put.key).map(|row| row.lease);
+        let id = put.lease.or(holder).unwrap_or_default();
+        let is_taken = knows_all_recipes && self.delays.holds_own(&taken_key(&put.key), now);
+        let Some(lease) = self.etcd.lease(id) else {
+            // The put itself refuses an unknown lease.
+            return if is_taken && id == 0 { Err(refusal::Refusal::EtcdClaimDelayed) } else { Ok(None) };
+        };
+        let queues = || knows_all_recipes && put.key.as_bytes().ends_with(queue_suffix(id).as_bytes());
+        let is_claim = is_claim || is_taken || queues();
+        if is_claim && self.is_condemned_lease(lease) {
+            return Ok(Some(Refusal::LeaseNotFound));
+        }
+        let may_lock = is_claim || (knows_all_recipes && lease.life() <= ETCD_LOCK_LIFE);
+        let is_delayed = |key: Key| self.delays.holds(&key, now);
+        let must_wait =
+            is_taken || (may_lock && is_delayed(DELAY.into())) || (is_claim && is_delayed(delay_key(&put.key)));
+        if must_wait && holder != Some(id) { Err(refusal::Refusal::EtcdClaimDelayed) } else { Ok(None) }
     }
 
     /// Condemns leases and delays claims, once all tables are restored. After a foreign backup, its cluster may have
@@ -118,8 +149,14 @@ impl State {
         }
         let own = &at.own.etcd;
         let backup = &at.backup.etcd;
+        let knows_all_recipes = self.cluster_version() >= SHARES_VERSION;
+        // A backup from before a cutover gives the lease back to its import, which can delete the keys at any time.
+        let is_copied_again = |lease: Lease| {
+            knows_all_recipes && at.backup.is_suspended_lease(lease) && !at.own.is_suspended_lease(lease)
+        };
         let is_intact = |id| {
-            let leases = own.lease(id).zip(backup.lease(id)).filter(|_| !is_foreign);
+            let leases =
+                own.lease(id).zip(backup.lease(id)).filter(|(lease, _)| !is_foreign && !is_copied_again(*lease));
             leases.is_some_and(|(lease, saved)| lease.ttl == saved.ttl && !at.own.is_condemned_lease(lease))
                 && own.holds(id).eq(backup.holds(id))
         };
@@ -132,10 +169,19 @@ impl State {
                 self.etcd.attach(key, row.as_deref(), None);
             }
         }
-        for keys in [own].into_iter().chain(is_foreign.then_some(backup)) {
-            for lease in keys.leases().filter(|lease| !is_intact(lease.id)) {
+        for from in [at.own].into_iter().chain(is_foreign.then_some(at.backup)) {
+            for lease in from.etcd.leases().filter(|lease| !is_intact(lease.id)) {
                 let until = at.now + lease.life().min(MAX_RECOVERY_DELAY);
-                keys.keys_of(lease.id).for_each(|key| self.delays.set(delay_key(key), until));
+                let was_live = knows_all_recipes && !from.is_suspended_lease(lease);
+                // Then the keys that it still has keep every rival out until it ends.
+                let lasts =
+                    self.etcd.lease(lease.id).is_some_and(|it| it.ttl >= lease.ttl && !self.is_suspended_lease(it));
+                for key in from.etcd.keys_of(lease.id) {
+                    self.delays.set(delay_key(key), until);
+                    if was_live && !(lasts && self.etcd.get(key).is_some_and(|row| row.lease == lease.id)) {
+                        self.delays.set(taken_key(key), until);
+                    }
+                }
             }
         }
         if is_foreign && backup.lease_count() > 0 {

@@ -3,12 +3,14 @@
 //! The keys go through the history, so the watches of all programs go on. A transaction takes the revision that it has in the
 //! source, or the next one if other writes have used that up.
 //!
-//! The keys of a lease are all inside one scope or all outside. Inside, the lease is *suspended*: only the source ends it.
+//! The keys of a lease are all inside one scope or all outside. Inside, the lease is *suspended*: only the source renews
+//! and ends it.
 
 use std::sync::Arc;
 
 use super::{Change, Head, KeyRow, KeySpace, Lease, Op, check_imported, check_lease};
 use crate::limits::MAX_REVISION;
+use crate::state::cluster::SHARES_VERSION;
 use crate::state::migration::{Protocol, Record, Scope, Transaction};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::{Key, State, Step};
@@ -129,6 +131,25 @@ impl State {
     }
 
     pub(super) fn is_suspended_lease(&self, lease: Lease) -> bool {
-        self.check_not_migrating(Protocol::Etcd, |scope| self.etcd.is_lease_within(lease.id, scope)).is_err()
+        check_lease_not_copied(self, lease.id).is_err()
     }
+
+    /// Refuses to adopt a lease that a client has granted here and not used yet. A copied lease ends with its last key,
+    /// unless a restore has taken that and condemned it.
+    pub(in crate::state) fn check_lease_not_idle(&self, id: i64) -> Result<()> {
+        let is_live = self.etcd.lease(id).is_some_and(|lease| !self.is_condemned_lease(lease));
+        if is_live && self.etcd.keys_of(id).next().is_none() && self.cluster_version() >= SHARES_VERSION {
+            return Err(Refusal::ImportedLeaseExists { lease: id });
+        }
+        Ok(())
+    }
+}
+
+/// Checks that this cluster decides when a lease ends. The answer stays the same while the lease has its
+/// [timer](Lease::timer).
+///
+/// # Errors
+/// [`Refusal::ReadOnlyImport`] if the lease belongs to the copy of an import.
+pub fn check_lease_not_copied(state: &State, id: i64) -> Result<(), Refusal> {
+    state.check_not_migrating(Protocol::Etcd, |scope| state.etcd.is_lease_within(id, scope))
 }

@@ -8,7 +8,7 @@
 mod claims;
 mod execute;
 mod lease;
-mod migration;
+pub(crate) mod migration;
 mod range;
 mod retention;
 mod scan;

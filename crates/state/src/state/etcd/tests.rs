@@ -7,7 +7,7 @@ use super::*;
 use crate::state::ext::StateExt;
 use crate::state::restore::Stage;
 use crate::state::{
-    ClusterChange, Command, Entry, ISOLATION_VERSION, LogTime, Reply, SETTINGS_VERSION, Standing, State,
+    ClusterChange, Command, Entry, ISOLATION_VERSION, LogTime, Reply, SETTINGS_VERSION, STATE_FORMAT, Standing, State,
 };
 
 fn state() -> State {
@@ -270,11 +270,13 @@ fn a_restore_keeps_keys_and_leases_and_no_watch_can_continue_across_it() {
 
 /// Whether a lease may try for a key at a second of log time, or else why not.
 fn claim(state: &State, key: &str, lease: i64, second: u64) -> Result<bool> {
-    let compare = vec![Compare {
-        range: KeyRange::new(key.as_bytes(), b""),
-        relation: Relation::Equal,
-        target: Target::Version(0),
-    }];
+    put_if(state, Some(Target::Version(0)), key, lease, second)
+}
+
+/// The same with any comparison of the key, or none.
+fn put_if(state: &State, target: Option<Target>, key: &str, lease: i64, second: u64) -> Result<bool> {
+    let range = KeyRange::new(key.as_bytes(), b"");
+    let compare = Vec::from_iter(target.map(|target| Compare { range, relation: Relation::Equal, target }));
     let txn = Txn(vec![Block { compare, success: vec![put(key.as_bytes(), b"", lease)], failure: Vec::new() }]);
     let entry = Entry {
         time: LogTime(second * 1_000),
@@ -321,6 +323,54 @@ fn a_restore_condemns_only_the_leases_whose_keys_it_changes() {
     assert_eq!([claim(&state, "c/1", 1, 0), claim(&state, "c/2", 2, 0)], [Ok(true), Ok(false)]);
     assert_eq!([3_599, 3_600].map(|second| claim(&state, "b/1", 1, second)), [DELAYED, Ok(true)]);
     assert_eq!(serde_json::to_string(&refusal::Refusal::EtcdClaimDelayed).unwrap(), "[170]");
+}
+
+/// Since the backup, the lease 1 has taken the key `job/lock`. It has had `job/kept` before. The lease 2 is a rival.
+fn restored_key(version: u8) -> State {
+    let mut state = state();
+    state.upgrade(version, false);
+    apply(&mut state, Change::Grant { lease: 1, ttl: 60 }).unwrap();
+    write(&mut state, put(b"job/kept", b"", 1));
+    let mut stages = vec![Stage::Begin { foreign: false }];
+    state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
+    write(&mut state, put(b"job/lock", b"", 1));
+    for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
+        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Reply::Done(true));
+    }
+    apply(&mut state, Change::Grant { lease: 2, ttl: 60 }).unwrap();
+    reloaded(&state)
+}
+
+#[test]
+fn no_comparison_gives_a_rival_a_key_that_a_restore_has_taken_from_a_lease() {
+    let state = &restored_key(STATE_FORMAT);
+    for target in [Target::Version(0), Target::Created(0), Target::Modified(0), Target::Lease(0)] {
+        for lease in [0, 2] {
+            let outcomes = [59, 60].map(|second| put_if(state, Some(target.clone()), "job/lock", lease, second));
+            assert_eq!(outcomes, [DELAYED, Ok(true)], "{target:?} with the lease {lease}");
+        }
+    }
+    let by_revision = |state: &State, key, lease| put_if(state, Some(Target::Modified(0)), key, lease, 0);
+    assert_eq!([1, 9].map(|lease| by_revision(state, "job/lock", lease)), [Ok(false), Ok(false)]);
+    assert_eq!(by_revision(state, "job/2", 2), DELAYED, "it would queue beside the holder");
+    // Kubernetes writes like this, and a service registers itself again.
+    assert_eq!(["job/other", "job/kept"].map(|key| by_revision(state, key, 2)), [Ok(true), Ok(true)]);
+    assert_eq!(put_if(state, None, "job/lock", 2, 0), Ok(true));
+
+    let older = &restored_key(ISOLATION_VERSION);
+    assert_eq!(["job/lock", "job/2"].map(|key| by_revision(older, key, 2)), [Ok(true), Ok(true)]);
+    assert_eq!(older.delays.iter().count(), 1);
+}
+
+#[test]
+fn a_recovery_delays_every_conditional_put_with_a_lease_that_is_short_enough_for_a_lock() {
+    let mut state = restored_key(STATE_FORMAT);
+    state.recover().unwrap();
+    for (lease, ttl) in [(3, 600), (4, 601)] {
+        apply(&mut state, Change::Grant { lease, ttl }).unwrap();
+    }
+    let outcomes = [3, 4, 0].map(|lease| put_if(&state, Some(Target::Modified(0)), "unknown", lease, 0));
+    assert_eq!(outcomes, [DELAYED, Ok(true), Ok(true)]);
 }
 
 #[test]

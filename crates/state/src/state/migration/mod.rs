@@ -3,8 +3,10 @@
 //! A [`Migration`] makes its scope read-only for clients. Its position changes in the same entry as the data, so an importer
 //! can resume after any crash. Only the importer that has begun last can write, and each of its batches counts once.
 //!
-//! Start at [`Action`]. `etcd/migration.rs` and `zookeeper/migration.rs` write the records into their key spaces.
+//! Start at [`Action`]. `etcd/migration.rs` and `zookeeper/migration.rs` write the records into their key spaces, and
+//! `originals.rs` has what a cancellation puts back.
 
+mod originals;
 mod record;
 mod scope;
 #[cfg(test)]
@@ -23,6 +25,7 @@ use super::{ISOLATION_VERSION, Key, Reply, State, Step};
 use crate::codec::stored;
 use crate::limits::{MAX_MIGRATION_BYTES, MAX_MIGRATIONS, MIGRATION_BATCH, MIGRATION_BATCH_BYTES};
 
+pub(super) use originals::{ORIGINALS, Original};
 pub use record::{Page, Record, Transaction};
 pub use scope::{Protocol, Scope};
 
@@ -98,7 +101,7 @@ stored!(Change, "step of an import", version ISOLATION_VERSION);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Action {
-    /// The scope must have no data, and these leases no keys.
+    /// The scope must have no data, and these leases must not be in use.
     Begin { source: String, excluded: Vec<String>, local: Vec<String>, leases: Vec<i64> },
     /// Hands the migration to this importer, and so fences the current one.
     TakeOver(Uuid),
@@ -106,7 +109,7 @@ pub enum Action {
     Apply { batch: u64, transactions: Vec<Transaction>, progress: Progress },
     /// Makes a complete copy writable, if [`Progress::writes`] still has this value.
     Cutover { writes: u64 },
-    /// Ends a migration whose records are deleted.
+    /// Ends a migration whose records are deleted, and puts back the nodes that it has overwritten.
     Cancel,
 }
 
@@ -199,6 +202,7 @@ impl State {
             (Action::Begin { source, excluded, local, leases }, None) => {
                 let scope = Scope { local: local.clone(), ..Scope::new(change.protocol, &change.root, excluded) };
                 self.check_vacant(&scope, source, leases)?;
+                self.save_shared_nodes(&scope, step)?;
                 let progress = Progress::default();
                 Some(Migration { scope, source: source.clone(), importer: change.importer, batches: 0, progress })
             }
@@ -216,10 +220,15 @@ impl State {
                     Protocol::Etcd => self.etcd.cut_over(&row.scope, step),
                     Protocol::ZooKeeper => Arc::make_mut(&mut self.zookeeper).cut_over(step),
                 }
+                self.take_originals(&row.scope);
                 self.record_cutover(row);
                 None
             }
-            (Action::Cancel, Some(row)) => self.check_empty(&row.scope).map(|()| None)?,
+            (Action::Cancel, Some(row)) => {
+                self.check_empty(&row.scope)?;
+                self.restore_originals(&row.scope, step);
+                None
+            }
             _ => return Ok(Reply::Done(false)),
         };
         let table = Arc::make_mut(&mut self.migrations);
@@ -251,6 +260,7 @@ impl State {
             return Err(Refusal::ImportsOverlap { root: other.scope.root.clone() });
         }
         leases.iter().try_for_each(|lease| self.etcd.check_lease_within(*lease, scope))?;
+        leases.iter().try_for_each(|lease| self.check_lease_not_idle(*lease))?;
         self.check_empty(scope)
     }
 
@@ -270,8 +280,12 @@ impl State {
         }
         scope.protocol.check_position(transaction.position())?;
         match scope.protocol {
-            Protocol::Etcd => self.etcd.apply_migrated(scope, transaction, step),
-            Protocol::ZooKeeper => Arc::make_mut(&mut self.zookeeper).apply_migrated(scope, transaction, step),
+            Protocol::Etcd => {
+                let mut leases = transaction.updates.iter().filter_map(|(_, record)| record.as_ref()?.lease());
+                leases.try_for_each(|lease| self.check_lease_not_idle(lease))?;
+                self.etcd.apply_migrated(scope, transaction, step)
+            }
+            Protocol::ZooKeeper => self.apply_migrated_nodes(scope, transaction, step),
         }
     }
 

@@ -127,9 +127,62 @@ fn the_refusals_have_pinned_bytes() {
         (Refusal::ImportsOverlap { root: "a".into() }, "02ec0161"),
         (Refusal::ImportConflict { name: "a".into() }, "02ed0161"),
         (Refusal::ImportedLeaseInUse { lease: 7, key: "a".into() }, "03ee0e0161"),
+        (Refusal::ImportedLeaseExists { lease: 7 }, "02fb0e"),
     ] {
         let response = TypedResponse { revision: 1, reply: Err(refusal) }.encode(ISOLATION_VERSION);
         let found = codec::hex(&codec::seal(&response).unwrap());
         assert!(found.ends_with(pinned), "{found}");
     }
+}
+
+fn grant(lease: i64) -> Command {
+    Command::Etcd(etcd::Change::Grant { lease, ttl: 5 }.into())
+}
+
+#[test]
+fn an_import_adopts_no_lease_that_a_client_has_just_granted() {
+    let exists = Err(Refusal::ImportedLeaseExists { lease: 7 });
+    for (version, expected) in [(ISOLATION_VERSION, Ok(true)), (STATE_FORMAT, exists)] {
+        let state = &mut State::default();
+        state.upgrade(version, true);
+        run(state, grant(7)).unwrap();
+        let checked = Action::Begin { source: String::new(), excluded: vec![], local: vec![], leases: vec![7] };
+        assert_eq!(run(&mut state.clone(), step(FIRST, checked)), expected);
+        run(state, begin(Protocol::Etcd, "a/")).unwrap();
+        assert_eq!(run(state, step(FIRST, event(0, "a/1", 10))), expected);
+        assert_eq!(run(state, put("own", 7)).is_ok(), expected.is_err());
+    }
+}
+
+#[test]
+fn an_import_goes_on_with_a_lease_whose_last_key_a_restore_has_taken() {
+    let state = &mut State::default();
+    state.upgrade(STATE_FORMAT, true);
+    run(state, begin(Protocol::Etcd, "a/")).unwrap();
+    run(state, step(FIRST, event(0, "a/7", 10))).unwrap();
+    run(state, Command::Restore { id: Uuid::max(), stage: Stage::Again }).unwrap();
+    assert_eq!((state.etcd.key_count(), state.etcd.lease_count()), (0, 1));
+    assert_eq!(run(state, step(Uuid::nil(), Action::TakeOver(SECOND))), Ok(true));
+    assert_eq!(run(state, step(SECOND, event(0, "a/7", 10))), Ok(true));
+}
+
+#[test]
+fn a_backup_from_before_the_cutover_and_a_cancellation_free_no_lock() {
+    let state = &mut following();
+    let mut stages = vec![Stage::Begin { foreign: false }];
+    state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
+    run(state, step(FIRST, Action::Cutover { writes: 10 })).unwrap();
+    for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
+        assert_eq!(run(state, Command::Restore { id: Uuid::max(), stage }), Ok(true));
+    }
+    let transactions = vec![Transaction { revision: None, updates: vec![("a/1".into(), None)] }];
+    let delete = Action::Apply { batch: 1, transactions, progress: Progress::default() };
+    for command in [step(Uuid::nil(), delete), step(Uuid::nil(), Action::Cancel), grant(8)] {
+        assert_eq!(run(state, command), Ok(true));
+    }
+    let put = etcd::Put { key: "a/1".into(), value: Some("v".into()), lease: Some(8), returns_old: false };
+    let range = etcd::KeyRange::new(b"a/1", b"");
+    let compare = vec![etcd::Compare { range, relation: etcd::Relation::Equal, target: etcd::Target::Modified(0) }];
+    let txn = etcd::Txn(vec![etcd::Block { compare, success: vec![etcd::Op::Put(put)], failure: Vec::new() }]);
+    assert_eq!(run(state, Command::Etcd(etcd::Change::Txn(txn).into())), Err(Refusal::EtcdClaimDelayed));
 }

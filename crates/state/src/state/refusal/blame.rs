@@ -106,7 +106,8 @@ impl State {
             InvalidUserChange { .. } | UserTooLarge | RoleTooLarge | AuthenticationRequired => Blame::Client,
             InvalidHandshake | InvalidZooKeeperSession | MultiResultsTooLarge | ZxidTooHigh
             | ZnodeImport { .. } => Blame::Client,
-            ImportsOverlap { .. } | ImportConflict { .. } | ImportedLeaseInUse { .. } => Blame::Client,
+            ImportsOverlap { .. } | ImportConflict { .. } | ImportedLeaseInUse { .. }
+            | ImportedLeaseExists { .. } => Blame::Client,
         }
     }
 

@@ -295,6 +295,8 @@ refusals! {
         "{name:?} conflicts with this cluster's own data: delete it on one side, or import again with -exclude";
     238 ImportedLeaseInUse { lease: i64, key: Key } =>
         "the lease {lease:x} has the key {key:?} in this cluster: wait until it has ended on one side, or revoke it";
+    251 ImportedLeaseExists { lease: i64 } =>
+        "the lease {lease:x} exists in this cluster too: wait until it has ended on one side, or revoke it";
 }
 
 fn or_empty(session: Option<Uuid>) -> String {

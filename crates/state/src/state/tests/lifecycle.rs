@@ -135,6 +135,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         (id::ZNODES, Command::ZooKeeper(zookeeper::Change::Import(znodes).into())),
         (id::RULE_CHANGES, FolderChange::SetRule { prefix: prefix.clone(), rule: Some(Rule::default()) }.into()),
         (id::MIGRATIONS, migration::tests::begin(migration::Protocol::Etcd, &format!("imported/{mark}"))),
+        (id::ORIGINALS, migration::tests::begin(migration::Protocol::ZooKeeper, &format!("/{mark}"))),
         (id::RULES, FolderChange::SetRule { prefix: prefix.clone(), rule }.into()),
         (id::VERSIONS, set(&ruled, "1")),
         (id::STAMPS, stamped(set(&ruled, "2"), None)),

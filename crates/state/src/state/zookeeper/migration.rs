@@ -31,10 +31,12 @@ impl Namespace {
         top.into_iter().chain(below).map(|(path, node)| (path.as_str().into(), Record::Node(Znode::clone(node))))
     }
 
+    /// `original` gives the node that this cluster had at a path before the migration.
     pub(in crate::state) fn apply_migrated(
         &mut self,
         scope: &Scope,
         transaction: &Transaction,
+        original: &dyn Fn(&str) -> Option<Znode>,
         step: &mut Step<'_>,
     ) -> Result<()> {
         self.raise_zxid(transaction.position().saturating_sub(1), step);
@@ -45,12 +47,30 @@ impl Namespace {
                     Some(Record::Node(node)) => {
                         put(writer, scope, &path, node).map_err(|why| Refusal::ZnodeImport { path, why })?;
                     }
-                    _ => delete(writer, scope, &path),
+                    _ => match original(&path) {
+                        Some(node) => put_back(writer, &path, &node),
+                        None => delete(writer, scope, &path),
+                    },
                 }
             }
             writer.commit();
             Ok(())
         })
+    }
+
+    pub(in crate::state) fn put_back(&mut self, path: &str, original: &Znode, step: &mut Step<'_>) {
+        self.write(step, |writer| {
+            put_back(writer, path, original);
+            writer.commit();
+        });
+    }
+
+    /// Deletes a node that has no children, and that no client has changed since it was `created`.
+    pub(in crate::state) fn remove_if_unused(&mut self, path: &str, created: &Znode, step: &mut Step<'_>) {
+        let identity = |node: &Znode| (node.czxid, node.mzxid, node.aversion);
+        if self.get(path).is_some_and(|node| node.children == 0 && identity(node) == identity(created)) {
+            self.write(step, |writer| writer.remove_all([path]));
+        }
     }
 
     pub(in crate::state) fn cut_over(&mut self, step: &mut Step<'_>) {
@@ -82,6 +102,17 @@ fn put(writer: &mut Writer<'_>, scope: &Scope, path: &str, node: &Znode) -> Resu
         writer.overwrite(path, node)
     }
     Ok(())
+}
+
+/// The counters of the children stay, because clients may have added some, and no sequence number may repeat.
+fn put_back(writer: &mut Writer<'_>, path: &str, original: &Znode) {
+    let Some(copy) = writer.get(path).cloned() else { return };
+    let node = Znode { children: copy.children, created: copy.created, pzxid: copy.pzxid, ..original.clone() };
+    if (node.mzxid, &node.data) != (copy.mzxid, &copy.data) {
+        writer.overwrite(path, node);
+    } else if node != *copy {
+        writer.amend(path, node);
+    }
 }
 
 fn create(writer: &mut Writer<'_>, scope: &Scope, path: &str, node: Znode) -> Result<(), InvalidZnode> {

@@ -1,5 +1,7 @@
 //! The nodes against a model of plain maps, and the cases that random operations do not reach.
 
+mod imports;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;

@@ -95,6 +95,7 @@ fn from_format_10_on_each_refusal_has_pinned_bytes() {
         "ImportsOverlap",
         "ImportConflict",
         "ImportedLeaseInUse",
+        "ImportedLeaseExists",
     ];
     assert_eq!(without_case, later);
 }
