@@ -61,6 +61,8 @@ situations! {
     EtcdNoLeader "a server without a leader ends an etcd watch";
     EtcdExpiry "an etcd lease runs out";
     EtcdLockRepeated "a repeated call is granted an etcd lock";
+    ImportCutover "an import is cut over";
+    ImportCancelled "an import is cancelled";
     ZooKeeperResumed "a ZooKeeper session moves with its watches";
     ZooKeeperExpiry "a ZooKeeper session expires with its lock";
     OldCopy "a copy of another datacenter is more than 5 s old";

@@ -5,6 +5,7 @@
 
 mod fault_points;
 pub mod features;
+mod imports;
 pub mod lasting;
 mod managed;
 mod model;

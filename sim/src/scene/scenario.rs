@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate::limits;
 
 use super::shapes::{crowd, real_processes};
-use super::{Scene, lasting, managed, model, patterns, small};
+use super::{Scene, imports, lasting, managed, model, patterns, small};
 use crate::nemesis::Kind;
 use crate::rng::Rng;
 use crate::workload::counters::Counters;
@@ -557,6 +557,7 @@ pub const SCENARIOS: &[Scenario] = &[
         weight: 0,
     },
     managed::SCENARIO,
+    imports::SCENARIO,
     Scenario {
         name: "crowd",
         about: "200 nodes that only gossip, to which nothing happens: how soon they know each other, and of a death",

@@ -3,6 +3,7 @@
 //! Every revision but that of a restore has an event for a watch of all keys. What any client learns about a revision
 //! goes into one [`Ledger`], which refuses a second opinion. The model judges reads and transactions (E1).
 
+pub mod imports;
 mod ledger;
 pub mod locks;
 mod stream;

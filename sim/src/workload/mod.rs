@@ -70,6 +70,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<watchers::Watchers>,
     draw::<readers::Readers>,
     draw::<counters::Counters>,
+    draw::<etcd::imports::Imports>,
     draw::<tokens::Tokens>,
     draw::<services::Services>,
     draw::<freshness::Freshness>,

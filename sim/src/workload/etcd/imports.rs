@@ -1,0 +1,121 @@
+//! Imports from etcd and from ZooKeeper, which end with a cutover or are cancelled, while clients want a lock on both
+//! sides (G1).
+//!
+//! The source is a list of changes in memory. The command line is no part of the simulator, so `importer.rs` sends the steps
+//! that `quorate etcd import` would send. Each import has a root of its own.
+
+mod importer;
+mod keys;
+mod nodes;
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use async_trait::async_trait;
+use quorate::state::migration::Protocol;
+
+use self::importer::{Ending, Importer};
+use super::{Etcd, SOON};
+use crate::node::Setup;
+use crate::reached::{self, Situation};
+use crate::rng::Rng;
+use crate::workload::{About, Calm, Client, Workload};
+
+/// The name of the workload, and of its scenario.
+pub const NAME: &str = "imports";
+/// One for each protocol.
+pub const CLIENTS: u32 = 2;
+/// The first cluster version that undoes all of a cancelled import.
+const VERSION: u8 = 11;
+
+/// What the seed drew, and what came of it.
+#[derive(Debug, Default)]
+pub struct Imports {
+    /// None, or [`CLIENTS`].
+    pub clients: u32,
+    cutovers: AtomicU64,
+    cancellations: AtomicU64,
+}
+
+#[async_trait]
+impl Workload for Imports {
+    /// An import skips revisions, and the watchers of [`Etcd`] expect an event for each.
+    fn draw(seed: u64) -> Self {
+        let plays = Rng::named(seed, NAME).chance(700) && Etcd::draw(seed).clients() == 0;
+        Imports { clients: if plays { CLIENTS } else { 0 }, ..Imports::default() }
+    }
+
+    fn about(&self) -> About {
+        let what = "import from etcd and ZooKeeper, cut over or cancel, and lock on both sides";
+        About { name: NAME, letter: "im", what, verdict: "no import gave a lock two holders", checkers: &[] }
+    }
+
+    fn clients(&self) -> u32 {
+        self.clients
+    }
+
+    fn drawn(&self) -> String {
+        "one imports keys, and one nodes".into()
+    }
+
+    fn fits(&self, setup: &Setup) -> bool {
+        setup.old_servers == 0
+    }
+
+    fn configure(&self, setup: &mut Setup) {
+        setup.etcd = true;
+        setup.zookeeper = true;
+    }
+
+    async fn play(&self, mut client: Client) {
+        client.await_version(VERSION).await;
+        let mut number = 0;
+        while client.goes_on() {
+            number += 1;
+            let (ending, situation, count) = match client.rng.chance(500) {
+                true => (Ending::Cutover, Situation::ImportCutover, &self.cutovers),
+                false => (Ending::Cancel, Situation::ImportCancelled, &self.cancellations),
+            };
+            let ended = match client.player.nth {
+                1 => Box::pin(keys::import(&mut client, number, ending)).await,
+                _ => Box::pin(nodes::import(&mut client, number, ending)).await,
+            };
+            if ended.is_some() {
+                count.fetch_add(1, Ordering::Relaxed);
+                reached::note(situation);
+            }
+            client.turn();
+            client.pause(100, 1_000).await;
+        }
+    }
+
+    /// Every import that the storm has interrupted, or a restore has brought back, can be cancelled.
+    async fn audit(&self, calm: &Calm) -> Result<(), String> {
+        let mut client = calm.client();
+        for protocol in [Protocol::Etcd, Protocol::ZooKeeper] {
+            let retry = calm.retry(SOON * 2);
+            while retry.again(cancel_all(&mut client, protocol).await).await? {}
+        }
+        Ok(())
+    }
+
+    fn counts(&self) -> Vec<(&'static str, u64)> {
+        let [cutovers, cancellations] = [&self.cutovers, &self.cancellations].map(|it| it.load(Ordering::Relaxed));
+        vec![("imports ended", cutovers + cancellations), ("imports cancelled", cancellations)]
+    }
+}
+
+async fn cancel_all(client: &mut Client, protocol: Protocol) -> Result<(), String> {
+    for migration in importer::under_way(client, protocol).await? {
+        Importer::new(protocol, migration.scope.root).cancel(client).await?;
+    }
+    Ok(())
+}
+
+/// Whether to try again after this outcome, at any node. `None` when the storm is over.
+async fn again(outcome: Result<(), String>, client: &mut Client) -> Option<bool> {
+    if outcome.is_err() {
+        client.turn();
+        client.pause(50, 500).await;
+    }
+    client.shared.storms().then_some(outcome.is_err())
+}
