@@ -66,7 +66,7 @@ fn one_directory_of_consul_makes_all_nodes_wait_also_after_a_restart() {
             );
         }
         assert_eq!((node.put("/v1/kv/lost", "v").status, rcode(dns)), (503, SERVFAIL));
-        assert_eq!(node.get("/v1/agent/self").status, 200);
+        assert_eq!([node.get("/v1/agent/self").status, node.get("/v1/status/ready").status], [200, 503]);
     }
     assert_eq!(nodes[3].put("/v1/agent/service/register", r#"{"Name": "early"}"#).status, 200);
     assert_eq!(nodes[3].put("/v1/snapshot", filled().get("/v1/snapshot").body).status, 200);

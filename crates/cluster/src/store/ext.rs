@@ -24,6 +24,12 @@ pub trait StoreExt {
 
     /// The log time of this moment, if this server leads.
     fn log_now(&self) -> Option<LogTime>;
+
+    /// Checks that this server votes and has caught up, and that the cluster has its data.
+    ///
+    /// # Errors
+    /// `Retry` or `Busy`, with what this server waits for.
+    fn require_ready(&self) -> impl Future<Output = Result<()>>;
 }
 
 impl StoreExt for Store {
@@ -33,6 +39,11 @@ impl StoreExt for Store {
 
     fn log_now(&self) -> Option<LogTime> {
         self.inner.raft.log_now()
+    }
+
+    async fn require_ready(&self) -> Result<()> {
+        self.inner.raft.require_ready().await?;
+        self.require_data().await
     }
 
     // Not an `async fn`, which would hold the arguments twice.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join;
-use quorate_model::{Expected, list, ok, text};
+use quorate_model::{Expected, list, ok, status, text};
 use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
@@ -12,6 +12,7 @@ use crate::{Checked, ensure};
 
 const RAFT: &str = "GET /v1/operator/raft/configuration";
 const HEALTH: &str = "GET /v1/operator/autopilot/health";
+const READY: &str = "GET /v1/status/ready";
 const SETTINGS: &str = "/v1/operator/autopilot/configuration";
 const STABILIZATION: &str = r#"autopilot { server_stabilization_time = "8s" }"#;
 
@@ -188,4 +189,43 @@ pub async fn servers_that_come_back_changed(t: &Testbed) -> Checked {
     client.soon(20.0, RAFT, servers("s1 s2")).await?;
     client.shows(&format!("/v1/session/info/{session}"), json!([{}])).await?;
     t.is_at_rest("s2", 5.0).await
+}
+
+pub async fn readiness_of_each_role(t: &Testbed) -> Checked {
+    t.found(&THREE, &[STABILIZATION]).await?;
+    t.join("a1", &[]).await?;
+    t.join("s5", &["read_replica = true"]).await?;
+    for name in ["s1", "s2", "s3", "s5", "a1"] {
+        t.at(name).soon(5.0, READY, ok(true)).await?;
+    }
+    t.join("s4", &[]).await?;
+    t.at("s4").refuses(READY, Value::Null, "no vote").await?;
+    t.at("s4").soon(10.0, READY, ok(true)).await?;
+
+    // A server that is cut off could relay the probe to another one, but must answer for itself.
+    let [leader, follower, other] = t.roles().await?;
+    t.cut(&[other], &[leader]);
+    t.sleep(8.0).await;
+    t.at(other).soon(0.0, READY, status(503)).await?;
+    t.heal();
+    t.at(other).soon(10.0, READY, ok(true)).await?;
+
+    t.kill(follower).await;
+    t.kill(other).await;
+    t.sleep(5.0).await;
+    t.at(leader).soon(0.0, READY, status(503)).await?;
+    t.at("a1").soon(60.0, READY, status(503)).await.map(drop)
+}
+
+/// Once the replacement of a server is ready, the cluster can spare the next one.
+pub async fn readiness_after_a_lost_disk(t: &Testbed) -> Checked {
+    t.found(&THREE, &[]).await?;
+    t.destroy("s3").await;
+    t.start("s4", &[r#"node_name = "s3""#]).await?;
+    t.at("s4").soon(0.0, READY, status(503)).await?;
+    while t.at("s4").send(READY, Value::Null).await.status != 200 {
+        t.sleep(0.1).await;
+    }
+    t.stop("s2").await;
+    t.at("s1").soon(10.0, "PUT /v1/kv/a", ok(true)).await.map(drop)
 }

@@ -110,7 +110,7 @@ cases! {
         empty_tokens_and_token_files host_with_a_wrong_clock hosts_after_the_servers_have_moved hosts_move_to_a_new_cluster
         cures_for_settings_and_directories cures_for_lost_credentials;
     autopilot: votes_and_removals health_of_servers read_replicas failed_leave commands_beside_a_dead_voter
-        servers_that_come_back_changed;
+        servers_that_come_back_changed readiness_of_each_role readiness_after_a_lost_disk;
     cache: cached_answers cache_without_servers cache_after_a_pause bounds_of_the_cache shared_queries
         cache_of_another_datacenter wait_for_an_evicted_answer;
     callers: requests_beside_revocations reused_request_ids repeated_bootstrap;

@@ -6,6 +6,7 @@
 
 pub(super) mod cluster;
 pub(super) mod join;
+mod readiness;
 pub(super) mod roster;
 
 use std::collections::{BTreeMap, BTreeSet};

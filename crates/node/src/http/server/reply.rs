@@ -86,6 +86,11 @@ impl Failure {
         Failure { status: StatusCode::SERVICE_UNAVAILABLE, ..error.into() }
     }
 
+    /// The same text with another status.
+    pub(in crate::http) fn with_status(self, status: StatusCode) -> Self {
+        Failure::new(status, self.text)
+    }
+
     /// 400: the request can never succeed.
     pub fn bad_request(text: impl Into<Cow<'static, str>>) -> Self {
         Failure::new(StatusCode::BAD_REQUEST, text)

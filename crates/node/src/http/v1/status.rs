@@ -1,11 +1,13 @@
-//! `/v1/status`: the leader and the voters, as this server sees them.
+//! `/v1/status`: the leader and the voters, as this server sees them, and whether this agent is ready.
 
-use http::{HeaderMap, Method};
+use http::{HeaderMap, Method, StatusCode};
+use quorate_cluster::internal::StoreExt;
+use serde::de::IgnoredAny;
 
 use crate::api::json;
 use crate::http::routes::{By, Content, Handler, Route, boxed};
-use crate::http::server::reply;
-use crate::http::{Outcome, ServerCall};
+use crate::http::server::reply::{self, Failure};
+use crate::http::{Call, Outcome, ServerCall};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -28,6 +30,16 @@ pub static ROUTES: &[Route] = &[
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(peers(call))),
     },
+    Route {
+        method: Method::GET,
+        path: "/v1/status/ready",
+        docs: "Returns status 200 if this server votes and has caught up, or if this client agent can read from a server.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[],
+        by: By::Node,
+        handler: Handler::Node(|call, _| boxed(ready(call))),
+    },
 ];
 
 /// `GET /v1/status/leader`
@@ -43,4 +55,20 @@ pub async fn leader(call: ServerCall) -> Outcome {
 pub async fn peers(call: ServerCall) -> Outcome {
     let style = call.style();
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&call.store.unchecked().peers(), style)))
+}
+
+/// `GET /v1/status/ready`
+async fn ready(call: Call) -> Outcome {
+    let obstacle = match call.edge.backend.store() {
+        Some(store) => store.require_ready().await.err().map(Failure::from),
+        None => {
+            let read = call.subrequest::<IgnoredAny>(Method::GET, "/v1/catalog/service/consul?consistent", Vec::new());
+            // A server that refuses the token has answered, too.
+            read.await.err().filter(|failure| !failure.is_forbidden())
+        }
+    };
+    match obstacle {
+        Some(failure) => Err(failure.with_status(StatusCode::SERVICE_UNAVAILABLE)),
+        None => Ok(reply::done(true)),
+    }
 }
