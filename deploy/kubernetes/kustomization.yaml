@@ -9,6 +9,9 @@ configMapGenerator:
   - name: quorate
     files:
       - server.hcl
+  - name: quorate-hooks
+    files:
+      - pre-stop.sh
 # The image of deploy/Dockerfile. Write here where you have pushed it.
 images:
   - name: quorate

@@ -4,7 +4,6 @@ bootstrap_expect = 3
 retry_join       = ["quorate-0.quorate-servers", "quorate-1.quorate-servers", "quorate-2.quorate-servers"]
 retry_interval   = "2s"
 require_auth     = true
-client_addr      = "0.0.0.0"
 
 # Not the root of the volume, which belongs to root and can have other files.
 data_dir = "/var/lib/quorate/data"

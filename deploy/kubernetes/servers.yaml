@@ -4,10 +4,9 @@ metadata:
   name: quorate
 spec:
   serviceName: quorate-servers
-  # For a new cluster, bootstrap_expect in server.hcl must be the same. To go from five to three, only lower this:
-  # autopilot removes the two servers. After `quorate leave` a pod would restart, and join again.
+  # For a new cluster, bootstrap_expect in server.hcl must be the same. Read docs/operate/deploy.md before you lower it.
   replicas: 3
-  # No server is ready without a majority, so they must start together. Updates still go one by one.
+  # No server is ready without a majority, so they must start together. The preStop hook guards the updates.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
@@ -20,7 +19,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
+      # How long a server delays its stop while the majority needs it.
+      terminationGracePeriodSeconds: 3600
       # The loss of one node must not cost the majority. So the cluster needs three nodes.
       affinity:
         podAntiAffinity:
@@ -40,12 +40,17 @@ spec:
       containers:
         - name: quorate
           image: quorate
-          args: [agent, -config-dir=/etc/quorate.d, -bind=$(POD_IP)]
+          # The pod's address can be IPv4 or IPv6. Loopback is for `kubectl exec` and `kubectl port-forward`.
+          args: [agent, -config-dir=/etc/quorate.d, -bind=$(POD_IP), -client=127.0.0.1 $(POD_IP)]
           env:
             - name: POD_IP
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIP
+            # With access control, the preStop hook needs a token with operator:read.
+            - name: CONSUL_HTTP_TOKEN
+              valueFrom:
+                secretKeyRef: { name: quorate-pre-stop, key: token, optional: true }
           ports:
             - { name: server, containerPort: 8300 }
             - { name: gossip-tcp, containerPort: 8301 }
@@ -53,15 +58,18 @@ spec:
             - { name: http, containerPort: 8500 }
             - { name: dns-tcp, containerPort: 8600 }
             - { name: dns-udp, containerPort: 8600, protocol: UDP }
-          # This read succeeds only if a majority answers and this server has all committed writes. It needs no token.
           # There is no liveness probe: an agent that fails exits, and a restart does not bring back a majority.
           readinessProbe:
             httpGet:
-              path: /v1/catalog/service/consul?consistent
+              path: /v1/status/ready
               port: http
             periodSeconds: 5
             timeoutSeconds: 3
             failureThreshold: 2
+          lifecycle:
+            preStop:
+              exec:
+                command: [sh, /etc/quorate-hooks/pre-stop.sh, quorate-servers]
           resources:
             requests:
               cpu: 250m
@@ -73,6 +81,7 @@ spec:
               drop: [ALL]
           volumeMounts:
             - { name: config, mountPath: /etc/quorate.d, readOnly: true }
+            - { name: hooks, mountPath: /etc/quorate-hooks, readOnly: true }
             - { name: data, mountPath: /var/lib/quorate }
             - { name: backups, mountPath: /var/backups/quorate }
       volumes:
@@ -82,6 +91,11 @@ spec:
             sources:
               - configMap: { name: quorate }
               - secret: { name: quorate }
+        - name: hooks
+          projected:
+            defaultMode: 0440
+            sources:
+              - configMap: { name: quorate-hooks }
   volumeClaimTemplates:
     - metadata: { name: data }
       spec: &claim
@@ -98,6 +112,8 @@ metadata:
   name: quorate
 spec:
   maxUnavailable: 1
+  # Otherwise a drain hangs while no server is ready.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       app.kubernetes.io/name: quorate

@@ -5,13 +5,29 @@ image:
   repository: quorate
   # The default is the chart's appVersion.
   tag: ""
+  # The names of Secrets for the registry.
   pullSecrets: []
 
 datacenter: dc1
 clusterDomain: cluster.local
 
+# For all objects. Pods get the labels too.
+commonLabels: {}
+commonAnnotations: {}
+
+# Leaves the ids of the user and the group to OpenShift. Choose it at the installation, because the files belong to one user.
+openshift: false
+# Each key replaces one of the defaults, which meet the Pod Security Standard `restricted` with the user and group 10001.
+podSecurityContext: {}
+containerSecurityContext: {}
+
 server:
+  # Read "Scaling" in docs/operate/helm.md before you lower it.
   replicas: 3
+  # Refuses an upgrade that would cost the majority, or that changes `storage`.
+  checkUpgrades: true
+  # How long a server delays its stop while the majority needs it.
+  terminationGracePeriodSeconds: 3600
   # A new cluster serves no client until you restore a backup, or a snapshot of Consul.
   awaitRestore: false
   # Each server needs a node of its own, so that the loss of one node does not cost the majority.
@@ -24,8 +40,17 @@ server:
     className: ""
     data: 10Gi
     backups: 10Gi
+  # These five also apply to the Job that creates the tokens.
+  podLabels: {}
+  podAnnotations: {}
+  priorityClassName: ""
   nodeSelector: {}
   tolerations: []
+  # A constraint without a labelSelector selects the servers.
+  topologySpreadConstraints: []
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
   # More keys of docs/reference/configuration.md. They go into a ConfigMap.
   config: {}
   # The name of a Secret whose entries are more configuration files, such as users.hcl.
@@ -37,10 +62,24 @@ agent:
   resources:
     requests: { cpu: 50m, memory: 128Mi }
     limits: { memory: 512Mi }
+  podLabels: {}
+  podAnnotations: {}
+  priorityClassName: ""
   nodeSelector: {}
   tolerations: []
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
   config: {}
   configSecret: ""
+
+# The Service for clients of the servers.
+service:
+  # ClusterIP, NodePort or LoadBalancer. Clients from outside also need networkPolicy.clients and tls.extraNames.
+  type: ClusterIP
+  labels: {}
+  annotations: {}
+  loadBalancerSourceRanges: []
 
 etcd:
   enabled: true

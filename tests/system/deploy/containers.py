@@ -19,8 +19,8 @@ ENTRYPOINT, USER = json.loads(DOCKERFILE["ENTRYPOINT"]), DOCKERFILE["USER"].spli
 NUMBERS = itertools.count(1)
 
 
-def volume(name, owner=USER, mode="0700"):
-    run("install", "-d", "-o", owner, "-g", USER, "-m", mode, FILES / "volumes" / name)
+def volume(name, owner=USER, mode="0700", group=USER):
+    run("install", "-d", "-o", owner, "-g", group, "-m", mode, FILES / "volumes" / name)
     return FILES / "volumes" / name
 
 
@@ -29,20 +29,30 @@ class Container:
 
     def __init__(self, hostname, dns_name, arguments, mounts):
         self.hostname, self.dns_name, self.arguments, self.mounts = hostname, dns_name, arguments, mounts
-        self.entrypoint = ENTRYPOINT
-        self.has_tls = False
+        self.entrypoint, self.environment, self.user = ENTRYPOINT, [], USER
+        self.has_tls = self.has_ipv6 = False
 
     def start(self):
         self.host = Host(f"{self.hostname}-{next(NUMBERS)}", networks=["shared"])
         self.address = self.host.address
+        if self.has_ipv6:
+            self.address = f"fd00::{self.host.number + 1}"
+            self.host.run(f"ip addr flush dev eth0 && ip addr add {self.address}/64 dev eth0 nodad")
         self.api = f"https://{self.dns_name}:8501" if self.has_tls else f"http://{self.address}:8500"
         hosts = Path("/etc/hosts")
         others = [line for line in hosts.read_text().splitlines() if line.split()[1] != self.dns_name]
         hosts.write_text("\n".join([*others, f"{self.address} {self.dns_name}", ""]))
+        arguments = [word.replace("$(POD_IP)", self.address) for word in [*self.entrypoint, *self.arguments]]
+        self.process = self.spawn(arguments, "container")
+
+    def spawn(self, command, log):
         inside = ["unshare", "--uts", "--pid", "--fork", "--mount-proc"]
         named = ["sh", "-c", f'hostname {self.hostname} && exec "$@"', "sh"]
-        arguments = [word.replace("$(POD_IP)", self.address) for word in [*self.entrypoint, *self.arguments]]
-        self.process = self.host.start(*inside, *named, *confined(self.mounts), *as_user(USER), *arguments, log="container")
+        return self.host.start(*inside, *named, *confined(self.mounts), *as_user(self.user), *command, log=log)
+
+    def execute(self, command):
+        """Starts another process with the container's variables, as a hook does."""
+        return self.spawn([*self.environment, *command], "hook")
 
     def stop(self):
         os.kill(child_of(self.process), signal.SIGTERM)

@@ -9,11 +9,39 @@ from typing import Any
 
 from containers import ENTRYPOINT, USER, Container, volume
 from harness import run, wait_until
-from support import FILES, start
+from support import FILES, ROOT, start
+
+CHART = ROOT / "deploy/helm/quorate"
+# The last release, whose installations must upgrade.
+RELEASE = "6f931a25"
+# OpenShift gives such an id to a pod that names no user.
+ASSIGNED_USER = 1000680000
 
 
 def kubectl(*arguments: object, **options: Any) -> Any:
     return run("kubectl", "--namespace=quorate", f"--cache-dir={FILES}/cache", *arguments, **options)
+
+
+def helm(*arguments: object, **options: Any) -> Any:
+    return run("helm", "--namespace=quorate", *arguments, **options)
+
+
+def released() -> Path:
+    """The directory deploy of the last release."""
+    run("git", "-C", ROOT, "archive", f"--output={FILES}/released.tar", RELEASE, "deploy")
+    run("tar", "-C", FILES, "-xf", FILES / "released.tar")
+    return FILES / "deploy"
+
+
+def report(pod: str, is_ready: bool) -> None:
+    """The old time skips `minReadySeconds`."""
+    condition = {"type": "Ready", "status": str(is_ready), "lastTransitionTime": "2020-01-01T00:00:00Z"}
+    kubectl("patch", "pod", pod, "--subresource=status", "--patch", json.dumps({"status": {"phase": "Running", "conditions": [condition]}}))
+
+
+def evict(pod: str, query: str = "") -> Any:
+    eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}})
+    return kubectl("create", "--raw", f"/api/v1/namespaces/quorate/pods/{pod}/eviction{query}", "-f", "-", input=eviction, check=False)
 
 
 def read(*what: str) -> Any:
@@ -26,13 +54,13 @@ def entries(kind: str, name: str) -> dict[str, str]:
     return {key: base64.b64decode(text).decode() for key, text in data.items()} if kind == "secret" else data
 
 
-def start_control_plane() -> None:
+def start_control_plane(*more_controllers: str) -> None:
     """Its namespace `quorate` has the security standard `restricted`."""
     key, certificate, token = FILES / "key.pem", FILES / "certificate.pem", uuid.uuid4()
     subject = ["-subj", "/CN=test", "-addext", "subjectAltName=IP:127.0.0.1"]
     run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", certificate, *subject)
     (FILES / "tokens").write_text(f"{token},test,test,system:masters\n")
-    os.environ["KUBECONFIG"] = str(FILES / "kubeconfig")
+    os.environ.update(KUBECONFIG=str(FILES / "kubeconfig"), HOME=str(FILES))
     run("kubectl", "config", "set-cluster", "test", "--server=https://127.0.0.1:6443", f"--certificate-authority={certificate}")
     run("kubectl", "config", "set-credentials", "test", f"--token={token}")
     run("kubectl", "config", "set-context", "test", "--cluster=test", "--user=test")
@@ -54,16 +82,16 @@ def start_control_plane() -> None:
         f"--service-account-signing-key-file={key}",
     )
     wait_until("the API server", lambda: kubectl("create", "namespace", "quorate", check=False).returncode == 0)
-    controllers = "--controllers=statefulset,daemonset,job,disruption,serviceaccount"
+    controllers = ",".join(["--controllers=statefulset,daemonset,job,disruption,serviceaccount", *more_controllers])
     own = [f"--kubeconfig={FILES}/kubeconfig", "--leader-elect=false", "--secure-port=0"]
     start("kube-controller-manager", "kube-controller-manager", controllers, *own)
     labels = [f"pod-security.kubernetes.io/{mode}=restricted" for mode in ("enforce", "warn")]
     kubectl("label", "namespace", "quorate", *labels)
 
 
-def volume_of(pod: str, source: dict[str, Any]) -> Path:
+def volume_of(pod: str, source: dict[str, Any], group: str) -> Path:
     # A volume belongs to root, and `fsGroup` opens it.
-    directory: Path = volume(f"{source['name']}-{pod}", owner=0, mode="2770")
+    directory: Path = volume(f"{source['name']}-{pod}", owner=0, mode="2770", group=group)
     for part in source.get("projected", {}).get("sources", []):
         ((kind, reference),) = part.items()
         files = entries(kind, reference["name"])
@@ -75,20 +103,30 @@ def volume_of(pod: str, source: dict[str, Any]) -> Path:
     return directory
 
 
+def value_of(variable: dict[str, Any], pod: str) -> str:
+    if "value" in variable:
+        return str(variable["value"])
+    if secret := variable["valueFrom"].get("secretKeyRef"):
+        is_missing = secret.get("optional") and not kubectl("get", "secret", secret["name"], "--ignore-not-found")
+        return "" if is_missing else entries("secret", secret["name"])[secret["key"]]
+    return {"metadata.name": pod, "status.podIP": "$(POD_IP)"}[variable["valueFrom"]["fieldRef"]["fieldPath"]]
+
+
 def container_of(pod: dict[str, Any], domain: str = "") -> Container:
     """`domain` ends the name by which other pods find it."""
     spec = pod["spec"]
     name = pod["metadata"]["name"]
     (container,) = spec["containers"]
-    assert str(spec["securityContext"]["runAsUser"]) == USER
-    fields = {"metadata.name": name, "status.podIP": "$(POD_IP)"}
-    variables = {it["name"]: it.get("value") or fields[it["valueFrom"]["fieldRef"]["fieldPath"]] for it in container["env"]}
+    user = str(spec["securityContext"].get("runAsUser", ASSIGNED_USER))
+    assert user in (USER, str(ASSIGNED_USER))
+    variables = {it["name"]: value_of(it, name) for it in container["env"]}
     arguments = container["args"]
     assert "POD_IP" in variables or "$(POD_IP)" not in "".join(arguments)
     for variable, value in variables.items():
         arguments = [word.replace(f"$({variable})", value) for word in arguments]
-    directories = {source["name"]: volume_of(name, source) for source in spec["volumes"]}
+    directories = {source["name"]: volume_of(name, source, user) for source in spec["volumes"]}
     mounts = {mount["mountPath"]: directories[mount["name"]] for mount in container["volumeMounts"]}
     process = Container(name, f"{name}.{spec.get('subdomain', 'pod')}{domain}", arguments, mounts)
-    process.entrypoint = ["env", *map("=".join, variables.items()), *container.get("command", ENTRYPOINT)]
+    process.user, process.environment = user, ["env", *map("=".join, variables.items())]
+    process.entrypoint = [*process.environment, *container.get("command", ENTRYPOINT)]
     return process

@@ -7,7 +7,6 @@ Conda: kube-apiserver:kubernetes-server=1.34 kubectl:kubernetes-client=1.34 helm
 """
 
 import json
-import os
 import ssl
 import urllib.parse
 import urllib.request
@@ -16,13 +15,12 @@ from pathlib import Path
 from typing import Any
 
 from containers import USER, Container, exercise
-from control_plane import container_of, entries, kubectl, read, start_control_plane
+from control_plane import CHART, container_of, entries, helm, kubectl, read, start_control_plane
 from harness import OPENER, call, make_networks, run, wait_until
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoAuthError
-from support import FILES, ROOT, as_user, confined, install_program, isolate, request
+from support import FILES, as_user, confined, install_program, isolate, request
 
-CHART = ROOT / "deploy/helm/quorate"
 CA = FILES / "ca.crt"
 DOMAIN = ".quorate.svc"
 SERVICE = f"quorate{DOMAIN}"
@@ -41,10 +39,6 @@ spec:
   versions:
     - {name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}
 """
-
-
-def helm(*arguments: object, **options: Any) -> Any:
-    return run("helm", "--namespace=quorate", *arguments, **options)
 
 
 def pods(release: str, role: str, count: int) -> Any:
@@ -163,7 +157,6 @@ def check_rebuild(backup: bytes) -> None:
 def main() -> None:
     isolate()
     install_program()
-    os.environ["HOME"] = str(FILES)
     start_control_plane()
     kubectl("apply", "-f", "-", input=f"---{SURROUNDINGS}")
     kubectl("taint", "node", "node", "node.kubernetes.io/not-ready-")

@@ -7,20 +7,13 @@ Packages: etcd-server openssl
 Conda: kube-apiserver:kubernetes-server=1.34 kubectl:kubernetes-client=1.34
 """
 
-import json
 import sys
 import uuid
 
 from containers import exercise
-from control_plane import container_of, kubectl, read, start_control_plane
+from control_plane import container_of, evict, kubectl, read, report, start_control_plane
 from harness import QUICK, make_networks, run, wait_until
 from support import ROOT, install_program, isolate, request
-
-
-def evict(name):
-    eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})
-    return kubectl("create", "--raw", f"/api/v1/namespaces/quorate/pods/{name}/eviction", "-f", "-", input=eviction, check=False)
-
 
 isolate()
 install_program()
@@ -55,9 +48,8 @@ exercise(
     management,
 )
 
-ready = json.dumps({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}})
 for pod in pods:
-    kubectl("patch", "pod", pod["metadata"]["name"], "--subresource=status", "--patch", ready)
+    report(pod["metadata"]["name"], True)
 wait_until("the budget", lambda: read("poddisruptionbudget", "quorate")["status"]["currentHealthy"] == 3)
 assert evict("quorate-0").returncode == 0
 assert "disruption budget" in evict("quorate-1").stderr

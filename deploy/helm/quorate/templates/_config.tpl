@@ -13,8 +13,7 @@ chart.hcl: |
     {{- end }}
   ]
   # Not the root of the volume, which belongs to root and can have other files.
-  data_dir    = "/var/lib/quorate/data"
-  client_addr = "0.0.0.0"
+  data_dir = "/var/lib/quorate/data"
   addresses { http = "127.0.0.1" }
   ports {
     https = 8501

@@ -1,8 +1,14 @@
-{{/* A template that takes a list gets the root context and a role: server, agent or tokens. */}}
+{{/*
+A template that takes a list gets the root context and a role: server, agent or tokens.
+
+`helm upgrade --reuse-values` gives the templates the defaults of the installed chart. So a value that is newer than the
+chart's first version can be missing, and needs its default here too.
+*/}}
 
 {{- define "quorate.name" -}}
 {{- $name := ternary .Release.Name (print .Release.Name "-quorate") (contains "quorate" .Release.Name) }}
 {{- if gt (len $name) 45 }}{{ fail "the name of the release is too long for the names of pods: use at most 37 characters" }}{{ end }}
+{{- if not (regexMatch "^[a-z][a-z0-9-]*$" $name) }}{{ fail "the name of the release becomes that of a Service: begin it with a letter, and use no dot" }}{{ end }}
 {{- $name }}
 {{- end }}
 
@@ -25,11 +31,26 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: {{ last . }}
 {{- end }}
 
-{{/* Takes the end of the name between the context and the role. */}}
+{{/* The chart's labels with commonLabels. Takes more labels between the context and the role. */}}
+{{- define "quorate.allLabels" -}}
+{{- $own := include "quorate.labels" . | fromYaml }}
+{{- $more := merge dict (index . 1 | default dict) ((first .).Values.commonLabels | default dict) }}
+{{- range $key, $_ := $own }}
+{{- if hasKey $more $key }}{{ fail (printf "the chart selects its pods by the label %s: remove it from the values" $key) }}{{ end }}
+{{- end }}
+{{- merge $own $more | toYaml }}
+{{- end }}
+
+{{/* Takes the end of the name after the context. A dictionary with more labels and annotations can follow. */}}
 {{- define "quorate.metadata" -}}
-name: {{ include "quorate.name" (first .) }}{{ index . 1 }}
-namespace: {{ (first .).Release.Namespace | quote }}
-labels: {{- include "quorate.labels" . | nindent 2 }}
+{{- $root := first . }}
+{{- $more := ternary (index . 2) dict (eq (len .) 4) -}}
+name: {{ include "quorate.name" $root }}{{ index . 1 }}
+namespace: {{ $root.Release.Namespace | quote }}
+labels: {{- include "quorate.allLabels" (list $root $more.labels (last .)) | nindent 2 }}
+{{- with merge dict ($more.annotations | default dict) ($root.Values.commonAnnotations | default dict) }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end }}
 
 {{- define "quorate.tlsSecret" -}}
@@ -51,25 +72,30 @@ labels: {{- include "quorate.labels" . | nindent 2 }}
 {{- end }}
 {{- end }}
 
-{{/* What all pods have, for the security standard `restricted`. */}}
+{{/* What all pods have. The defaults meet the security standard `restricted`. */}}
 {{- define "quorate.podDefaults" -}}
+{{- $values := (first .).Values }}
+{{- $own := get $values (last .) }}
+{{- $secrets := list }}
+{{- range $values.image.pullSecrets }}{{ $secrets = append $secrets (ternary (dict "name" .) . (kindIs "string" .)) }}{{ end }}
+{{- /* With another fsGroupChangePolicy, each start would open the private files to the group. */}}
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- if not $values.openshift }}{{ $context = merge $context (dict "runAsUser" 10001 "runAsGroup" 10001 "fsGroup" 10001) }}{{ end }}
+{{- range $key, $value := $values.podSecurityContext }}{{ $_ := set $context $key $value }}{{ end -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 10001
-  runAsGroup: 10001
-  fsGroup: 10001
-  # Otherwise each start would open the private files to the group.
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: { type: RuntimeDefault }
+imagePullSecrets: {{ toJson $secrets }}
+securityContext: {{ toJson $context }}
+nodeSelector: {{ toJson $own.nodeSelector }}
+tolerations: {{ toJson $own.tolerations }}
+{{- with $own.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 {{- end }}
 
 {{- define "quorate.containerDefaults" -}}
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+{{- range $key, $value := .Values.containerSecurityContext }}{{ $_ := set $context $key $value }}{{ end -}}
 image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: { drop: [ALL] }
+securityContext: {{ toJson $context }}
 {{- end }}

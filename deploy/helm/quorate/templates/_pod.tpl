@@ -1,18 +1,41 @@
 {{/* The pod template of a server or a client agent. */}}
 {{- define "quorate.pod" -}}
+{{- $own := get (first .).Values (last .) }}
+{{- $checksum := dict "checksum/pod" (include "quorate.podChecksum" .) -}}
+metadata:
+  labels: {{- include "quorate.allLabels" (list (first .) $own.podLabels (last .)) | nindent 4 }}
+  annotations: {{- merge $checksum ($own.podAnnotations | default dict) | toYaml | nindent 4 }}
+{{ include "quorate.podSpec" . }}
+{{- end }}
+
+{{/*
+Changes if and only if the pods must restart. A new number of servers restarts none: only a new cluster reads
+bootstrap_expect, and a restart beside the stop of the surplus servers would cost the majority.
+*/}}
+{{- define "quorate.podChecksum" -}}
+{{- $own := get (first .).Values (last .) }}
+{{- $config := regexReplaceAll "(?m)^ *bootstrap_expect = .*$" (include "quorate.config" .) "" }}
+{{- $labels := include "quorate.allLabels" (list (first .) $own.podLabels (last .)) }}
+{{- list $config $labels ($own.podAnnotations | default dict) (include "quorate.podSpec" . | fromYaml) | toJson | sha256sum }}
+{{- end }}
+
+{{- define "quorate.podSpec" -}}
 {{- $root := first . }}
 {{- $role := last . }}
 {{- $own := get $root.Values $role }}
 {{- $name := include "quorate.name" $root -}}
-metadata:
-  labels: {{- include "quorate.labels" . | nindent 4 }}
-  annotations:
-    # A change of the configuration restarts the pods one after the other.
-    checksum/config: {{ include "quorate.config" . | sha256sum | quote }}
 spec:
-  {{- include "quorate.podDefaults" $root | nindent 2 }}
-  nodeSelector: {{ toJson $own.nodeSelector }}
-  tolerations: {{ toJson $own.tolerations }}
+  {{- include "quorate.podDefaults" . | nindent 2 }}
+  {{- if eq $role "server" }}
+  terminationGracePeriodSeconds: {{ dig "terminationGracePeriodSeconds" 3600 $own | int }}
+  {{- end }}
+  {{- with $own.topologySpreadConstraints }}
+  {{- $selector := dict "matchLabels" (include "quorate.labels" $ | fromYaml) }}
+  topologySpreadConstraints:
+    {{- range . }}
+    - {{ set (deepCopy .) "labelSelector" (.labelSelector | default $selector) | toJson }}
+    {{- end }}
+  {{- end }}
   {{- if $own.antiAffinity }}
   affinity:
     podAntiAffinity:
@@ -29,6 +52,10 @@ spec:
         - -config-dir=/etc/quorate.d
         - -node=$(POD_NAME)
         - -bind=$(POD_IP)
+        {{- if not (dig "client_addr" "" $own.config) }}
+        # The pod's address can be IPv4 or IPv6. Loopback is for `kubectl port-forward`.
+        - -client=127.0.0.1 $(POD_IP)
+        {{- end }}
         {{- if and (eq $role "server") $root.Values.etcd.enabled (not (dig "etcd" "advertise_url" "" $own.config)) }}
         # The certificate has this name, and not the address of the pod.
         - -hcl=etcd { advertise_url = "https://$(POD_NAME).{{ include "quorate.servers" $root }}:2379" }
@@ -40,6 +67,9 @@ spec:
         # For the commands of `kubectl exec`, whose user can read all data anyway.
         - { name: CONSUL_HTTP_TOKEN_FILE, value: /etc/quorate-tokens/management-token }
         {{- end }}
+        {{- range $own.extraEnv }}
+        - {{ toJson . }}
+        {{- end }}
       ports:
         {{- range include "quorate.clientPorts" . | fromYamlArray }}
         - { name: {{ .name }}, containerPort: {{ .targetPort }}, protocol: {{ .protocol }} }
@@ -47,8 +77,7 @@ spec:
       # There is no liveness probe: an agent that fails exits, and a restart does not bring back a majority.
       readinessProbe:
         {{- if eq $role "server" }}
-        # This read succeeds only if a majority answers and this server has all committed writes. It needs no token.
-        httpGet: { scheme: HTTPS, port: 8501, path: "/v1/catalog/service/consul?consistent" }
+        httpGet: { scheme: HTTPS, port: 8501, path: /v1/status/ready }
         {{- else }}
         # Clients have no other agent, and its caches help them while the servers are away.
         tcpSocket: { port: 8501 }
@@ -56,6 +85,12 @@ spec:
         periodSeconds: 5
         timeoutSeconds: 3
         failureThreshold: 2
+      {{- if eq $role "server" }}
+      lifecycle:
+        preStop:
+          exec:
+            command: {{ list "sh" "-c" ($root.Files.Get "files/pre-stop.sh") "pre-stop" (include "quorate.servers" $root) | toJson }}
+      {{- end }}
       resources: {{ toJson $own.resources }}
       volumeMounts:
         - { name: config, mountPath: /etc/quorate.d, readOnly: true }
@@ -64,6 +99,9 @@ spec:
         {{- if eq $role "server" }}
         - { name: tokens, mountPath: /etc/quorate-tokens, readOnly: true }
         - { name: backups, mountPath: /var/backups/quorate }
+        {{- end }}
+        {{- range $own.extraVolumeMounts }}
+        - {{ toJson . }}
         {{- end }}
   volumes:
     - name: config
@@ -92,5 +130,8 @@ spec:
               items: [{ key: management-token, path: management-token }]
     {{- else }}
     - { name: data, emptyDir: {} }
+    {{- end }}
+    {{- range $own.extraVolumes }}
+    - {{ toJson . }}
     {{- end }}
 {{- end }}

@@ -11,9 +11,7 @@ spec:
 # Leads each pod to the agent of its own node, without a host port.
 apiVersion: v1
 kind: Service
-metadata:
-  {{- include "quorate.metadata" (list . "-agent" "agent") | nindent 2 }}
-    quorate/metrics: "true"
+metadata: {{- include "quorate.metadata" (list . "-agent" (dict "labels" (dict "quorate/metrics" "true")) "agent") | nindent 2 }}
 spec:
   internalTrafficPolicy: Local
   selector: {{- include "quorate.labels" $agent | nindent 4 }}

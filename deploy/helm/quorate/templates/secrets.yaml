@@ -1,6 +1,8 @@
 {{- /* What exists is reused. Like the volumes that they open, the credentials and the CA outlive the release. */}}
 {{- $name := include "quorate.name" . }}
 {{- $namespace := .Release.Namespace }}
+{{- /* Argo CD takes them for its own by their labels, and would prune them, because it renders the chart without them. */}}
+{{- $keep := dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false,Delete=false" "argocd.argoproj.io/compare-options" "IgnoreExtraneous" }}
 {{- if and .Values.agent.enabled (ne (empty .Values.tls.serverSecret) (empty .Values.tls.agentSecret)) }}
 {{- fail "servers and agents need one CA: set both tls.serverSecret and tls.agentSecret, or neither" }}
 {{- end }}
@@ -10,9 +12,7 @@
 {{- $tokens := dict }}
 apiVersion: v1
 kind: Secret
-metadata:
-  {{- include "quorate.metadata" (list . "-credentials" "server") | nindent 2 }}
-  annotations: { helm.sh/resource-policy: keep }
+metadata: {{- include "quorate.metadata" (list . "-credentials" (dict "annotations" $keep) "server") | nindent 2 }}
 data:
   gossip-key: {{ b64enc $key }}
   {{- range list "management" "server" "agent" "dns" "metrics" }}
@@ -36,9 +36,7 @@ data:
 apiVersion: v1
 kind: Secret
 type: kubernetes.io/tls
-metadata:
-  {{- include "quorate.metadata" (list . "-ca" "server") | nindent 2 }}
-  annotations: { helm.sh/resource-policy: keep }
+metadata: {{- include "quorate.metadata" (list . "-ca" (dict "annotations" $keep) "server") | nindent 2 }}
 data:
   tls.crt: {{ b64enc $ca.Cert }}
   tls.key: {{ b64enc $ca.Key }}
@@ -58,9 +56,8 @@ data:
 apiVersion: v1
 kind: Secret
 type: kubernetes.io/tls
-metadata:
-  {{- include "quorate.metadata" (list $ (printf "-%s-tls" $role) $role) | nindent 2 }}
-  annotations: { checksum/request: {{ quote $request }}, helm.sh/resource-policy: keep }
+{{- $annotations := merge (dict "checksum/request" $request) $keep }}
+metadata: {{- include "quorate.metadata" (list $ (printf "-%s-tls" $role) (dict "annotations" $annotations) $role) | nindent 2 }}
 data:
   {{- if eq (dig "metadata" "annotations" "checksum/request" "" $issued) $request }}
   {{- toYaml $issued.data | nindent 2 }}

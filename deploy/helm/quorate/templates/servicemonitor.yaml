@@ -3,9 +3,7 @@
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
-metadata:
-  {{- include "quorate.metadata" (list $ (print "-" $role) $role) | nindent 2 }}
-    {{- with $.Values.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+metadata: {{- include "quorate.metadata" (list $ (print "-" $role) (pick $.Values.serviceMonitor "labels") $role) | nindent 2 }}
 spec:
   selector:
     matchLabels:

@@ -7,11 +7,10 @@ metadata: {{- include "quorate.metadata" (list . (print "-tokens-" $suffix) "tok
 spec:
   template:
     metadata:
-      labels: {{- include "quorate.labels" (list . "tokens") | nindent 8 }}
+      labels: {{- include "quorate.allLabels" (list . .Values.server.podLabels "tokens") | nindent 8 }}
+      annotations: {{ .Values.server.podAnnotations | default dict | toJson }}
     spec:
-      {{- include "quorate.podDefaults" . | nindent 6 }}
-      nodeSelector: {{ toJson .Values.server.nodeSelector }}
-      tolerations: {{ toJson .Values.server.tolerations }}
+      {{- include "quorate.podDefaults" (list . "server") | nindent 6 }}
       restartPolicy: OnFailure
       containers:
         - name: tokens
