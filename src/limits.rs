@@ -125,11 +125,20 @@ pub(crate) const IMPORT_CHECKED_LEASES: usize = 400_000;
 pub(crate) const ETCD_IMPORT_EVENTS: usize = 8 * MIB;
 /// The bytes of events that an importer holds while it copies. Further ones wait in the history of the source.
 pub(crate) const ETCD_IMPORT_BACKLOG: usize = 512 * MIB;
-/// Keys per page that an import reads from etcd: at first, and at most. etcd counts all remaining keys for each page,
-/// so the page size grows while a page's bytes stay below the third value.
-pub(crate) const ETCD_IMPORT_PAGE: (i64, i64, usize) = (100, 10_000, 4 * MIB);
-/// Znodes that `quorate zookeeper import` requests concurrently. While it follows the source, it also checks this many
-/// `Stat`s per poll.
+/// The expected size of the responses that an importer has requested and not yet read. The source holds them in memory.
+pub(crate) const IMPORT_IN_FLIGHT: usize = 4 * MIB;
+/// Most keys in a page that an import reads from etcd. It bounds the first page that has unexpectedly large values.
+pub(crate) const ETCD_IMPORT_PAGE: i64 = 100;
+/// An importer narrows a range with more keys, because etcd counts the whole range for each page.
+pub(crate) const ETCD_IMPORT_RANGE: i64 = 4_000;
+/// How often an importer logs in again for one request to etcd.
+pub(crate) const ETCD_IMPORT_LOGINS: usize = 3;
+/// The session timeout that an importer asks ZooKeeper for. It pings three times within the timeout that it gets.
+pub(crate) const ZOOKEEPER_IMPORT_SESSION: Duration = Duration::from_secs(30);
+/// The expected size of each name in a znode's list of children.
+pub(crate) const ZOOKEEPER_IMPORT_NAME: usize = 256;
+/// Most znodes that `quorate zookeeper import` requests concurrently. While it follows the source, it also checks this
+/// many `Stat`s per poll.
 pub(crate) const ZOOKEEPER_IMPORT_WINDOW: usize = 500;
 /// The longest path whose Stat the importer reads in a `multiRead`. It keeps the request below ZooKeeper's limit of 1 MiB.
 pub(crate) const ZOOKEEPER_IMPORT_BATCHED_PATH: usize = KIB;

@@ -16,7 +16,7 @@ pub struct Importer<'a> {
 pub struct Follower(Child);
 
 impl Importer<'_> {
-    fn command(&self, flags: &str) -> Command {
+    pub fn command(&self, flags: &str) -> Command {
         let mut command = Command::new(program());
         command.args([self.protocol, "import"]).args(flags.split_whitespace()).args(self.source.split(' '));
         command.env("CONSUL_HTTP_ADDR", self.target.http.to_string()).env("ETCDCTL_PASSWORD", "root");

@@ -1,6 +1,10 @@
 //! The check before the first write: sizes, conflicts, the quota, and protected data that would become open.
+//!
+//! `-check` also tries the later steps of an import, without their effects.
 
-use quorate_state::state::migration::{Protocol, Record, Scope};
+use std::collections::BTreeSet;
+
+use quorate_state::state::migration::{Action, Protocol, Record, Scope};
 
 use super::source::{Records, Snapshot, Source};
 use super::{Job, fatal};
@@ -15,10 +19,34 @@ pub struct Plan {
     pub copy: Records,
 }
 
+impl Plan {
+    /// The step that begins its import.
+    pub fn begin(&self, source: String) -> Action {
+        let leases = BTreeSet::from_iter(self.snapshot.records.values().filter_map(Record::lease));
+        Action::Begin {
+            source,
+            excluded: self.scope.excluded.clone(),
+            local: self.scope.local.clone(),
+            leases: leases.into_iter().take(limits::IMPORT_CHECKED_LEASES).collect(),
+        }
+    }
+}
+
 impl<S: Source> Job<'_, S> {
     pub(super) async fn check_only(&mut self) -> anyhow::Result<()> {
         let scope = self.migration().await?.map(|migration| migration.scope);
-        let records = self.plan(scope).await?.snapshot.records;
+        let is_new = scope.is_none();
+        let importer = self.cx.world.entropy.uuid();
+        self.target.try_write(importer).await?;
+        let plan = Box::pin(self.plan(scope)).await?;
+        Box::pin(self.source.poll(plan.snapshot.position)).await?;
+        if is_new && !self.target.try_begin(importer, plan.begin(self.source.identity())).await? {
+            writeln!(
+                self.cx.err,
+                "Warning: the cluster is too old to check for conflicts with its leases and imports"
+            )?;
+        }
+        let records = plan.snapshot.records;
         let bytes = footprint(&records);
         writeln!(
             self.cx.out,
@@ -86,8 +114,7 @@ impl<S: Source> Job<'_, S> {
             Record::Key { .. } => false,
         };
         // Behind a password alone, the other nodes are open in the source too.
-        let guards_all = self.endpoint.has_certificate
-            || (self.endpoint.scope.protocol == Protocol::Etcd && !self.endpoint.logins.is_empty());
+        let guards_all = self.endpoint.has_certificate || self.source.demands_password();
         // One right decides about all nodes that an access list protects.
         let by_list = source.iter().find(|(_, record)| is_protected(record)).map(|(name, _)| (name, true));
         let by_login = source.iter().filter(|(_, record)| guards_all && !is_protected(record)).map(|(name, _)| name);

@@ -1,7 +1,5 @@
 //! Writes the copy: first the differences to a snapshot, and then the changes of the source.
 
-use std::collections::BTreeSet;
-
 use anyhow::Context as _;
 use quorate_state::limits::{MIGRATION_BATCH, MIGRATION_BATCH_BYTES};
 use quorate_state::state::migration::{Action, Migration, Progress, Record, Transaction};
@@ -12,7 +10,6 @@ use super::source::{Changes, Records, Source};
 use super::target::Target;
 use super::{Job, diff};
 use crate::cli::context::Context;
-use crate::limits;
 use crate::state::Key;
 
 impl<S: Source> Job<'_, S> {
@@ -28,14 +25,7 @@ impl<S: Source> Job<'_, S> {
         let plan = Box::pin(self.plan(None)).await?;
         let scope = plan.scope.clone();
         let source = self.source.identity();
-        let leases = BTreeSet::from_iter(plan.snapshot.records.values().filter_map(Record::lease));
-        let begin = Action::Begin {
-            source: source.clone(),
-            excluded: scope.excluded.clone(),
-            local: scope.local.clone(),
-            leases: leases.into_iter().take(limits::IMPORT_CHECKED_LEASES).collect(),
-        };
-        self.target.change(importer, begin).await?;
+        self.target.change(importer, plan.begin(source.clone())).await?;
         Ok((Migration { scope, source, importer, batches: 0, progress: Progress::default() }, Some(plan)))
     }
 

@@ -94,7 +94,7 @@ pub async fn run<S: Source>(cx: &mut Context, flags: &Flags, endpoint: &Endpoint
     if flags.cancel {
         return Box::pin(importer::cancel(cx, target)).await.map(|()| ExitCode::SUCCESS);
     }
-    let source: S = endpoint.connect(&cx.world, flags.follow).await?;
+    let source: S = endpoint.connect(&cx.world, flags.follow || flags.check).await?;
     let mut job = Job { cx, flags, endpoint, source, target };
     let outcome = match flags {
         Flags { check: true, .. } => Box::pin(job.check_only()).await,

@@ -62,13 +62,18 @@ pub trait Source: Sized {
 
     fn show(position: u64) -> String;
 
-    /// `follows` says that it will be polled for long.
+    /// `follows` says that it must be fit to be polled for long.
     async fn connect(world: &World, address: &Address, endpoint: &Endpoint, follows: bool) -> anyhow::Result<Self>;
 
     /// The same for all servers of its cluster.
     fn identity(&self) -> String;
 
-    /// A position that includes all acknowledged writes. The call also keeps the login alive.
+    /// Whether only clients with a password can read any of its records.
+    fn demands_password(&self) -> bool {
+        false
+    }
+
+    /// A position that includes all acknowledged writes. The call also takes the events that have arrived.
     async fn head(&mut self) -> anyhow::Result<u64>;
 
     async fn snapshot(&mut self, bar: &ProgressBar) -> anyhow::Result<Snapshot>;

@@ -33,10 +33,22 @@ impl Target {
     }
 
     pub async fn change(&self, importer: Uuid, action: Action) -> anyhow::Result<()> {
-        let body = codec::seal(&Change { protocol: self.protocol, root: self.root.clone(), importer, action })?.into();
-        let reply = self.send(Request { body, ..Request::new(Method::PUT, self.route().into()) }).await?;
-        ensure!(serde_json::from_slice::<bool>(&reply)?, "the import has changed meanwhile: run the command again");
-        Ok(())
+        check_done(&self.send(self.step(self.route().into(), importer, action)?).await?)
+    }
+
+    /// Sends a step that changes nothing, because no migration has this importer. It needs all that a real step needs.
+    pub async fn try_write(&self, importer: Uuid) -> anyhow::Result<()> {
+        self.send(self.step(self.route().into(), importer, Action::TakeOver(importer))?).await.map(drop)
+    }
+
+    /// Fails if the cluster would refuse to begin an import. `false` if it is too old to tell.
+    pub async fn try_begin(&self, importer: Uuid, begin: Action) -> anyhow::Result<bool> {
+        let reply = self.http.send(self.step(format!("{}/check", self.route()), importer, begin)?).await?;
+        match reply.status {
+            StatusCode::OK => check_done(&reply.body).map(|()| true),
+            StatusCode::NOT_FOUND => Ok(false),
+            _ => Err(reply.error(self.http.address()).into()),
+        }
     }
 
     /// Fences the importer of a migration, and returns the migration as that importer has left it.
@@ -80,6 +92,11 @@ impl Target {
         }
     }
 
+    fn step(&self, route: String, importer: Uuid, action: Action) -> anyhow::Result<Request> {
+        let body = codec::seal(&Change { protocol: self.protocol, root: self.root.clone(), importer, action })?.into();
+        Ok(Request { body, ..Request::new(Method::PUT, route) })
+    }
+
     fn route(&self) -> &'static str {
         match self.protocol {
             Protocol::Etcd => "/v1/etcd/imports",
@@ -97,4 +114,9 @@ impl Target {
             _ => Err(reply.error(self.http.address()).into()),
         }
     }
+}
+
+fn check_done(reply: &[u8]) -> anyhow::Result<()> {
+    ensure!(serde_json::from_slice::<bool>(reply)?, "the import has changed meanwhile: run the command again");
+    Ok(())
 }

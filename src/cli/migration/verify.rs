@@ -85,7 +85,8 @@ impl<S: Source> Job<'_, S> {
             let written = self.source.write_back(difference).await;
             written.with_context(|| format!("cannot copy {:?} back. The command can be repeated", difference.name))?;
         }
-        self.source.complete_write_back(&source, &copy).await?;
+        let completed = self.source.complete_write_back(&source, &copy).await;
+        completed.context("cannot complete the copy back. The command can be repeated")?;
         ensure!(
             self.read_lasting(scope).await? == copy,
             "this cluster has changed meanwhile. Stop the clients that write, and repeat the command"

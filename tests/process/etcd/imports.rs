@@ -133,3 +133,37 @@ fn a_secured_source_is_not_followed_into_an_open_cluster() {
     closed.manage("PUT", "/v1/acl/token/00000000-0000-0000-0000-000000000002", json!({"Policies": policies}));
     import.fails("-check -token=root", "anybody can read");
 }
+
+#[test]
+fn the_check_finds_what_the_cluster_would_refuse_and_changes_nothing() {
+    let (source, target) = (Etcd::start(&[]), Etcd::start(&[ACL]));
+    let reader = target.token_with(r#"etcd_key_prefix "" { policy = "read" }"#)["SecretID"].take();
+    // The source's logins are off, so it ignores the user, and is not secured.
+    let import = |prefix: &str| importer(&source, &target, &format!("-etcd-user=root -prefix={prefix}"));
+    for (etcd, key) in [(&source, "leased/a"), (&target, "own")] {
+        etcd.call("lease/grant", json!({"TTL": 600, "ID": 7}));
+        etcd.call("kv/put", json!({"key": STANDARD.encode(key), "lease": 7}));
+    }
+    source.put("a/1", "v");
+    assert!(import("a/").succeeds("-check -token=root").starts_with("1 keys can be imported"));
+    assert_eq!(target.manage("GET", "/v1/etcd/imports", Value::Null)["Imports"], json!([]));
+    import("a/").fails(&format!("-check -token={}", reader.as_str().unwrap()), "Permission denied");
+    import("leased/").fails("-check -token=root", "the lease 7");
+
+    let _follower = importer(&source, &target, "-token=root -prefix=a/empty/").follow();
+    import("a/").fails("-check -token=root", "overlaps this one");
+}
+
+#[test]
+fn a_revision_that_comes_in_fragments_is_copied_whole() {
+    let [source, target] = [(); 2].map(|()| Etcd::start(&[]));
+    let import = importer(&source, &target, "-quiet-period=0s");
+    for key in ["a", "b", "c"] {
+        source.put(key, &"v".repeat(800_000));
+    }
+    source.put("d", "v");
+    let _follower = import.follow();
+    source.call("kv/deleterange", json!({"key": STANDARD.encode("a"), "range_end": STANDARD.encode("d")}));
+    import.succeeds("-cutover");
+    assert_eq!(import.succeeds("-verify"), "No difference in 1 keys\n");
+}

@@ -59,3 +59,60 @@ fn a_node_that_only_some_addresses_may_read_is_not_followed_into_an_open_cluster
         .unwrap();
     import.fails("-check", "anybody can read");
 }
+
+#[test]
+fn no_access_list_stops_the_way_back_or_stays_wider_after_it() {
+    let [source, target] = [(); 2].map(|()| Server::start(&[]));
+    let [mut old, mut new] = [&source, &target].map(Server::open);
+    let import =
+        Importer { target: &target.agent, protocol: "zookeeper", source: format!("-quiet-period=0s {}", source.port) };
+    let (open, read_only) = (&Acl::default(), &Acl::from(vec![Grant::everybody(1)]));
+    let owner = Grant { permissions: 17, identity: Identity { scheme: "auth".into(), id: String::new() } };
+    let locked = &Acl::from(vec![owner]);
+    let set_acl = |session: &mut Session, path: &str, acl: &Acl| {
+        session.call(opcode::SET_ACL, |out| out.bytes(path).acl(acl).int(-1)).unwrap();
+    };
+    let run = |flags: &str, digest: &str| {
+        let output = import.command(flags).env("ZOOKEEPER_DIGEST", digest).output().unwrap();
+        assert!(output.status.success(), "{}", stderr(&output));
+    };
+    let content = |session: &mut Session, path: &str| {
+        let data = session.call(opcode::GET_DATA, |out| out.bytes(path).flag(false)).ok()?;
+        let acl = session.call(opcode::GET_ACL, |out| out.bytes(path)).unwrap();
+        Some((Reader(&data).data().unwrap(), Reader(&acl).acl().unwrap()))
+    };
+    old.log_in("app:pw").unwrap();
+    new.log_in("app:pw").unwrap();
+    for path in ["/relocked", "/relocked/deleted", "/closed"] {
+        old.create(path, open, 0).unwrap();
+    }
+    set_acl(&mut old, "/relocked", locked);
+    run("", "app:pw");
+
+    set_acl(&mut new, "/relocked", open);
+    new.set("/relocked").unwrap();
+    for path in ["/relocked/a", "/closed/a", "/new", "/new/a", "/queue", "/queue/a", "/queue/b"] {
+        new.create(path, open, 0).unwrap();
+    }
+    for path in ["/relocked/deleted", "/queue/a", "/queue/b"] {
+        new.call(opcode::DELETE, |out| out.bytes(path).int(-1)).unwrap();
+    }
+    for (path, acl) in [("/relocked", locked), ("/closed", read_only), ("/new", locked), ("/queue", read_only)] {
+        set_acl(&mut new, path, acl);
+    }
+    run("-copy-back -overwrite-source", "app:pw");
+    for path in ["/relocked", "/relocked/a", "/relocked/deleted", "/closed", "/closed/a", "/new", "/new/a", "/queue"] {
+        assert_eq!(content(&mut old, path), content(&mut new, path), "{path}");
+    }
+    let queue = old.call(opcode::EXISTS, |out| out.bytes("/queue").flag(false)).unwrap();
+    assert_eq!(Reader(&queue).stat().unwrap().cversion, 4);
+
+    for path in ["/public", "/public/a"] {
+        new.create(path, open, 0).unwrap();
+    }
+    set_acl(&mut new, "/public", read_only);
+    run("-copy-back -overwrite-source -exclude=/relocked -exclude=/new", "");
+    for path in ["/public", "/public/a"] {
+        assert_eq!(content(&mut old, path), content(&mut new, path), "{path}");
+    }
+}

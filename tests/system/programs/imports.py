@@ -129,9 +129,9 @@ def fill(source: Host, prefix: bytes, count: int, size: int) -> None:
         assert Gateway(source).call("kv/txn", {"success": puts})[0] == 200
 
 
-def start_relay(source: Host, limit: int, interrupt: Callable[[], None]) -> Host:
+def start_relay(source: Host, limit: int, interrupt: Callable[[], None], name: str = "relay") -> Host:
     """Forwards connections to an etcd. The first connection calls `interrupt` before it passes on more than `limit` bytes."""
-    relay = Host("relay")
+    relay = Host(name)
     listener = socket.create_server((relay.address, 2379))
 
     def forward(client: socket.socket, remaining: float) -> None:
@@ -166,6 +166,36 @@ def with_compaction_during_the_copy(target: Host) -> None:
     assert "has been compacted" in importer.output(), importer.output()
     importer.cut_over()
     assert "No difference in 299 keys" in importer.run("-verify")
+
+
+def from_secured_etcd(target: Host) -> None:
+    """The user may read only its prefix, and its auth token ends during the copy."""
+    source = start_etcd("secured")
+    fill(source, b"/shop/", 300, 1000)
+    permission = {"permType": "READ", "key": b"/shop/", "range_end": b"/shop0"}
+    for name in ("root", "shop"):
+        assert Gateway(source).call("auth/user/add", {"name": name, "password": "pw"})[0] == 200
+        assert Gateway(source).call("auth/role/add", {"name": name})[0] == 200
+        assert Gateway(source).call("auth/user/grant", {"user": name, "role": name})[0] == 200
+    assert Gateway(source).call("auth/role/grant", {"name": "shop", "perm": permission})[0] == 200
+    assert Gateway(source).call("auth/enable", {})[0] == 200
+    token = Gateway(source).call("auth/authenticate", {"name": "root", "password": "pw"})[1]["token"]
+    root = Gateway(source, {"Authorization": token})
+    statuses: list[int] = []
+
+    def end_token() -> None:
+        statuses.append(root.call("auth/user/changepw", {"name": "shop", "password": "pw"})[0])
+        statuses.append(root.call("kv/put", {"key": b"/other"})[0])
+
+    target.environment["ETCDCTL_PASSWORD"] = "pw"
+    relay = start_relay(source, 50_000, end_token, "secured-relay")
+    importer = Importer(target, "etcd", f"-etcd-user=shop -allow-open -prefix=/shop/ {endpoints([relay])}")
+    assert "Imported 300 keys" in importer.run() and statuses == [200, 200]
+
+    # This version of etcd can be followed only with a watch of all keys.
+    importer = Importer(target, "etcd", f"-etcd-user=shop -allow-open -prefix=/shop/more/ {endpoints([source])}")
+    for flags in ("-check", "-follow"):
+        importer.refused(flags, "denies a watch of all keys")
 
 
 def with_killed_leaders() -> None:
@@ -273,6 +303,8 @@ def from_zookeeper(target: Host) -> None:
     for _ in range(20):
         write_nodes(target)
     session(target, (jute.SET_ACL, "/apps/one/acl", jute.OPEN, -1))
+    read_only = (jute.SET_ACL, "/apps/one/locked", [(1, "world", "anyone")], -1)
+    session(target, create("/apps/one/locked"), create("/apps/one/locked/child"), read_only)
     importer.run("-copy-back -overwrite-source")
     for host in (target, source):
         assert session(host, create("/apps/one/n", flags=SEQUENTIAL))[0].error == 0
@@ -305,6 +337,7 @@ def main() -> None:
     from_etcd(target)
     from_restored_etcd(target)
     with_compaction_during_the_copy(target)
+    from_secured_etcd(target)
     from_zookeeper(target)
     with_late_access_lists(target)
     without_cutover(target)

@@ -42,6 +42,10 @@ fn failed(origin: &str, why: impl std::fmt::Display) -> Error {
     Error::Operator(format!("{origin}: {why}"))
 }
 
+async fn within_timeout<T>(world: &World, future: impl Future<Output = T>) -> Result<T, Cause> {
+    world.timeout(limits::ETCD_IMPORT_TIMEOUT, future).await.ok_or_else(|| "it does not answer".into())
+}
+
 impl Client {
     /// # Errors
     /// The server cannot be reached, or its certificate is not accepted.
@@ -59,11 +63,13 @@ impl Client {
         Ok(Client { world: world.clone(), origin, sender, token: None })
     }
 
-    /// Logs in for the following calls.
+    /// Logs in for the following calls. After a failure they have no token.
     ///
     /// # Errors
     /// As [`Client::call`].
     pub async fn authenticate(&mut self, name: String, password: String) -> Result<()> {
+        // etcd can refuse even a login for a token that has ended.
+        self.token = None;
         let answer: AuthenticateResponse =
             self.call("Auth/Authenticate", &AuthenticateRequest { name, password }).await?;
         self.token = Some(answer.token.try_into().map_err(|_| failed(&self.origin, "its token is malformed"))?);
@@ -73,9 +79,7 @@ impl Client {
     /// # Errors
     /// [`Error::Operator`] with the server's words, or with why it has not answered.
     pub async fn call<A: Message + Default>(&mut self, name: &str, request: &impl Message) -> Result<A> {
-        let (world, body) = (self.world.clone(), frame(request, request.encoded_len()));
-        let answer = world.timeout(limits::ETCD_IMPORT_TIMEOUT, self.exchange(name, body.into())).await;
-        let answer = answer.unwrap_or_else(|| Err("it does not answer".into()));
+        let answer = self.exchange(name, frame(request, request.encoded_len()).into()).await;
         answer.and_then(|bytes| Ok(A::decode(bytes)?)).map_err(|why| failed(&self.origin, why))
     }
 
@@ -89,8 +93,7 @@ impl Client {
         let encode = |request: WatchRequest| Ok::<_, Infallible>(frame(&request, request.encoded_len()));
         let body = Body::from_stream(stream::poll_fn(move |cx| queued.poll_recv(cx).map(|next| next.map(encode))));
         let world = self.world.clone();
-        let opened = world.timeout(limits::ETCD_IMPORT_TIMEOUT, self.send("Watch/Watch", body)).await;
-        let opened = opened.unwrap_or_else(|| Err("it does not answer".into()));
+        let opened = within_timeout(&world, self.send("Watch/Watch", body)).await.and_then(|opened| opened);
         let (head, responses) = opened.map_err(|why| failed(&self.origin, why))?.into_parts();
         Ok(Watch { origin: self.origin.clone(), requests, responses, status: head.headers, buffer: BytesMut::new() })
     }
@@ -108,16 +111,24 @@ impl Client {
         Ok(response)
     }
 
+    /// The timeout is for each part of the response, so that a large one can pass a slow link.
     async fn exchange(&mut self, name: &str, body: Body) -> Result<Bytes, Cause> {
-        let (head, body) = self.send(name, body).await?.into_parts();
-        let collected = Limited::new(body, limits::ETCD_ANSWER).collect().await?;
-        check_status(collected.trailers().unwrap_or(&head.headers))?;
-        let mut bytes = collected.to_bytes();
+        let world = self.world.clone();
+        let (head, body) = within_timeout(&world, self.send(name, body)).await??.into_parts();
+        let (mut body, mut status, mut bytes) =
+            (Limited::new(body, limits::ETCD_ANSWER), head.headers, BytesMut::new());
+        while let Some(frame) = within_timeout(&world, body.frame()).await? {
+            match frame?.into_data() {
+                Ok(data) => bytes.extend_from_slice(&data),
+                Err(frame) => status = frame.into_trailers().unwrap_or_default(),
+            }
+        }
+        check_status(&status)?;
         if bytes.len() < PREFIX {
             return Err("its answer has no message".into());
         }
         bytes.advance(PREFIX);
-        Ok(bytes)
+        Ok(bytes.freeze())
     }
 }
 

@@ -86,7 +86,7 @@ impl<'a> Client<'a> {
                 Message::ZooKeeper { is_new_session: step.method == "NEWZK", bytes: out.0.into() }
             }
             method => {
-                let body = match method == "PUT" && step.path().ends_with("/imports") {
+                let body = match method == "PUT" && step.path().contains("/imports") {
                     true => codec::seal(&serde_json::from_str::<migration::Change>(&body).unwrap()).unwrap(),
                     false => body.into_bytes(),
                 };

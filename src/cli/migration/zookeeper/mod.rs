@@ -3,22 +3,26 @@
 //! A recursive watch names them. But `setACL` has no event, nor has a node that the importer may not read. So a *sweep*
 //! compares the Stats, a window with each poll. Without a watch, each poll sweeps them all.
 
+mod connection;
 mod session;
+mod window;
 mod write_back;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use indicatif::ProgressBar;
+use quorate_node::zookeeper::client::Reply;
 use quorate_node::zookeeper::wire::{Reader, opcode};
 use quorate_state::state::migration::{Record, Scope, Transaction};
 
 use self::session::{LOG_IN, Session};
+use self::write_back::WriteBack;
 use super::diff::Difference;
 use super::fatal;
 use super::source::{Changes, Endpoint, Records, Snapshot, Source};
 use crate::client::address::Address;
-use crate::limits::ZOOKEEPER_IMPORT_WINDOW as WINDOW;
+use crate::limits::{ZOOKEEPER_IMPORT_NAME, ZOOKEEPER_IMPORT_WINDOW as WINDOW};
 use crate::state::Key;
 use crate::state::zookeeper::{Acl, Grant, Identity, Stat, Znode, path};
 use crate::world::World;
@@ -39,6 +43,7 @@ pub struct ZooKeeperSource {
     cursor: String,
     /// How many nodes have not been swept since the zxid last changed.
     unswept: usize,
+    write_back: WriteBack,
 }
 
 impl Source for ZooKeeperSource {
@@ -66,6 +71,7 @@ impl Source for ZooKeeperSource {
             ephemerals: BTreeSet::new(),
             cursor: String::new(),
             unswept: 0,
+            write_back: WriteBack::default(),
         })
     }
 
@@ -89,10 +95,9 @@ impl Source for ZooKeeperSource {
         let mut records = Records::from_iter(updates.into_iter().filter_map(|(name, record)| Some((name, record?))));
         let warnings = warnings(&self.scope, &records);
         records.retain(|name, _| self.scope.covers(name.as_bytes()));
-        for (slash, _) in root.match_indices('/').skip(1) {
-            let ancestor = &root[..slash];
-            self.request_node(ancestor);
-            records.extend(self.receive_node(ancestor).await?.map(|(node, _)| (ancestor.into(), Record::Node(node))));
+        let ancestors = Vec::from_iter(root.match_indices('/').skip(1).map(|(slash, _)| root[..slash].to_owned()));
+        for (ancestor, found) in ancestors.iter().zip(self.read_nodes(&ancestors).await?) {
+            records.extend(found.map(|(node, _)| (ancestor.as_str().into(), Record::Node(node))));
         }
         self.has_snapshot = true;
         Ok(Snapshot { position, records, warnings })
@@ -108,9 +113,9 @@ impl Source for ZooKeeperSource {
         }
         let mut stale = std::mem::take(&mut self.session.changed);
         stale.extend(self.stats.is_empty().then(|| self.scope.root.clone()));
-        stale.extend(self.sweep().await?);
+        self.sweep(&mut stale).await?;
         while !self.has_watch && self.unswept > 0 {
-            stale.extend(self.sweep().await?);
+            self.sweep(&mut stale).await?;
         }
         let mut updates = Updates::new();
         self.refresh(stale, &mut updates, &ProgressBar::hidden()).await?;
@@ -139,17 +144,18 @@ impl Source for ZooKeeperSource {
     }
 
     async fn write_back(&mut self, difference: &Difference<'_>) -> anyhow::Result<()> {
-        write_back::node(&mut self.session, difference).await
+        self.write_back.node(&mut self.session, difference).await.map_err(|error| self.write_back.explain(error))
     }
 
     async fn complete_write_back(&mut self, source: &Records, copy: &Records) -> anyhow::Result<()> {
+        let ZooKeeperSource { session, write_back, .. } = self;
         for (path, node) in nodes(copy) {
             let before = if let Some(Record::Node(old)) = source.get(path.as_bytes()) { old.created } else { 0 };
             if before < node.created {
-                write_back::sequence_number(&mut self.session, &path, node.created).await?;
+                write_back.sequence_number(session, &path, node.created).await.map_err(|it| write_back.explain(it))?;
             }
         }
-        Ok(())
+        write_back.finish(session).await.map_err(|error| write_back.explain(error))
     }
 
     async fn close(self) {
@@ -168,12 +174,12 @@ impl ZooKeeperSource {
         while !stale.is_empty() {
             let paths = std::iter::from_fn(|| stale.pop_first()).filter(|path| self.scope.contains(path.as_bytes()));
             let window = Vec::from_iter(paths.take(WINDOW));
-            window.iter().for_each(|path| self.request_node(path));
+            let nodes = self.read_nodes(&window).await?;
             let mut new_parents = Vec::new();
-            for path in window {
+            for (path, found) in window.into_iter().zip(nodes) {
                 let has_parent = path == self.scope.root || path::parent(&path).is_some_and(|it| self.is_lasting(it));
                 // An orphan is read again with its parent.
-                let found = self.receive_node(&path).await?.filter(|_| has_parent);
+                let found = found.filter(|_| has_parent);
                 let known = self.stats.get(&path).copied();
                 let is_replaced = known.map(|stat| stat.czxid) != found.as_ref().map(|(_, stat)| stat.czxid);
                 if is_replaced {
@@ -181,7 +187,8 @@ impl ZooKeeperSource {
                 }
                 let Some((node, stat)) = found.filter(|(_, stat)| known != Some(*stat)) else { continue };
                 // Without a watch, nothing else tells of a child that is newer than the sweep.
-                new_parents.extend((stat.children > 0 && (is_replaced || !self.has_watch)).then(|| path.clone()));
+                let may_lack_children = stat.children > 0 && (is_replaced || !self.has_watch);
+                new_parents.extend(may_lack_children.then(|| (path.clone(), stat)));
                 match stat.ephemeral_owner {
                     0 => updates.push((path.as_str().into(), Some(Record::Node(node)))),
                     _ => self.ephemerals.extend([path.clone()]),
@@ -195,31 +202,34 @@ impl ZooKeeperSource {
         Ok(())
     }
 
-    /// Compares the next window of Stats, and returns the paths to read again.
-    async fn sweep(&mut self) -> anyhow::Result<Vec<String>> {
+    /// Compares the next window of Stats, and adds to the paths to read again.
+    async fn sweep(&mut self, stale: &mut BTreeSet<String>) -> anyhow::Result<()> {
         self.unswept = self.unswept.min(self.stats.len());
         let around = self.stats.range::<String, _>((Excluded(&self.cursor), Unbounded)).chain(&self.stats);
         let window = Vec::from_iter(around.take(self.unswept.min(WINDOW)).map(|(path, stat)| (path.clone(), *stat)));
         self.unswept -= window.len();
-        let sizes = Vec::from_iter(window.iter().map(|(path, known)| (path.as_str(), known.data_length as usize)));
+        // A node that has changed can have any size by now.
+        let size =
+            |path: &str, known: &Stat| if stale.contains(path) { usize::MAX } else { known.data_length as usize };
+        let sizes = Vec::from_iter(window.iter().map(|(path, known)| (path.as_str(), size(path, known))));
         let current = self.session.stats(&sizes).await?;
-        let mut stale = Vec::new();
         let mut incomplete = Vec::new();
         for ((path, known), stat) in window.into_iter().zip(current) {
             let children = self.descendants(&path).filter(|child| path::parent(child) == Some(&path)).count();
             stale.extend((stat != Some(known)).then(|| path.clone()));
-            incomplete.extend(stat.filter(|stat| stat.children as usize != children).map(|_| path.clone()));
+            incomplete.extend(stat.filter(|stat| stat.children as usize != children).map(|stat| (path.clone(), stat)));
             self.cursor = path;
         }
         stale.extend(self.unknown_children(&incomplete).await?);
-        Ok(stale)
+        Ok(())
     }
 
-    async fn unknown_children(&mut self, parents: &[String]) -> anyhow::Result<Vec<String>> {
-        parents.iter().for_each(|path| self.session.queue(opcode::GET_CHILDREN, |out| out.bytes(path).flag(false)));
+    async fn unknown_children(&mut self, parents: &[(String, Stat)]) -> anyhow::Result<Vec<String>> {
+        let size = |stat: &Stat| ZOOKEEPER_IMPORT_NAME.saturating_mul(stat.children as usize);
+        let sizes = Vec::from_iter(parents.iter().map(|(path, stat)| (path.as_str(), size(stat))));
         let mut unknown = Vec::new();
-        for parent in parents {
-            let Some(reply) = self.session.receive(parent).await? else { continue };
+        for ((parent, _), reply) in parents.iter().zip(self.session.read_all(opcode::GET_CHILDREN, &sizes).await?) {
+            let Some(reply) = reply else { continue };
             let children = reply.fields().list(Reader::text)?.into_iter().map(|name| path::join(parent, &name));
             unknown.extend(children.filter(|child| !self.stats.contains_key(child)));
         }
@@ -246,30 +256,42 @@ impl ZooKeeperSource {
         self.stats.get(path).is_some_and(|stat| stat.ephemeral_owner == 0)
     }
 
-    fn request_node(&mut self, path: &str) {
-        self.session.queue(opcode::GET_DATA, |out| out.bytes(path).flag(false));
-        self.session.queue(opcode::GET_ACL, |out| out.bytes(path));
-    }
-
-    /// The Stat is that of the first reply, so a change between the two shows later.
-    async fn receive_node(&mut self, path: &str) -> anyhow::Result<Option<(Znode, Stat)>> {
-        let data = self.session.receive(path).await?;
-        let Some((data, acl)) = data.zip(self.session.receive(path).await?) else { return Ok(None) };
-        let mut fields = data.fields();
-        let data = fields.data()?.map(Into::into);
-        let stat = fields.stat()?;
-        let acl = acl.fields().acl()?;
-        let is_hidden =
-            |Grant { identity, .. }: &Grant| identity.scheme == Identity::DIGEST && identity.id.ends_with(":x");
-        if acl.grants().iter().any(is_hidden) {
-            return Err(fatal(format!("the source hides the access list of {path:?}. {LOG_IN}")));
+    /// The access lists come first, because their Stats tell how large the data are.
+    async fn read_nodes(&mut self, paths: &[String]) -> anyhow::Result<Vec<Option<(Znode, Stat)>>> {
+        let mut sizes = Vec::from_iter(paths.iter().map(|path| (path.as_str(), 0)));
+        let replies = self.session.read_all(opcode::GET_ACL, &sizes).await?;
+        let mut lists = Vec::new();
+        for ((path, size), reply) in sizes.iter_mut().zip(replies) {
+            let list = reply.map(|reply| decode_acl(path, &reply)).transpose()?;
+            *size = list.as_ref().map_or(0, |(_, stat)| stat.data_length as usize);
+            lists.push(list);
         }
-        let Stat { czxid, mzxid, pzxid, ctime, mtime, version, aversion, .. } = stat;
-        let created = created(&stat);
-        let node =
-            Znode { data, acl, czxid, mzxid, pzxid, ctime, mtime, version, aversion, created, ..Znode::default() };
-        Ok(Some((node, stat)))
+        let replies = self.session.read_all(opcode::GET_DATA, &sizes).await?;
+        let both = lists.into_iter().zip(replies).map(|(list, reply)| list.zip(reply));
+        both.map(|both| both.map_or(Ok(None), |((acl, stat), reply)| decode_node(acl, &stat, &reply))).collect()
     }
+}
+
+fn decode_acl(path: &str, reply: &Reply) -> anyhow::Result<(Acl, Stat)> {
+    let mut fields = reply.fields();
+    let acl = fields.acl()?;
+    let is_hidden = |Grant { identity, .. }: &Grant| identity.scheme == Identity::DIGEST && identity.id.ends_with(":x");
+    if acl.grants().iter().any(is_hidden) {
+        return Err(fatal(format!("the source hides the access list of {path:?}. {LOG_IN}")));
+    }
+    Ok((acl, fields.stat()?))
+}
+
+/// Joins data with an access list that was read `before`. `None` if the node of that list has been deleted since.
+fn decode_node(acl: Acl, before: &Stat, reply: &Reply) -> anyhow::Result<Option<(Znode, Stat)>> {
+    let mut fields = reply.fields();
+    let data = fields.data()?.map(Into::into);
+    // With this version, a change of the list between the two replies shows later.
+    let stat = Stat { aversion: before.aversion, ..fields.stat()? };
+    let Stat { czxid, mzxid, pzxid, ctime, mtime, version, aversion, .. } = stat;
+    let created = created(&stat);
+    let node = Znode { data, acl, czxid, mzxid, pzxid, ctime, mtime, version, aversion, created, ..Znode::default() };
+    Ok((czxid == before.czxid).then_some((node, stat)))
 }
 
 fn nodes(records: &Records) -> impl Iterator<Item = (String, &Znode)> {

@@ -1,15 +1,17 @@
-//! A session at the source, with its login. It pipelines requests, and collects the paths of events.
+//! A session at the source, with its login. It pipelines requests, within a bound on the bytes of their replies.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, bail, ensure};
-use quorate_node::zookeeper::client::{Client, Reply, sasl_response};
-use quorate_node::zookeeper::wire::{EVENT, Hello, Malformed, Reader, Writer, opcode};
+use quorate_node::zookeeper::client::{Reply, sasl_response};
+use quorate_node::zookeeper::wire::{Malformed, Reader, Writer, opcode};
 
+use super::connection::{Connection, Request};
+use super::window::Window;
 use crate::cli::migration::{Login, fatal};
 use crate::client::address::Address;
 use crate::limits;
-use crate::state::zookeeper::{Code, EventKind, Identity, Stat, path};
+use crate::state::zookeeper::{Code, Identity, Stat, path};
 use crate::world::World;
 
 pub const LOG_IN: &str = "Set ZOOKEEPER_DIGEST or ZOOKEEPER_SASL to the user:password of its owner or of the superuser";
@@ -17,7 +19,10 @@ const PERSISTENT_RECURSIVE: i32 = 1;
 
 pub struct Session {
     world: World,
-    client: Client,
+    connection: Connection,
+    unsent: Vec<Request>,
+    /// By opcode.
+    windows: BTreeMap<i32, Window>,
     xid: i32,
     has_multi_read: bool,
     /// The nodes whose Stats have changed, by the events so far.
@@ -34,16 +39,22 @@ impl Session {
     }
 
     async fn connect(world: &World, address: &Address, logins: &[Login]) -> anyhow::Result<Session> {
-        let hello = Hello { timeout: 30_000, password: vec![0; 16], has_read_only: true, ..Hello::default() };
-        let connecting = async { Client::connect(quorate_node::dial(world, address, None).await?, 0, &hello).await };
-        let (client, _) = connecting.await.with_context(|| {
+        let connecting = async { Connection::open(world, quorate_node::dial(world, address, None).await?).await };
+        let connection = connecting.await.with_context(|| {
             format!(
                 "cannot connect to {address}: is it the client port of a ZooKeeper with a quorum, and TLS on at both \
                  ends or none?"
             )
         })?;
-        let mut session =
-            Session { world: world.clone(), client, xid: 0, has_multi_read: false, changed: BTreeSet::new() };
+        let mut session = Session {
+            world: world.clone(),
+            connection,
+            unsent: Vec::new(),
+            windows: BTreeMap::new(),
+            xid: 0,
+            has_multi_read: false,
+            changed: BTreeSet::new(),
+        };
         for login in logins {
             match login {
                 Login::Digest(digest) => {
@@ -88,6 +99,27 @@ impl Session {
         Ok(self.expect(path::ROOT).await?.zxid)
     }
 
+    /// Sends one kind of read for many nodes, each given by its path and the expected size of its reply. `None` for a
+    /// node that does not exist.
+    pub async fn read_all(&mut self, code: i32, nodes: &[(&str, usize)]) -> anyhow::Result<Vec<Option<Reply>>> {
+        let mut window = self.windows.remove(&code).unwrap_or_default();
+        let mut waiting = nodes.iter().peekable();
+        let mut replies = Vec::new();
+        for (path, _) in nodes {
+            while let Some((next, _)) = waiting.next_if(|(_, expected)| window.admit(*expected)) {
+                self.queue(
+                    code,
+                    |out| if code == opcode::GET_ACL { out.bytes(next) } else { out.bytes(next).flag(false) },
+                );
+            }
+            let reply = self.receive(path).await?;
+            window.release(reply.as_ref().map_or(0, |reply| reply.body.len()));
+            replies.push(reply);
+        }
+        self.windows.insert(code, window);
+        Ok(replies)
+    }
+
     /// The current Stats of a window of nodes, each given by its path and the last known length of its data.
     ///
     /// A request costs ZooKeeper far more than a lookup, so small nodes share one `multiRead`. That can only return a Stat
@@ -126,7 +158,15 @@ impl Session {
     pub fn queue(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) {
         // Negative ones have special meanings.
         self.xid = self.xid % i32::MAX + 1;
-        self.client.queue(self.xid, opcode, fields);
+        let mut out = Writer::default();
+        fields(&mut out);
+        self.unsent.push(Request { xid: self.xid, opcode, fields: out.0 });
+    }
+
+    /// Sends one request, and returns its error code.
+    pub async fn call(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) -> anyhow::Result<i32> {
+        self.queue(opcode, fields);
+        Ok(self.next_reply().await?.error)
     }
 
     /// The next reply, which is about `path`. `None` if there is no such node.
@@ -137,33 +177,26 @@ impl Session {
 
     /// [`Session::receive`] for a node that must exist.
     pub async fn expect(&mut self, path: &str) -> anyhow::Result<Reply> {
-        self.receive(path).await?.with_context(|| format!("the source lacks {path:?} or its parent"))
+        let reply = self.next_reply().await?;
+        check_code(path, reply.error).map(|()| reply)
     }
 
     pub async fn close(mut self) {
         self.queue(opcode::CLOSE_SESSION, |out| out);
+        let (world, xid) = (self.world.clone(), self.xid);
+        // After a failure, other replies can come first.
+        let closed = async { while self.next_reply().await.is_ok_and(|reply| reply.xid != xid) {} };
         // Otherwise the session expires.
-        let _ = self.world.clone().timeout(limits::IMPORT_RETRY, self.next_reply()).await;
+        let _ = world.timeout(limits::IMPORT_RETRY, closed).await;
     }
 
     async fn next_reply(&mut self) -> anyhow::Result<Reply> {
-        loop {
-            let exchange = async {
-                self.client.flush().await?;
-                self.client.receive().await
-            };
-            let reply = self.world.timeout(limits::IMPORT_TIMEOUT, exchange).await;
-            let reply =
-                reply.context("the source does not answer")?.context("the connection to the source has failed")?;
-            if reply.xid != EVENT {
-                return Ok(reply);
-            }
-            let mut fields = reply.fields();
-            let kind = fields.int()?;
-            let path = fields.int().and_then(|_state| fields.text())?;
-            self.changed.extend(path::parent(&path).filter(|_| kind != EventKind::Changed as i32).map(str::to_owned));
-            self.changed.insert(path);
-        }
+        let exchange = self.connection.exchange(std::mem::take(&mut self.unsent));
+        let received = self.world.timeout(limits::IMPORT_TIMEOUT, exchange).await;
+        let (reply, changed) =
+            received.context("the source does not answer")?.context("the connection to the source has failed")?;
+        self.changed.extend(changed);
+        Ok(reply)
     }
 }
 
@@ -174,6 +207,12 @@ fn next_result(fields: &mut Reader<'_>) -> Result<Result<Stat, i32>, Malformed> 
         (opcode::ERROR, false, _) => fields.int().map(Err),
         _ => Err(Malformed),
     }
+}
+
+/// Fails unless an operation has succeeded.
+pub fn check_code(path: &str, code: i32) -> anyhow::Result<()> {
+    found(path, if code == 0 { Ok(()) } else { Err(code) })?
+        .with_context(|| format!("the source lacks {path:?} or its parent"))
 }
 
 /// Interprets the error code of an operation. `None` if there is no such node.

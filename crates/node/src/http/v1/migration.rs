@@ -4,10 +4,12 @@
 
 use axum::body::Body;
 use http::{HeaderMap, Method};
+use quorate_state::internal::StateExt;
 
 use crate::acl::{Authorizer, Denied, Resource};
 use crate::api::json;
 use crate::codec;
+use crate::error::Error;
 use crate::http::parameters::{Parameter, text};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::Limit;
@@ -16,9 +18,9 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::etcd::KeyRange;
-use crate::state::migration::Change;
 use crate::state::migration::Protocol::{self, Etcd, ZooKeeper};
-use crate::state::{Command, State};
+use crate::state::migration::{Action, Change};
+use crate::state::{Command, Entry, State};
 use crate::store::ReadOptions;
 
 const PAGE: &[Parameter] =
@@ -45,6 +47,16 @@ pub static ROUTES: &[Route] = &[
         needs: &[Right::EtcdKey(Access::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, Etcd, body))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/etcd/imports/check",
+        docs: "Tries the step that begins an import from etcd, and changes nothing.",
+        parameters: &[],
+        body: STEP,
+        needs: &[Right::EtcdKey(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(check(call, Etcd, body))),
     },
     Route {
         method: Method::GET,
@@ -75,6 +87,16 @@ pub static ROUTES: &[Route] = &[
         needs: &[Right::Everything],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, ZooKeeper, body))),
+    },
+    Route {
+        method: Method::PUT,
+        path: "/v1/zookeeper/imports/check",
+        docs: "Tries the step that begins an import from ZooKeeper, and changes nothing.",
+        parameters: &[],
+        body: STEP,
+        needs: &[Right::Everything],
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(check(call, ZooKeeper, body))),
     },
     Route {
         method: Method::GET,
@@ -121,14 +143,33 @@ async fn records(call: ServerCall, protocol: Protocol) -> Outcome {
     held::make(&call.account, respond).await
 }
 
-async fn change(call: ServerCall, protocol: Protocol, body: Body) -> Outcome {
+async fn read_change(call: &ServerCall, protocol: Protocol, body: Body) -> Result<Change, Failure> {
     let limit = Limit::new("Request body", limits::CARRIED_BODY, "send fewer records at once");
     let may = |authorizer: &Authorizer| authorize(authorizer, protocol, Access::Write);
     let body = call.read_body_if(body, &limit, &may).await?;
     call.demand(&may).await?;
-    let change = codec::open::<Change>(&body).ok().filter(|change| change.protocol == protocol).ok_or_else(|| {
+    codec::open::<Change>(&body).ok().filter(|change| change.protocol == protocol).ok_or_else(|| {
         Failure::bad_request("The body is no step of such an import: use the import command of the servers' release")
-    })?;
+    })
+}
+
+/// Applies the step to a clone of the state, and so finds every refusal that the real step would get.
+async fn check(call: ServerCall, protocol: Protocol, body: Body) -> Outcome {
+    let change = read_change(&call, protocol, body).await?;
+    if !matches!(change.action, Action::Begin { .. }) {
+        return Err(Failure::bad_request("Only the step that begins an import can be tried"));
+    }
+    let command = Command::Migration(change.into());
+    let apply = |state: &State| {
+        let entry = Entry { time: state.log_time(), request: None, command, rights: None };
+        state.clone().apply_entry(0, &entry, None, &mut Vec::new())
+    };
+    let response = read(&call, protocol, apply).await?;
+    super::kv::done(response.reply.map_err(Error::from)?)
+}
+
+async fn change(call: ServerCall, protocol: Protocol, body: Body) -> Outcome {
+    let change = read_change(&call, protocol, body).await?;
     call.store.unchecked().throttle_bulk_write().await;
     super::kv::done(call.write(Command::Migration(change.into())).await?)
 }

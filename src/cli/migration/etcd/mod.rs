@@ -2,6 +2,9 @@
 //!
 //! The watch is read during the copy too. Otherwise a source that compacts more often than a copy takes would never be reached.
 
+mod connection;
+mod pages;
+
 use std::collections::{BTreeMap, VecDeque};
 
 use anyhow::{Context as _, bail, ensure};
@@ -9,28 +12,33 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use indicatif::ProgressBar;
 use prost::Message;
-use quorate_node::etcd::client::{Client, Watch};
+use quorate_node::etcd::client::Watch;
 use quorate_node::etcd::messages::{
     DeleteRangeRequest, Empty, Event, KeyValue, LeaseGrantRequest, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
-    PutRequest, RangeRequest, RangeResponse, StatusResponse, WatchCreateRequest, WatchResponse,
+    PutRequest, RangeRequest, RangeResponse, WatchCreateRequest, WatchResponse,
 };
 use quorate_state::state::migration::{Record, Scope, Transaction};
 
+use self::connection::Connection;
+use self::pages::{Pages, range};
 use super::diff::Difference;
-use super::source::{Changes, Endpoint, Login, Records, Snapshot, Source};
+use super::fatal;
+use super::source::{Changes, Endpoint, Records, Snapshot, Source};
 use crate::client::address::Address;
 use crate::limits;
 use crate::state::Key;
-use crate::state::etcd::{End, KeyRange, KeyRow};
+use crate::state::etcd::KeyRow;
 use crate::world::World;
 
 const DELETE: i32 = 1;
 
 pub struct EtcdSource {
     world: World,
-    client: Client,
+    connection: Connection,
     scope: Scope,
     cluster: u64,
+    follows: bool,
+    /// `None` before the first read, and if the user may not watch. Then each change takes another snapshot.
     watch: Option<Watch>,
     /// Its responses that no poll has taken yet, and their size.
     backlog: VecDeque<WatchResponse>,
@@ -51,23 +59,19 @@ impl Source for EtcdSource {
         position.to_string()
     }
 
-    async fn connect(world: &World, address: &Address, endpoint: &Endpoint, _: bool) -> anyhow::Result<Self> {
-        let mut client = Client::connect(world, address)
-            .await
-            .context("cannot connect to the source: check its URL, -etcd-ca-file and -etcd-cert")?;
-        if let [Login::Password { user, password }] = &endpoint.logins[..] {
-            client.authenticate(user.clone(), password.clone()).await?;
-        }
-        let status = client.call::<StatusResponse>("Maintenance/Status", &Empty {}).await;
+    async fn connect(world: &World, address: &Address, endpoint: &Endpoint, follows: bool) -> anyhow::Result<Self> {
+        let mut connection = Connection::open(world, address, &endpoint.logins).await?;
+        let has_ordered_progress = connection.orders_progress().await;
         let mut source = EtcdSource {
             world: world.clone(),
-            client,
+            connection,
             scope: endpoint.scope.clone(),
             cluster: 0,
+            follows,
             watch: None,
             backlog: VecDeque::new(),
             backlog_bytes: 0,
-            has_ordered_progress: status.is_ok_and(|status| orders_progress(&status.version)),
+            has_ordered_progress,
             ttls: BTreeMap::new(),
         };
         source.head().await?;
@@ -78,9 +82,14 @@ impl Source for EtcdSource {
         format!("the etcd cluster {:x}", self.cluster)
     }
 
+    fn demands_password(&self) -> bool {
+        self.connection.has_token()
+    }
+
     async fn head(&mut self) -> anyhow::Result<u64> {
-        let request = RangeRequest { key: range(&self.scope.root).0, count_only: true, ..RangeRequest::default() };
-        let response: RangeResponse = self.client.call("KV/Range", &request).await?;
+        let request =
+            RangeRequest { key: range(self.scope.root.as_bytes()).0, count_only: true, ..RangeRequest::default() };
+        let response: RangeResponse = self.connection.call("KV/Range", &request).await?;
         let header = response.header.context("the response of the source has no header")?;
         self.cluster = header.cluster_id;
         self.fill_backlog()?;
@@ -109,21 +118,28 @@ impl Source for EtcdSource {
         if head < after {
             return Ok(None);
         }
+        if head > after && self.watch.is_none() {
+            return Ok(None);
+        }
         let mut changes = Changes { position: after, ..Changes::default() };
         let mut events = Vec::new();
         let mut bytes = 0;
-        while changes.position < head && bytes < limits::ETCD_IMPORT_EVENTS {
-            let response = self.receive(after).await?;
+        let mut is_partial = false;
+        while is_partial || (changes.position < head && bytes < limits::ETCD_IMPORT_EVENTS) {
+            let response = self.receive().await?;
             if response.compact_revision > 0 {
                 return Ok(None);
             }
             ensure!(!response.canceled, "the source has cancelled the watch: {}", response.cancel_reason);
             let reached = match response.events.last() {
+                // The next fragment can have more of the same revision.
+                _ if response.fragment => None,
                 Some(last) => last.kv.as_ref().map(|row| row.mod_revision),
-                None if response.created || !self.has_ordered_progress => None,
+                None if !self.has_ordered_progress => None,
                 None => response.header.as_ref().map(|header| header.revision),
             };
             changes.position = changes.position.max(reached.unwrap_or_default().try_into()?);
+            is_partial = response.fragment;
             bytes += response.encoded_len();
             events.extend(response.events);
         }
@@ -138,15 +154,15 @@ impl Source for EtcdSource {
         let key = Bytes::copy_from_slice(difference.name.as_bytes());
         let Some(Record::Key { row, ttl }) = difference.copy else {
             let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
-            return Ok(self.client.call::<Empty>("KV/DeleteRange", &request).await.map(drop)?);
+            return self.connection.call::<Empty>("KV/DeleteRange", &request).await.map(drop);
         };
         self.ttls.clear();
         if row.lease != 0 && self.ttl(row.lease).await? == 0 {
             let request = LeaseGrantRequest { id: row.lease, ttl: ttl.cast_signed() };
-            self.client.call::<Empty>("Lease/LeaseGrant", &request).await?;
+            self.connection.call::<Empty>("Lease/LeaseGrant", &request).await?;
         }
         let request = PutRequest { key, value: row.value.clone(), lease: row.lease, ..PutRequest::default() };
-        Ok(self.client.call::<Empty>("KV/Put", &request).await.map(drop)?)
+        self.connection.call::<Empty>("KV/Put", &request).await.map(drop)
     }
 }
 
@@ -156,23 +172,21 @@ impl EtcdSource {
         self.backlog.clear();
         self.backlog_bytes = 0;
         self.ttls.clear();
-        self.watch = Some(self.open_watch(position).await?);
-        let (least, most, bytes) = limits::ETCD_IMPORT_PAGE;
-        let (key, range_end) = range(&self.scope.root);
-        let mut request =
-            RangeRequest { key, range_end, limit: least, revision: position.try_into()?, ..RangeRequest::default() };
+        self.watch = self.open_watch(position).await?;
+        let mut pages = Pages::new(&self.scope.root, position.try_into()?);
         let mut rows = Vec::new();
         loop {
-            let page: RangeResponse = self.client.call("KV/Range", &request).await?;
-            request.limit =
-                if page.encoded_len() < bytes { request.limit * 2 } else { request.limit / 2 }.clamp(least, most);
-            bar.set_length(bar.position() + page.count.unsigned_abs());
+            let page: RangeResponse = self.connection.call("KV/Range", pages.request()).await?;
+            if pages.reaches_end() {
+                bar.set_length(bar.position() + page.count.unsigned_abs());
+            }
             bar.inc(page.kvs.len() as u64);
             self.fill_backlog()?;
-            let next = page.kvs.last().filter(|_| page.more).map(|last| [&last.key[..], &[0]].concat());
+            let has_more = pages.advance(&page);
             rows.extend(page.kvs.into_iter().filter(|row| self.scope.covers(&row.key)));
-            let Some(next) = next else { break };
-            request.key = next.into();
+            if !has_more {
+                break;
+            }
         }
         // The leases come last, because a compaction can take the revision away.
         let mut records = Records::new();
@@ -182,12 +196,25 @@ impl EtcdSource {
         Ok(records)
     }
 
-    async fn open_watch(&mut self, after: u64) -> anyhow::Result<Watch> {
-        let (key, range_end) = range(if self.has_ordered_progress { &self.scope.root } else { "" });
+    async fn open_watch(&mut self, after: u64) -> anyhow::Result<Option<Watch>> {
+        let prefix = if self.has_ordered_progress { self.scope.root.as_str() } else { "" };
+        let (key, range_end) = range(prefix.as_bytes());
         // One revision early, because etcd can lose the deletions of the revision at which it has compacted.
         let start_revision = after.try_into()?;
-        let create = WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() };
-        Ok(self.client.watch(create).await?)
+        // Without fragments, one message has up to 1,000 revisions, whatever their size.
+        let create =
+            WatchCreateRequest { key, range_end, start_revision, prev_kv: true, fragment: true, ..Default::default() };
+        let watch = self.connection.watch(create).await?;
+        if watch.is_none() && self.follows {
+            return Err(fatal(if prefix == self.scope.root {
+                "the source denies the watch. Give the user of -etcd-user or -etcd-cert a role that may read all \
+                 keys of -prefix"
+            } else {
+                "the source denies a watch of all keys, which -follow needs with etcd before 3.4.31 or 3.5.13. Let the \
+                 user read all keys, or stop the clients and import in one step, without -check and -follow"
+            }));
+        }
+        Ok(watch)
     }
 
     /// Takes the responses that have arrived, so that the watch does not fall behind in the source.
@@ -202,16 +229,12 @@ impl EtcdSource {
     }
 
     /// The next response of the watch, which is behind the source.
-    async fn receive(&mut self, after: u64) -> anyhow::Result<WatchResponse> {
+    async fn receive(&mut self) -> anyhow::Result<WatchResponse> {
         if let Some(response) = self.backlog.pop_front() {
             self.backlog_bytes -= response.encoded_len();
             return Ok(response);
         }
-        let watch = match self.watch.take() {
-            Some(watch) => watch,
-            None => self.open_watch(after).await?,
-        };
-        let watch = self.watch.insert(watch);
+        let watch = self.watch.as_mut().context("bug: a poll without a watch")?;
         let deadline = self.world.clock.now() + limits::IMPORT_TIMEOUT;
         while self.world.clock.now() < deadline {
             match self.world.timeout(limits::IMPORT_POLL, watch.receive()).await {
@@ -260,25 +283,7 @@ impl EtcdSource {
             return Ok(*ttl);
         }
         let request = LeaseTimeToLiveRequest { id, keys: false };
-        let response: LeaseTimeToLiveResponse = self.client.call("Lease/LeaseTimeToLive", &request).await?;
+        let response: LeaseTimeToLiveResponse = self.connection.call("Lease/LeaseTimeToLive", &request).await?;
         Ok(*self.ttls.entry(id).or_insert(response.granted_ttl.try_into().unwrap_or_default()))
-    }
-}
-
-/// The first key and the end of a prefix, as the protocol writes them.
-fn range(prefix: &str) -> (Bytes, Bytes) {
-    let unbounded = Bytes::from_static(&[0]);
-    match KeyRange::prefix(prefix.as_bytes()).end {
-        End::Before(end) => (Bytes::copy_from_slice(prefix.as_bytes()), Bytes::copy_from_slice(end.as_bytes())),
-        End::Single | End::Open => (unbounded.clone(), unbounded),
-    }
-}
-
-/// These are the versions whose progress notifications Kubernetes trusts.
-fn orders_progress(version: &str) -> bool {
-    match Vec::from_iter(version.split(['.', '-']).map_while(|number| number.parse::<u32>().ok()))[..] {
-        [3, 4, patch] => patch >= 31,
-        [major, minor, patch] => (major, minor, patch) >= (3, 5, 13),
-        _ => false,
     }
 }

@@ -1,0 +1,156 @@
+//! The task that owns the connection to the source. It pings and reads events, whatever the importer is waiting for.
+//!
+//! Only requests and pings renew a session. And ZooKeeper holds each event in its heap until the client has read it.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::Duration;
+
+use quorate_node::zookeeper::client::{Client, Reply};
+use quorate_node::zookeeper::wire::{EVENT, Hello, opcode};
+use tokio::sync::mpsc;
+
+use crate::limits;
+use crate::state::zookeeper::{EventKind, path};
+use crate::world::{BoxStream, World};
+
+/// The xid of a ping.
+const PING: i32 = -2;
+
+pub struct Request {
+    pub xid: i32,
+    pub opcode: i32,
+    pub fields: Vec<u8>,
+}
+
+/// A reply, and the nodes whose Stats have changed, by the events since the previous one.
+type Received = io::Result<(Reply, BTreeSet<String>)>;
+
+/// Dropping it ends the task.
+pub struct Connection {
+    requests: mpsc::Sender<Vec<Request>>,
+    replies: mpsc::Receiver<Received>,
+}
+
+impl Connection {
+    /// Begins a session.
+    pub async fn open(world: &World, stream: BoxStream) -> io::Result<Connection> {
+        let timeout = limits::ZOOKEEPER_IMPORT_SESSION.as_millis() as i32;
+        let hello = Hello { timeout, password: vec![0; 16], has_read_only: true, ..Hello::default() };
+        let (client, granted) = Client::connect(stream, 0, &hello).await?;
+        let interval = (Duration::from_millis(granted.timeout.unsigned_abs().into()) / 3).max(limits::IMPORT_POLL);
+        let (requests, queued) = mpsc::channel(1);
+        // No more requests are ever outstanding, so the task does not wait for the importer.
+        let (received, replies) = mpsc::channel(2 * limits::ZOOKEEPER_IMPORT_WINDOW);
+        let own = world.clone();
+        world.spawn(async move {
+            let result = tokio::select! {
+                biased;
+                result = run(&own, client, interval, queued, &received) => result,
+                () = received.closed() => Ok(()),
+            };
+            if let Err(error) = result {
+                let _ = received.send(Err(error)).await;
+            }
+        });
+        Ok(Connection { requests, replies })
+    }
+
+    /// Sends requests, and waits for the oldest outstanding reply. The caller bounds the wait.
+    pub async fn exchange(&mut self, requests: Vec<Request>) -> Received {
+        if !requests.is_empty() {
+            // If the task has ended, its last message says why.
+            let _ = self.requests.send(requests).await;
+        }
+        self.replies.recv().await.unwrap_or_else(|| Err(io::ErrorKind::NotConnected.into()))
+    }
+}
+
+async fn run(
+    world: &World,
+    mut client: Client,
+    interval: Duration,
+    mut requests: mpsc::Receiver<Vec<Request>>,
+    replies: &mpsc::Sender<Received>,
+) -> io::Result<()> {
+    let mut next_ping = world.sleep(interval);
+    let mut changed = BTreeSet::new();
+    loop {
+        tokio::select! {
+            biased;
+            () = &mut next_ping => {
+                next_ping = world.sleep(interval);
+                client.queue(PING, opcode::PING, |out| out);
+                client.flush().await?;
+            }
+            batch = requests.recv() => {
+                let Some(batch) = batch else { return Ok(()) };
+                for Request { xid, opcode, fields } in batch {
+                    client.queue(xid, opcode, |out| {
+                        out.0.extend(fields);
+                        out
+                    });
+                }
+                client.flush().await?;
+            }
+            reply = client.receive() => {
+                let reply = reply?;
+                match reply.xid {
+                    PING => {}
+                    EVENT => note_event(&reply, &mut changed)?,
+                    _ => drop(replies.send(Ok((reply, std::mem::take(&mut changed)))).await),
+                }
+            }
+        }
+    }
+}
+
+fn note_event(event: &Reply, changed: &mut BTreeSet<String>) -> io::Result<()> {
+    let mut fields = event.fields();
+    let kind = fields.int()?;
+    let path = fields.int().and_then(|_state| fields.text())?;
+    changed.extend(path::parent(&path).filter(|_| kind != EventKind::Changed as i32).map(str::to_owned));
+    changed.insert(path);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_node::zookeeper::wire::Writer;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+
+    use super::*;
+
+    async fn read_frame(stream: &mut DuplexStream) -> Vec<u8> {
+        let mut frame = vec![0; stream.read_u32().await.unwrap() as usize];
+        stream.read_exact(&mut frame).await.unwrap();
+        frame
+    }
+
+    #[tokio::test]
+    async fn it_pings_and_reads_events_while_the_importer_does_something_else() {
+        let world = crate::world::real::world();
+        // The events do not fit into it.
+        let (near, mut far) = tokio::io::duplex(100);
+        let mut out = Writer::default();
+        out.frame(|out| Hello { timeout: 1, ..Hello::default() }.write(out.int(0)));
+        far.write_all(&std::mem::take(&mut out).0).await.unwrap();
+        let mut connection = Connection::open(&world, Box::new(near)).await.unwrap();
+        read_frame(&mut far).await;
+
+        for _ in 0..10 {
+            out.frame(|out| _ = out.int(EVENT).long(-1).int(0).int(EventKind::Changed as i32).int(3).bytes("/a"));
+        }
+        for xid in [PING, 7] {
+            out.frame(|out| _ = out.int(xid).long(1).int(0));
+        }
+        let server = async {
+            far.write_all(&out.0).await.unwrap();
+            [read_frame(&mut far).await, read_frame(&mut far).await]
+        };
+        let ping = [PING.to_be_bytes(), opcode::PING.to_be_bytes()].concat();
+        assert_eq!(world.timeout(limits::IMPORT_TIMEOUT, server).await, Some([ping.clone(), ping]));
+        let (reply, changed) = connection.exchange(Vec::new()).await.unwrap();
+        assert_eq!((reply.xid, changed), (7, BTreeSet::from(["/a".to_owned()])));
+    }
+}
