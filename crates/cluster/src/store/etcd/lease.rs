@@ -101,7 +101,7 @@ impl EtcdStore {
         let Some(lease) = space.lease(id) else { return Ok(None) };
         if check_lease_not_copied(&view.state, id).is_err() {
             // The source can end it at any moment.
-            return Ok(Some((LeaseLeft { lease, left: Duration::ZERO }, keys_of_lease(space, id))));
+            return Ok(Some((LeaseLeft { lease, left: Duration::ZERO }, keys_of_lease(space, shown))));
         }
         let Left(left) = requests::send(&self.store().inner.raft, requests::EtcdLease(lease.timer())).await?;
         let left = left.first().copied().flatten().unwrap_or(lease.life());
