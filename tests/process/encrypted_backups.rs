@@ -8,11 +8,11 @@ use tempfile::TempDir;
 use crate::support::{Agent, noise, quorate, stderr, stdout, wait_until};
 
 /// Test keys from `age-keygen`.
-const RECIPIENTS: [&str; 2] = [
+pub const RECIPIENTS: [&str; 2] = [
     "age1snr76c7hx6sd8er8ut8dey2f3y3mr69qmjaax3svvcelcrhp6fuqyzf3np",
     "age1n4gxycdl3yrcmmxeuygzakq0su5x90akghfwappq729wma9q590sk4m325",
 ];
-const SECRETS: [&str; 2] = [
+pub const SECRETS: [&str; 2] = [
     "AGE-SECRET-KEY-1T5A6PTCAWNC3MZTX6Z8EZPAAE3Z8DWY8ANSD23GNPRJ3AF0WT4KSNYS0X7",
     "AGE-SECRET-KEY-1GAR0C6SKMLGP7WW4F4XPWS4AYUKFG3TWCS4C260D5LC0A958RE2S2YD9ZE",
 ];

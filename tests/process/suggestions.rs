@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
+use super::encrypted_backups::{RECIPIENTS, SECRETS};
 use crate::support::datacenter::{Datacenter, ROOT, retry, wait_for};
 use crate::support::{Agent, free_port, program, quorate, stderr, stdout, wait_until};
 
@@ -17,6 +18,12 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("acl policy update", "acl policy update -name=etcd -rules='etcd_key \"k\" { policy = \"write\" }'", "write"),
     ("acl role create", "acl role create -name=release -policy-name=etcd", "release"),
     ("acl {0} list", "acl policy list && quorate acl role list && quorate acl token list", "global-management"),
+    ("acl token list", "acl token list", "Anonymous Token"),
+    (
+        "acl token delete -accessor-id",
+        "acl token delete -accessor-id $(quorate acl token create -policy-name=etcd | sed -n 's/^AccessorID: *//p')",
+        "deleted",
+    ),
     ("acl bootstrap", "acl bootstrap 2>&1 | grep allowed", "no longer allowed"),
     ("acl auth-method list", "acl auth-method list -format=json", "[]"),
     ("acl binding-rule list", "acl binding-rule list -format=json", "[]"),
@@ -45,6 +52,11 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("operator cluster status", "operator cluster status", "QuotaBytes = 4000000000"),
     ("snapshot save", "snapshot save backup.snap", "Saved"),
     ("snapshot restore", "snapshot restore backup.snap", "Restored"),
+    (
+        "snapshot restore -identity",
+        "snapshot restore -identity identity $(quorate snapshot save -recipient $RECIPIENT b.age >log && echo b.age)",
+        "Restored",
+    ),
     ("tls ca create", "tls ca create", "consul-agent-ca.pem"),
     ("tls cert create -server", "tls cert create -server", "dc1-server-consul-0.pem"),
     ("txn -help", "txn -help", "Verb"),
@@ -194,6 +206,7 @@ fn each_suggested_command_works() {
     let mut dc = Datacenter::primary(3, &["autopilot { cleanup_dead_servers = false }"]);
     let (client, dir) = (dc.client(), tempfile::tempdir().unwrap());
     std::os::unix::fs::symlink(program(), dir.path().join("quorate")).unwrap();
+    fs::write(dir.path().join("identity"), SECRETS[0]).unwrap();
     let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap());
     let (gossip, data, port) = (dc.lan_address("s2"), dc.data("s3"), free_port().to_string());
     wait_for("a root", true, || client.get("/v1/connect/ca/roots")["Roots"][0].is_object());
@@ -210,7 +223,7 @@ fn each_suggested_command_works() {
         let output = retry(&format!("quorate {line}"), || {
             let mut shell = Command::new("/bin/sh");
             shell.args(["-c", &format!("{UNTIL_LOG}\nquorate {line}")]).current_dir(&dir).env("PATH", &path);
-            shell.env("REVISION", &revision);
+            shell.env("REVISION", &revision).env("RECIPIENT", RECIPIENTS[0]);
             let output = client.output_of(shell.env("S2_GOSSIP", &gossip).env("S3_DATA", &data).env("PORT", &port));
             if output.status.success() { Ok(stdout(&output)) } else { Err(stderr(&output)) }
         });
