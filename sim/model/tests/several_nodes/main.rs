@@ -152,7 +152,7 @@ cases! {
         corrected_key server_behind_a_broken_link failed_server_and_a_new_leader failed_host_and_a_new_leader
         recovered_host_behind_a_broken_link late_sync_of_a_server_that_has_left;
     overload: rejected_connections leader_among_busy_disks leader_with_a_long_queue;
-    pressure: leader_without_memory stalled_list_under_pressure;
+    pressure: leader_without_memory leader_that_stays_without_memory stalled_list_under_pressure;
     protections: protections_follow_copies;
     replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota failback_of_keys
         lost_source;

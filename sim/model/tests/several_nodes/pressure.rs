@@ -50,6 +50,20 @@ pub async fn leader_without_memory(t: &Testbed) -> Checked {
     client.put("/v1/kv/more", large).await.map(drop)
 }
 
+pub async fn leader_that_stays_without_memory(t: &Testbed) -> Checked {
+    found(t, &THREE).await?;
+    let [leader, also_full, fit] = t.roles().await?;
+    for server in [also_full, leader] {
+        fill(t, server, 99).await;
+    }
+    t.sleep(30.0).await;
+    ensure!(t.roles().await?[0] == leader, "it hands over, although only one other server is fit")?;
+    fill(t, also_full, 10).await;
+    t.sleep(5.0).await;
+    ensure!(t.roles().await?[0] != leader, "it stays")?;
+    t.at(fit).put("/v1/kv/k", "v".into()).await.map(drop)
+}
+
 pub async fn stalled_list_under_pressure(t: &Testbed) -> Checked {
     found(t, &["s1"]).await?;
     let client = t.at("s1");
