@@ -96,7 +96,7 @@ pub struct CaFlags {
 
 pub async fn run(cx: &mut Context, command: Rotate) -> anyhow::Result<ExitCode> {
     use RotatedSecret::{Ca, Gossip, Hosts, Mesh};
-    let (secrets, admin, ca, Common { compromised, http }) = match command {
+    let (mut secrets, admin, ca, Common { compromised, http }) = match command {
         Rotate::Admin { admin, common } => (vec![], Some(admin), CaFlags::default(), common),
         Rotate::All { admin, ca, common } => (vec![Gossip, Ca, Hosts, Mesh], Some(admin), ca, common),
         Rotate::Ca { ca, common } => (vec![Ca], None, ca, common),
@@ -109,13 +109,22 @@ pub async fn run(cx: &mut Context, command: Rotate) -> anyhow::Result<ExitCode> 
     if last.ca.is_empty() && is_gossip_only {
         return rotate_keyring(cx, &client, compromised).await;
     }
-    let mut request = request(cx, secrets, compromised, ca).await?;
+    let mut rotations = Vec::new();
+    // The primary datacenter has the gossip key, and the join tokens that add servers to this one.
+    if !last.primary.is_empty() && (secrets.contains(&Gossip) || (compromised && !secrets.is_empty())) {
+        secrets.retain(|secret| *secret != Gossip);
+        let path = format!("{ROTATION}?dc={}", last.primary);
+        rotations.push((path, request(cx, vec![Gossip], compromised, CaFlags::default()).await?));
+    }
+    if !secrets.is_empty() {
+        rotations.push((ROTATION.into(), request(cx, secrets, compromised, ca).await?));
+    }
     let mut new_admin = None;
     if let Some(admin) = admin {
         // The token goes first, because whoever has it can read all new secrets. A refusal must come before that.
-        if !request.secrets.is_empty() {
+        for (path, request) in &mut rotations {
             request.dry_run = true;
-            send::<RotationStatus>(&client, Method::PUT, ROTATION, serde_json::to_vec(&request)?).await?;
+            send::<RotationStatus>(&client, Method::PUT, path, serde_json::to_vec(&request)?).await?;
             request.dry_run = false;
         }
         let accessor;
@@ -123,9 +132,17 @@ pub async fn run(cx: &mut Context, command: Rotate) -> anyhow::Result<ExitCode> 
         new_admin = Some(accessor);
     }
     let mut status = RotationStatus::default();
-    if !request.secrets.is_empty() {
-        let begun = send(&client, Method::PUT, ROTATION, serde_json::to_vec(&request)?).await?;
-        status = follow(cx, &client, begun).await.context("cannot follow the rotation: run the command again")?;
+    for (path, request) in &rotations {
+        if path != ROTATION {
+            writeln!(cx.out, "In the primary datacenter, {}:", last.primary)?;
+        } else if rotations.len() > 1 {
+            writeln!(cx.out, "\nIn this datacenter:")?;
+        }
+        let begun = send(&client, Method::PUT, path, serde_json::to_vec(request)?).await?;
+        status = follow(cx, &client, path, begun).await.context("cannot follow the rotation: run the command again")?;
+        if status.leaked && compromised {
+            bail!("a host was revoked during the rotation, and may have the new secrets: run the command again");
+        }
         report::summary(cx, &status)?;
     }
     if compromised && !is_gossip_only {
@@ -155,7 +172,12 @@ async fn request(
 }
 
 /// Prints each change of the progress, until the rotation is done.
-async fn follow(cx: &mut Context, client: &Http, mut status: RotationStatus) -> anyhow::Result<RotationStatus> {
+async fn follow(
+    cx: &mut Context,
+    client: &Http,
+    path: &str,
+    mut status: RotationStatus,
+) -> anyhow::Result<RotationStatus> {
     let mut shown = String::new();
     while status.step != RotationStep::Done {
         let line = report::progress(&status);
@@ -164,7 +186,7 @@ async fn follow(cx: &mut Context, client: &Http, mut status: RotationStatus) -> 
             shown = line;
         }
         cx.world.sleep(limits::ROTATE_POLL).await;
-        status = send(client, Method::GET, ROTATION, Vec::new()).await?;
+        status = send(client, Method::GET, path, Vec::new()).await?;
     }
     Ok(status)
 }

@@ -41,6 +41,9 @@ pub(super) fn summary(cx: &mut Context, status: &RotationStatus) -> anyhow::Resu
         let names = status.locked_out.join(", ");
         writeln!(cx.out, "Locked out, because their release is too old: {names}. Upgrade them, and join them again.")?;
     }
+    if status.leaked {
+        writeln!(cx.out, "A host that was revoked during the rotation may have the new secrets.")?;
+    }
     if status.compromised {
         writeln!(cx.out, "All join tokens are deleted.")?;
     }

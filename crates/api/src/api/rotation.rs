@@ -71,6 +71,10 @@ pub struct RotationStatus {
     pub waiting_for: Vec<String>,
     /// The first names of the hosts that the rotation has revoked, because their release cannot follow it.
     pub locked_out: Vec<String>,
+    /// Whether a host or a datacenter was revoked during the rotation, and so may have the new secrets.
+    pub leaked: bool,
+    /// The primary datacenter, if it is another one. Only it replaces the gossip key.
+    pub primary: String,
     /// The certificates that clients must trust, in PEM.
     #[serde(rename = "CA")]
     pub ca: String,

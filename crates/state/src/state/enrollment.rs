@@ -269,6 +269,9 @@ impl State {
 
     fn remove_host(&mut self, name: &str, by_operator: bool, step: &mut Step<'_>) -> Result<bool> {
         let Some(old) = tables(self).hosts.remove(node_key(name).as_bytes()) else { return Ok(false) };
+        if by_operator {
+            self.note_revocation();
+        }
         for accessor in self.remove_key(&old, by_operator).into_iter().chain([old.accessor]) {
             self.change_acl(&acl::Change::DropToken(accessor), step)?;
         }

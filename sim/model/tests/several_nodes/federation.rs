@@ -221,7 +221,11 @@ pub async fn rotations_reach_all_datacenters(t: &Testbed) -> Checked {
     let former = std::mem::replace(&mut cluster.admin, text(&new["SecretID"]).into());
     cluster.at("t1").delete(&format!("{ROTATION}/admin")).await?;
     cluster.at("s1").with(&former).expect(READ, Value::Null, status(403)).await?;
-    cluster.at("t1").put(ROTATION, json!({"Secrets": ["gossip", "ca", "hosts"], "Compromised": true})).await?;
+    let gossip = json!({"Secrets": ["gossip"], "Compromised": true});
+    cluster.at("t1").refuses(&format!("PUT {ROTATION}"), gossip.clone(), "with dc=dc1").await?;
+    cluster.at("t1").put(&format!("{ROTATION}?dc=dc1"), gossip).await?;
+    cluster.at("s1").soon(120.0, &progress, done()).await?;
+    cluster.at("t1").put(ROTATION, json!({"Secrets": ["ca", "hosts"], "Compromised": true})).await?;
     let remaining = cluster.at("t1").soon(120.0, &progress, done()).await?["Remaining"].to_string();
     ensure!(remaining.contains("of dc1: rotate there too"), "{remaining}")?;
     let keys = std::collections::BTreeSet::from([first, second, third, cluster.shared_key().await?]);

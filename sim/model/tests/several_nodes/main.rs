@@ -144,7 +144,8 @@ cases! {
         all_servers_change_while_datacenters_are_apart rotations_reach_all_datacenters
         primary_datacenter_is_rebuilt_and_then_replaced;
     rotation: each_secret_alone old_ca_until_the_overlap_ends leader_crashes_in_each_step hosts_that_are_off_throughout
-        stolen_backup intermediate_ca_of_a_company cluster_without_init;
+        stolen_backup intermediate_ca_of_a_company cluster_without_init revocation_during_a_rotation
+        gossip_key_after_a_rebuild gossip_key_after_a_recovery;
     problems: wrong_clocks_are_named a_lost_majority_is_named_until_it_returns
         a_host_that_died_with_the_servers_fails_in_time an_agent_that_starts_first_joins_soon
         only_refusals_of_valid_writes_are_named blocked_locks_are_named_without_a_request;

@@ -264,6 +264,19 @@ pub async fn stolen_backup(t: &Testbed) -> Checked {
     is_clean(&rebuilt).await
 }
 
+pub async fn revocation_during_a_rotation(t: &Testbed) -> Checked {
+    let cluster = cluster(t, &["s1", "s2"]).await?;
+    let request = json!({"Secrets": ["ca"], "Compromised": true});
+    let first = cluster.at("s1").put(ROTATION, request.clone()).await?;
+    cluster.reaches("s1", "use").await?;
+    cluster.at("s1").delete("/v1/operator/host/s2").await?;
+    let leaked = cluster.at("s1").shows(ROTATION, json!({"ID": first["ID"], "Leaked": true})).await?;
+    ensure!(leaked["Step"] != "done", "the rotation has ended too soon for this test")?;
+    let done = cluster.rotate(request).await?;
+    let is_new = done["ID"] != first["ID"] && !text(&leaked["CA"]).contains(text(&done["CA"]));
+    ensure!(is_new && done["Leaked"] == false, "{done}")
+}
+
 pub async fn intermediate_ca_of_a_company(t: &Testbed) -> Checked {
     let cluster = cluster(t, &["s1", "a1"]).await?;
     let (server, line) = (cluster.at("s1"), format!("PUT {ROTATION}"));

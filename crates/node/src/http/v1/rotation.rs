@@ -39,6 +39,8 @@ use crate::world::World;
 
 const WRITE: &[Right] = &[Right::Acl(Access::Write)];
 
+const STOLEN_KEY: &str = "The cluster has this key already, so it was stolen too: give a CA with a new key";
+
 pub static ROUTES: &[Route] = &[
     Route {
         method: Method::PUT,
@@ -84,7 +86,8 @@ async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<State, Fai
 }
 
 async fn show(call: &ServerCall, options: &ReadOptions) -> Outcome {
-    let status = describe(&snapshot(call, options).await?);
+    let mut status = describe(&snapshot(call, options).await?);
+    status.primary = call.edge.config.primary.clone().unwrap_or_default();
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&status, call.style())))
 }
 
@@ -97,7 +100,7 @@ fn describe(state: &State) -> RotationStatus {
     }
     (status.id, status.secrets, status.compromised) = (row.plan.id, row.plan.secrets, row.plan.compromised);
     (status.step, status.hosts, status.hosts_done) = (row.step, row.progress.hosts, row.progress.done);
-    (status.waiting_for, status.locked_out) = (row.progress.waiting_for, row.locked_out);
+    (status.waiting_for, status.locked_out, status.leaked) = (row.progress.waiting_for, row.locked_out, row.has_leaked);
     status
 }
 
@@ -199,6 +202,14 @@ async fn begin(call: ServerCall, body: Body) -> Outcome {
     }
     let state = snapshot(&call, &ReadOptions::default()).await?;
     let present = require_roll(&state)?;
+    // Two datacenters would remove each other's new key.
+    if let Some(primary) =
+        call.edge.config.primary.as_ref().filter(|_| request.secrets.contains(&RotatedSecret::Gossip))
+    {
+        return Err(Failure::bad_request(format!(
+            "All datacenters share the gossip key, and only the primary one replaces it: ask for that with dc={primary}"
+        )));
+    }
     let row = RotationRow::of(&state);
     if !is_under_way(&row, present, &request)? {
         require_no_leaving_server(&state)?;
@@ -239,8 +250,12 @@ fn is_under_way(row: &RotationRow, present: &CaRow, request: &RotationRequest) -
     let next = row.plan.ca.as_ref().map_or(&present.certificate, |next| &next.certificate);
     let is_same_ca = request.certificate.is_empty()
         || succession::certificates(&request.certificate) == succession::certificates(next);
-    if covers(&row.plan.secrets, &request.secrets) && is_same_ca && row.plan.compromised >= request.compromised {
+    let is_safe = !request.compromised || (row.plan.compromised && !row.has_leaked);
+    if covers(&row.plan.secrets, &request.secrets) && is_same_ca && is_safe {
         return Ok(true);
+    }
+    if request.compromised && succession::have_same_key(next, &request.certificate) {
+        return Err(Failure::bad_request(STOLEN_KEY));
     }
     if request.compromised && covers(&request.secrets, &row.plan.secrets) {
         return Ok(false);
@@ -281,9 +296,7 @@ fn next_ca(world: &World, present: &CaRow, request: &RotationRequest, needed: &W
         (false, true) => return Err(Failure::bad_request("Set either SelfSigned, or Certificate and Key")),
     };
     if request.compromised && succession::have_same_key(&present.certificate, &next.certificate) {
-        return Err(Failure::bad_request(
-            "The cluster uses this key already, so it was stolen too: give a CA with a new key",
-        ));
+        return Err(Failure::bad_request(STOLEN_KEY));
     }
     let present = FormerCa {
         certificate: present.certificate.clone(),

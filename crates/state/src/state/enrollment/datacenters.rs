@@ -274,12 +274,23 @@ impl State {
         Ok(true)
     }
 
+    /// Also the tickets that another datacenter has not received yet.
+    pub(super) fn drop_join_tokens(&mut self) {
+        tables(self).tokens = Table::default();
+        for row in Datacenters::of(self).all().filter(|row| !row.issued.is_empty()) {
+            self.set_datacenter(DatacenterRow { issued: Vec::new(), ..row.clone() });
+        }
+    }
+
     /// In a full table, a new datacenter takes the place of a revoked one.
     fn set_datacenter(&mut self, row: DatacenterRow) {
         let (known, name) = (Datacenters::of(self), Key::from(&*row.datacenter.name));
         if known.0.len() >= MAX_DATACENTERS && known.0.get(name.as_bytes()).is_none() {
             let Some(revoked) = known.all().find(|row| row.is_revoked()) else { return };
             tables(self).datacenters.remove(revoked.datacenter.name.as_bytes());
+        }
+        if known.get(&row.datacenter.name).is_some_and(|old| old.former != row.former) {
+            self.note_revocation();
         }
         tables(self).datacenters.insert(name, row);
     }

@@ -34,6 +34,8 @@ pub struct RotationRow {
     pub former: Vec<FormerCa>,
     /// Whether it has replaced a CA that another authority had issued.
     pub has_replaced_intermediate: bool,
+    /// Whether a host or a datacenter was revoked while it ran, and so may have its new secrets.
+    pub has_leaked: bool,
     /// Whether any rotation has replaced the mesh's root.
     has_rotated_mesh: bool,
 }
@@ -207,7 +209,7 @@ impl State {
                 }
                 row = RotationRow { plan: plan.clone(), step: RotationStep::Trust, locked_out: Vec::new(), ..row };
                 row.progress = Progress { hosts: self.enrolled_hosts().count() as u64, ..Progress::default() };
-                row.has_replaced_intermediate = false;
+                (row.has_replaced_intermediate, row.has_leaked) = (false, false);
                 row.has_rotated_mesh |= row.replaces(RotatedSecret::Mesh);
                 self.begin_rotation(&mut row, step)?;
             }
@@ -235,9 +237,17 @@ impl State {
         Ok(true)
     }
 
+    /// Tells a running rotation of a revocation.
+    pub(super) fn note_revocation(&mut self) {
+        let row = RotationRow::of(self);
+        if row.step != RotationStep::Done {
+            tables(self).rotation.insert(Key::from(""), RotationRow { has_leaked: true, ..row });
+        }
+    }
+
     fn begin_rotation(&mut self, row: &mut RotationRow, step: &mut Step<'_>) -> Result<()> {
         if row.plan.compromised {
-            tables(self).tokens = Table::default();
+            self.drop_join_tokens();
             let keyless = Vec::from_iter(RotationRow::keyless_hosts(self).map(String::from));
             for name in &keyless {
                 self.remove_host(name, true, step)?;
@@ -300,7 +310,7 @@ impl State {
         row.former.truncate(MAX_FORMER_CAS);
         if row.plan.compromised {
             // Those of the first step have the fingerprint of the stolen CA.
-            tables(self).tokens = Table::default();
+            self.drop_join_tokens();
         }
     }
 
