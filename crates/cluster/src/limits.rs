@@ -606,6 +606,8 @@ pub const KEYS_TOLD_AT_ONCE: usize = 64;
 pub(crate) const TCP_ONLY_PROBES: u32 = 8;
 /// Gossip keys that a node remembers, including removed keys, so that no other node can bring those back.
 pub const KEY_MARKS: usize = 256;
+/// The changes of a member's keys that one attempt of a rotation overrules, if its servers have lost them in a recovery.
+pub(crate) const KEY_CHANGES_OVERRULED: u64 = 1024;
 /// User events that an agent remembers. As in Consul.
 pub const EVENTS: usize = 256;
 /// Largest user event with all its fields, in bytes. Two fit into a datagram.

@@ -112,13 +112,17 @@ impl Keyring {
         codec::seal(&*self.ring()).map_err(|error| Error::Bug(error.to_string()))
     }
 
-    /// Merges what a server has exported, and stores the result.
+    /// Merges what a server has exported, and stores the result. The keys of a rebuilt cluster replace all earlier ones,
+    /// because no server could ever remove those.
     ///
     /// # Errors
     /// [`Error::Operator`] if the keys cannot be read or stored.
     pub async fn merge(&self, exported: &[u8]) -> Result<()> {
         let other: Ring = codec::open(exported).map_err(|error| Error::Operator(error.to_string()))?;
         let join = |ring: &mut Ring| {
+            if ring.is_unrelated(&other) {
+                *ring = Ring::default();
+            }
             ring.join(&other);
             Ok(())
         };

@@ -124,6 +124,20 @@ impl Ring {
         Ok(())
     }
 
+    /// Uses an installed key and removes the `others`, also against a copy with changes that this one has never seen.
+    pub(super) fn insist(&mut self, key: &[u8], others: &[Vec<u8>]) {
+        let number = self.next().saturating_add(limits::KEY_CHANGES_OVERRULED);
+        let mut changes = Ring::default();
+        changes.0.extend(others.iter().map(|other| (mark(other), Entry { changed: number, key: None, chosen: 0 })));
+        changes.0.insert(mark(key), Entry { changed: number, key: Some(Key(key.into())), chosen: number });
+        self.join(&changes);
+    }
+
+    /// Whether the two have no history in common.
+    pub(super) fn is_unrelated(&self, other: &Ring) -> bool {
+        !other.keys().is_empty() && !other.0.keys().any(|mark| self.0.contains_key(mark))
+    }
+
     /// Whether it has only the first key of a configuration, and that is not this one.
     pub(super) fn has_only_another(&self, key: &[u8]) -> bool {
         let mut first = Ring::default();

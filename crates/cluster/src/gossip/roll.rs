@@ -25,9 +25,22 @@ pub trait GossipExt {
     /// # Errors
     /// It does not answer, or has not enrolled in time.
     fn notify<'a>(&'a self, member: &'a Member, version: u64) -> BoxFuture<'a, Result<bool>>;
+
+    /// Uses a key and removes the `others`, whether this node knows them or not. [`Gossip::keys`] tells the members.
+    ///
+    /// # Errors
+    /// The keys cannot be stored.
+    fn insist_on_key<'a>(&'a self, key: &'a [u8], others: &'a [Vec<u8>]) -> BoxFuture<'a, Result<()>>;
 }
 
 impl GossipExt for Gossip {
+    fn insist_on_key<'a>(&'a self, key: &'a [u8], others: &'a [Vec<u8>]) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.inner.keyring.change(move |ring| {
+            ring.insist(key, others);
+            Ok(())
+        }))
+    }
+
     fn exclude(&self, revoked: BTreeSet<Uuid>) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let before = std::mem::replace(&mut self.inner.core().revoked, revoked.clone());

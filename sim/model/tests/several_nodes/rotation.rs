@@ -277,6 +277,40 @@ pub async fn revocation_during_a_rotation(t: &Testbed) -> Checked {
     ensure!(is_new && done["Leaked"] == false, "{done}")
 }
 
+pub async fn gossip_key_after_a_rebuild(t: &Testbed) -> Checked {
+    let cluster = cluster(t, &["s1", "a1"]).await?;
+    cluster.rotate(json!({"Secrets": ["gossip"]})).await?;
+    let (backup, lost) = (cluster.at("s1").backup().await?, cluster.gossip_key(2).await?);
+    t.destroy("s1").await;
+    t.write_bytes("s1", "old.snap", backup.to_vec()).await;
+    let rebuilt = Cluster::init(t, "init_from = \"/data/old.snap\"").await?;
+    rebuilt.at("s1").restore(&backup).await?;
+    rebuilt.at("a1").soon(90.0, READ, status(200)).await?;
+    t.sleep(10.0).await;
+    ensure!(rebuilt.gossip_key(2).await? != lost, "the key of the lost cluster is in use")
+}
+
+/// The survivor has missed two rotations, which the client agent has followed.
+pub async fn gossip_key_after_a_recovery(t: &Testbed) -> Checked {
+    let cluster = cluster(t, &HOSTS).await?;
+    let gossip = json!({"Secrets": ["gossip"]});
+    t.kill("s1").await;
+    for _ in 0..2 {
+        cluster.at("s2").soon(30.0, READ, status(200)).await?;
+        cluster.at("s2").put(ROTATION, gossip.clone()).await?;
+        cluster.reaches("s2", "done").await?;
+    }
+    for server in ["s2", "s3"] {
+        t.destroy(server).await;
+    }
+    t.prepare_recovery("s1").await;
+    t.start("s1", &[]).await?;
+    cluster.at("a1").soon(90.0, READ, status(200)).await?;
+    t.sleep(60.0).await;
+    cluster.rotate(gossip).await?;
+    cluster.gossip_key(2).await.map(drop)
+}
+
 pub async fn intermediate_ca_of_a_company(t: &Testbed) -> Checked {
     let cluster = cluster(t, &["s1", "a1"]).await?;
     let (server, line) = (cluster.at("s1"), format!("PUT {ROTATION}"));

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_cluster::internal::hosts::GossipExt;
 use quorate_state::internal::roll::RollExt;
 use quorate_state::internal::rotation::{Action, Progress, ROTATION_NAMES, RotationRow};
 use uuid::Uuid;
@@ -130,6 +131,15 @@ impl Driver<'_> {
         let all = self.gossip.keys().await;
         let own = all.iter().find(|(member, _)| member.id == self.store.identity().id).map(|(_, held)| held);
         let Some(Ok(own)) = own else { return Err(Error::Retry("this server is no member of gossip yet".into())) };
+        let is_complete = |held: &Vec<Vec<u8>>| key_changes(step, key, held).is_empty();
+        // Whoever differs although it has just heard this server has keys that no server knows, as after a recovery.
+        let differing =
+            Vec::from_iter(all.iter().filter_map(|(_, held)| held.as_ref().ok()).filter(|it| !is_complete(it)));
+        if step >= RotationStep::Use && is_complete(own) && !differing.is_empty() {
+            let others = differing.into_iter().flatten().filter(|other| step >= RotationStep::Retire && *other != key);
+            let others = BTreeSet::from_iter(others).into_iter().take(limits::KEYS);
+            self.gossip.insist_on_key(key, &Vec::from_iter(others.cloned())).await?;
+        }
         for (change, key) in key_changes(step, key, own) {
             match self.gossip.change_keys(change, key).await {
                 // Some members have not answered.
@@ -137,7 +147,6 @@ impl Driver<'_> {
                 Err(error) => return Err(error),
             }
         }
-        let is_complete = |held: &Vec<Vec<u8>>| key_changes(step, key, held).is_empty();
         Ok(all.iter().filter(|(_, held)| !held.as_ref().is_ok_and(is_complete)).map(|(member, _)| member.id).collect())
     }
 }
