@@ -96,4 +96,10 @@ fn prepared_secrets_survive_a_second_run_and_create_their_cluster() {
     assert_eq!(read("d/tls/ca.pem"), read("secrets/ca.pem"));
     let tokens = stdout(&agent.run(&["join-token", "list", "-token", &read("secrets/admin-token")]));
     assert_eq!(tokens.matches("unlimited").count(), 2, "{tokens}");
+
+    fs::write(path("secrets/admin-token"), "rotated").unwrap();
+    assert!(prepare("-ttl=1h").status.success());
+    fs::remove_file(path("secrets/init-file")).unwrap();
+    assert!(stderr(&prepare("-ttl=1h")).contains("of an earlier cluster"));
+    assert_eq!(read("secrets/admin-token"), "rotated");
 }

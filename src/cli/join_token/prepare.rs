@@ -14,6 +14,8 @@ use crate::cli::context::Context;
 use crate::world::OpenMode;
 
 const INIT_FILE: &str = "init-file";
+/// The files that follow from it.
+const DERIVED: [&str; 4] = ["server-token", "client-token", "admin-token", "ca.pem"];
 
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
@@ -43,6 +45,14 @@ pub async fn run(cx: &mut Context, Prepare { address, datacenter, ttl, dir }: Pr
     let (text, _) = (line(new.encode())?, line(new.for_servers.encode())?);
     cx.world.disk.create_dir_all(&dir).await.with_context(|| unwritten(&dir))?;
     let (path, mut saved) = (dir.join(INIT_FILE), Vec::new());
+    let present = cx.world.disk.list(&dir).await.with_context(|| format!("cannot read {}", dir.display()))?;
+    let has = |name: &str| present.iter().any(|it| it == name);
+    if let Some(name) = DERIVED.into_iter().find(|name| has(name) && !has(INIT_FILE)) {
+        bail!(
+            "{} has the {name} of an earlier cluster, but no {INIT_FILE}. For a new cluster, name another directory",
+            dir.display()
+        );
+    }
     // Of several commands at once, only one creates this file, from which all others follow.
     let file = match cx.world.disk.open(&path, OpenMode::Create).await {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => existing(cx, &path, &new).await?,
@@ -53,17 +63,13 @@ pub async fn run(cx: &mut Context, Prepare { address, datacenter, ttl, dir }: Pr
             new
         }
     };
-    for (name, text) in [
-        ("server-token", line(file.for_servers.encode())?),
-        ("client-token", line(file.for_clients.encode())?),
-        ("admin-token", format!("{}\n", file.admin.0)),
-        ("ca.pem", file.ca.clone()),
-    ] {
+    let [for_servers, for_clients] = [&file.for_servers, &file.for_clients].map(|token| line(token.encode()));
+    let texts = [for_servers?, for_clients?, format!("{}\n", file.admin.0), file.ca.clone()];
+    // A file that differs can have the only copy of a newer secret.
+    for (name, text) in DERIVED.into_iter().zip(texts).filter(|(name, _)| !has(name)) {
         let path = dir.join(name);
-        if small::read(&cx.world, &path).await.ok().flatten().as_deref() != Some(text.as_bytes()) {
-            small::replace(&cx.world, &path, |_| text.into()).await.with_context(|| unwritten(&path))?;
-            saved.push(path);
-        }
+        small::replace(&cx.world, &path, |_| text.into()).await.with_context(|| unwritten(&path))?;
+        saved.push(path);
     }
     let saved = String::from_iter(saved.iter().map(|path| format!("==> Saved {}\n", path.display())));
     let [window, expires] = [file.window().end, file.expires].map(|millis| date(millis / 1000));

@@ -96,6 +96,16 @@ pub async fn hosts_that_start_in_one_pass(t: &Testbed) -> Checked {
     ensure!(t.read_file("s1", "admin.env").await.is_empty(), "the replaced server has created a cluster")
 }
 
+pub async fn init_file_after_a_rotation(t: &Testbed) -> Checked {
+    let (cluster, file) = prepare(t, &["s1", "s2"], DAY).await?;
+    t.start("s1", &[INIT_FILE]).await?;
+    cluster.at("s1").put("/v1/operator/rotation", json!({"Secrets": ["ca"], "Compromised": true})).await?;
+    cluster.at("s1").soon(60.0, "GET /v1/operator/rotation", ok(json!({"Step": "done"}))).await?;
+    t.sleep(5.0).await;
+    t.write_file("s2", "init-file", file.encode().unwrap()).await;
+    refuses(t, "s2", &[INIT_FILE, "retry_max = 1"], &["has a new CA"]).await
+}
+
 pub async fn init_file_outside_its_time(t: &Testbed) -> Checked {
     let (_, file) = prepare(t, &["s1"], 30 * DAY).await?;
     t.set_clock_offset("s1", 2 * DAY);

@@ -106,7 +106,8 @@ macro_rules! cases {
 cases! {
     anti_entropy: syncs_with_weak_tokens syncs_without_enforcement repairs_of_the_catalog large_nodes syncs_after_a_cut
         repairs_at_an_older_server;
-    automation: hosts_that_start_in_one_pass init_file_outside_its_time machines_from_an_image clone_without_join_tokens
+    automation: hosts_that_start_in_one_pass init_file_outside_its_time init_file_after_a_rotation
+        machines_from_an_image clone_without_join_tokens
         empty_tokens_and_token_files host_with_a_wrong_clock hosts_after_the_servers_have_moved hosts_move_to_a_new_cluster
         cures_for_settings_and_directories cures_for_lost_credentials;
     autopilot: votes_and_removals health_of_servers read_replicas failed_leave commands_beside_a_dead_voter

@@ -3,14 +3,18 @@
 //! A tool gives the same file to every machine that replaces the first server. Such a machine must not create a second
 //! cluster with the secrets of the first.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use quorate_agent::internal::InitFile;
+use quorate_cluster::internal::hosts::{Endorsements, enroll_host};
+use quorate_world::internal::host::{HostCertificate, HostKey, Proof};
 
 use super::server_name;
 use crate::api::time::date;
 use crate::config::Config;
 use crate::error::{Error, Result};
+use crate::limits;
 use crate::world::World;
-use crate::{limits, rpc};
 
 /// # Errors
 /// [`Error::Operator`] if the clock cannot tell the age of the file.
@@ -31,14 +35,21 @@ pub(super) async fn creates_cluster(world: &World, config: &Config, file: &InitF
     }
     let (token, join) = (&file.for_servers, &config.join);
     let name = server_name(&token.datacenter);
+    let own = HostCertificate::new(&HostKey::generate(world), "", &Endorsements::default().encode(), true)?;
+    // The handshake is the answer, so no request is sent. Any CA counts, because the cluster may have replaced this one.
+    let has_answered = AtomicBool::new(false);
+    let check = |_: &Proof| {
+        has_answered.store(true, Relaxed);
+        Err(String::new())
+    };
     for text in
         token.addresses.iter().chain(&join.retry_join).chain(&join.start_join).filter(|it| !it.starts_with("exec="))
     {
         // Before the first server runs, its name may not resolve.
         for server in world.addresses(text, limits::SERVER_PORT).await.unwrap_or_default() {
-            // The handshake is the proof, so the request is empty.
-            if rpc::enroll_pinned(world, (token.fingerprint, &name), server, &[]).await.is_ok() {
-                tracing::info!(%server, "the cluster of init_file exists, so this server joins it");
+            let _ = enroll_host(world, (&own, (token.fingerprint, &name)), (server, &check), &[]).await;
+            if has_answered.load(Relaxed) {
+                tracing::info!(%server, "a cluster runs at an address of init_file, so this server tries to join it");
                 return Ok(false);
             }
         }
