@@ -54,7 +54,13 @@ pub(super) async fn rotate(
     let client = http.client_with(cx, Some(&new.secret_id)).await?;
     let deleted = send::<bool>(&client, Method::DELETE, ADMIN, Vec::new()).await;
     deleted.context("the old token may still be valid: run the command again")?;
-    writeln!(cx.err, "==> The old token is deleted.")?;
+    let outcome = match new.replaces_caller {
+        true => "The old token is deleted.",
+        false => {
+            "The administrator's former tokens are deleted. The token of this command is none of them, and stays valid."
+        }
+    };
+    writeln!(cx.err, "==> {outcome}")?;
     Ok((client, new.accessor_id))
 }
 

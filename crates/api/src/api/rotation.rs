@@ -94,4 +94,7 @@ pub struct AdminToken {
     /// The secret that clients send.
     #[serde(rename = "SecretID")]
     pub secret_id: String,
+    /// Whether the token of this request is one of the administrator's, and so is deleted with the former ones.
+    #[serde(rename = "ReplacesCaller")]
+    pub replaces_caller: bool,
 }

@@ -236,6 +236,26 @@ pub async fn rotations_reach_all_datacenters(t: &Testbed) -> Checked {
     cluster.replicates("s1", "t2").await
 }
 
+pub async fn administrator_in_a_secondary_datacenter(t: &Testbed) -> Checked {
+    let mut cluster = Cluster::init(t, INIT).await?;
+    cluster.add_datacenter("dc2", &["t1"]).await?;
+    let (backup, path) = (cluster.at("t1").backup().await?, format!("{ROTATION}/admin"));
+    for is_promoted in [false, true] {
+        let new = cluster.at("t1").put(&path, Value::Null).await?;
+        let former = std::mem::replace(&mut cluster.admin, text(&new["SecretID"]).into());
+        cluster.at("t1").delete(&path).await?;
+        t.sleep(10.0).await;
+        t.destroy("s1").await;
+        cluster.at("t1").restore(&backup).await?;
+        cluster.at("t1").with(&former).expect(READ, Value::Null, status(403)).await?;
+        if !is_promoted {
+            t.start("t1", &["primary_datacenter = \"dc2\""]).await?;
+            t.sleep(10.0).await;
+        }
+    }
+    Ok(())
+}
+
 pub async fn primary_datacenter_is_rebuilt_and_then_replaced(t: &Testbed) -> Checked {
     let cluster = Cluster::init(t, INIT).await?;
     cluster.add_datacenter("dc2", &["t1"]).await?;

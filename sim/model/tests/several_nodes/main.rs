@@ -143,7 +143,8 @@ cases! {
     federation: servers_of_a_new_datacenter_start_at_once first_server_of_a_datacenter_loses_power
         first_server_of_a_datacenter_is_lost revoked_servers_are_out_of_all_datacenters
         all_servers_change_while_datacenters_are_apart rotations_reach_all_datacenters
-        primary_datacenter_is_rebuilt_and_then_replaced;
+        primary_datacenter_is_rebuilt_and_then_replaced administrator_in_a_secondary_datacenter
+        server_of_a_secondary_datacenter_returns;
     rotation: each_secret_alone old_ca_until_the_overlap_ends leader_crashes_in_each_step hosts_that_are_off_throughout
         stolen_backup intermediate_ca_of_a_company cluster_without_init revocation_during_a_rotation
         gossip_key_after_a_rebuild gossip_key_after_a_recovery;

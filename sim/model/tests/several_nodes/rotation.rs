@@ -137,6 +137,8 @@ pub async fn each_secret_alone(t: &Testbed) -> Checked {
     // The token of an interrupted attempt goes too.
     let lost = cluster.at("s1").put(&format!("{ROTATION}/admin"), Value::Null).await?;
     let other = cluster.at("s1").create_token(r#"acl = "write""#).await?.0;
+    let by_other = t.at("s1").with(&other).put(&format!("{ROTATION}/admin"), Value::Null).await?;
+    ensure!(lost["ReplacesCaller"] == true && by_other["ReplacesCaller"] == false, "{by_other}")?;
     t.at("s1").with(&other).refuses(&format!("DELETE {ROTATION}/admin"), Value::Null, "has returned").await?;
     let former = cluster.rotate_admin().await?;
     cluster.opens_nothing(&former).await?;

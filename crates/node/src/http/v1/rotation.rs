@@ -171,6 +171,10 @@ async fn create_admin(call: ServerCall) -> Outcome {
     require_no_leaving_server(&state)?;
     let (entropy, mut created) = (&call.edge.world.entropy, AdminToken::default());
     (created.accessor_id, created.secret_id) = (entropy.uuid(), entropy.uuid().to_string());
+    let is_admin = |state: &State, authorizer: &Authorizer| {
+        Ok(state.roll().zip(authorizer.accessor()).is_some_and(|(row, own)| row.admins.contains(&own)))
+    };
+    created.replaces_caller = call.glance(&ReadOptions::default(), is_admin).await?.value == Some(true);
     let token = acl::manager(Secret(created.secret_id.clone()), "Administrator", call.edge.access.time());
     // Without the request id: no server could repeat the first secret, so a retry creates another token.
     let command = Command::from(Action::AddAdmin { accessor: created.accessor_id, token });

@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::roll::{Roll, RollChange, RollExt};
 use super::{HostRow, JoinTokenRow, SecretHash, is_rebuilt, saved, tables};
 use crate::codec::stored;
-use crate::limits::{MAX_DATACENTERS, MAX_REVOKED_HOSTS, MAX_TICKETS};
+use crate::limits::{MAX_ADMIN_TOKENS, MAX_DATACENTERS, MAX_REVOKED_HOSTS, MAX_TICKETS};
 use crate::secret::Secret;
 use crate::state::cluster::SHARES_VERSION;
 use crate::state::declared::Rows;
@@ -85,6 +85,21 @@ pub struct Directory {
     /// All but the sender and the receiver. Any other is revoked.
     pub others: Vec<Datacenter>,
     pub tickets: Vec<JoinTokenRow>,
+    /// See [`RollRow::admins`](super::roll::RollRow::admins). A secondary datacenter needs them in a restore, and once it is promoted.
+    pub admins: Vec<Uuid>,
+}
+
+impl Report {
+    /// Whether it changes this state.
+    pub fn is_news(&self, state: &State) -> bool {
+        self.new_admins(state).is_some() || !Datacenters::of(state).changed_by(self).is_empty()
+    }
+
+    fn new_admins(&self, state: &State) -> Option<&[Uuid]> {
+        let admins = &self.directory.as_ref()?.admins;
+        let newest = &admins[admins.len().saturating_sub(MAX_ADMIN_TOKENS)..];
+        (state.roll()?.admins != newest).then_some(newest)
+    }
 }
 
 /// The rows of one state.
@@ -122,10 +137,10 @@ impl Datacenters {
     }
 
     /// The rows that a report changes, the revoked ones first.
-    pub fn changed_by(&self, Report { sender, directory }: &Report) -> Vec<DatacenterRow> {
+    fn changed_by(&self, Report { sender, directory }: &Report) -> Vec<DatacenterRow> {
         let founder = self.get(&sender.name).map_or(sender.founder, |row| row.datacenter.founder);
         let (mut own, mut rows) = (self.replaced(Datacenter { founder, ..sender.clone() }), Vec::new());
-        if let Some(Directory { others, tickets }) = directory {
+        if let Some(Directory { others, tickets, .. }) = directory {
             own.received = tickets.iter().take(MAX_TICKETS).cloned().collect();
             let is_listed = |name: &String| *name == sender.name || others.iter().any(|other| other.name == *name);
             rows.extend(self.admitted().filter(|row| !is_listed(&row.datacenter.name)).map(DatacenterRow::revoked));
@@ -269,6 +284,9 @@ impl State {
                 Ok(_) | Err(Refusal::TooManyJoinTokens) => {}
                 Err(refusal) => return Err(refusal),
             }
+        }
+        if let Some(admins) = report.new_admins(self) {
+            self.edit_roll(|row, _| row.admins = admins.into());
         }
         known.changed_by(report).into_iter().for_each(|row| self.set_datacenter(row));
         Ok(true)

@@ -108,6 +108,7 @@ impl Federator {
         let directory = self.primary.is_none().then(|| Directory {
             others: known.admitted().map(|row| row.datacenter.clone()).filter(|it| it.name != receiver).collect(),
             tickets: known.get(receiver).map(|row| row.issued.clone()).unwrap_or_default(),
+            admins: state.roll().map(|row| row.admins.clone()).unwrap_or_default(),
         });
         Report { sender, directory }
     }
@@ -141,7 +142,8 @@ impl Federator {
     pub(super) async fn hear(&self, proof: &Proof, mut report: Report, keys: &[u8]) -> Result<Response, EnrollError> {
         let is_primary = self.primary.as_ref() == Some(&report.sender.name);
         report.directory.take_if(|_| !is_primary);
-        let known = Datacenters::of(&self.newest_state().await?);
+        let state = self.newest_state().await?;
+        let known = Datacenters::of(&state);
         let refusal = || {
             let why = "it does not know this server: the server or its datacenter was revoked, or is very new";
             EnrollError::Rejected(why.into())
@@ -159,7 +161,7 @@ impl Federator {
         } else if is_primary {
             *self.heard_from_primary.locked() = now;
         }
-        if !known.changed_by(&report).is_empty() {
+        if report.is_news(&state) {
             let change = DatacenterChange::Hear { report, seen: Some(roll.version), now: self.now() };
             if self.store.submit(None, Command::from(change)).await?.reply? != Reply::Done(true) {
                 return Err(EnrollError::Unavailable("another report came in between".into()));

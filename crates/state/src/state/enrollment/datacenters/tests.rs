@@ -17,7 +17,7 @@ pub(in crate::state) fn command(mark: &str) -> (u8, Command) {
 
 fn hear(state: &mut State, seen: Option<u64>, others: &[Datacenter], tickets: &[JoinTokenRow]) -> bool {
     state.upgrade(SHARES_VERSION, true);
-    let directory = Some(Directory { others: others.into(), tickets: tickets.into() });
+    let directory = Some(Directory { others: others.into(), tickets: tickets.into(), admins: Vec::new() });
     let command =
         DatacenterChange::Hear { report: Report { sender: datacenter("dc1", 1, 1), directory }, seen, now: 0 };
     let entry = Entry { time: LogTime(0), request: None, command: command.into(), rights: None };
