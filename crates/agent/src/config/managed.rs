@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::in_place::{self, Stage};
 use super::init_file::InitFile;
+use super::join_token::primary_of;
 use super::merge::Merged;
 use super::rules::Read;
 use super::{AutoEncrypt, JoinToken, address, certificates};
@@ -198,8 +199,10 @@ fn identity(read: &Read, managed: &Managed, joined: Option<Stored>) -> Result<Ho
         });
     };
     let is_known = |ca: &Fingerprint| *ca == joined.fingerprint || fingerprints.contains(ca);
+    // Such a token names a CA of the primary datacenter, and a host that has joined never uses it.
+    let is_unused = |token: &JoinToken| primary_of(token).is_some() && token.datacenter == joined.datacenter;
     let owner = match server {
-        _ if token.is_some_and(|token| !is_known(&token.fingerprint)) => {
+        _ if token.is_some_and(|token| !is_known(&token.fingerprint) && !is_unused(token)) => {
             "another cluster than the join token, or has missed a rotation of the CA"
         }
         Some(true) if !joined.server => "a client agent, which cannot become a server",

@@ -256,6 +256,21 @@ pub async fn administrator_in_a_secondary_datacenter(t: &Testbed) -> Checked {
     Ok(())
 }
 
+pub async fn server_of_a_secondary_datacenter_returns(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, INIT).await?;
+    cluster.add_datacenter("dc2", &["t1", "t2"]).await?;
+    cluster.at("s1").put(ROTATION, json!({"Secrets": ["ca"]})).await?;
+    cluster.at("s1").soon(120.0, &format!("GET {ROTATION}"), ok(json!({"Step": "done"}))).await?;
+    cluster.at("t1").delete("/v1/operator/host/t2").await?;
+    t.start("t2", &[&cluster.token_for("dc2", 1).await?]).await?;
+    t.sleep(20.0).await;
+    let problems = cluster.at("t2").get("/v1/agent/problems").await?.to_string();
+    ensure!(problems.contains("on a host of its own datacenter"), "{problems}")?;
+    let created = cluster.at("t1").put("/v1/operator/join-token", json!({"Server": true})).await?;
+    t.start("t2", &[&setting(&text(&created["Token"]).parse()?)]).await?;
+    cluster.reads("t2", "dc1").await
+}
+
 pub async fn primary_datacenter_is_rebuilt_and_then_replaced(t: &Testbed) -> Checked {
     let cluster = Cluster::init(t, INIT).await?;
     cluster.add_datacenter("dc2", &["t1"]).await?;

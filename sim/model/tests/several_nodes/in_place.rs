@@ -249,6 +249,7 @@ pub async fn moves_that_are_refused(t: &Testbed) -> Checked {
     restart(&[&for_servers]).await?;
     lacks(t, &[]).await?;
     fails(t, "a2", &[&for_clients], "still moving").await?;
+    server.refuses("DELETE /v1/operator/host/a1", Value::Null, "before the move is finished").await?;
 
     t.join("t1", &["bootstrap = true", KEY, ALLOW]).await?;
     t.sleep(10.0).await;
@@ -315,5 +316,9 @@ pub async fn move_with_crashes_and_restores(t: &Testbed) -> Checked {
     for host in ["s1", "a1"] {
         t.join(host, &[]).await?;
     }
-    foreign.works("a1").await
+    foreign.works("a1").await?;
+
+    t.write_bytes("s2", "moved.snap", server.backup().await?.to_vec()).await;
+    let rebuilt = t.start("s2", &["init_from = \"/data/moved.snap\""]).await;
+    ensure!(rebuilt.as_ref().is_err_and(|why| why.contains("set acl.default_policy")), "{rebuilt:?}")
 }

@@ -5,6 +5,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use quorate_agent::internal::{datacenter_name, with_primary};
 use quorate_cluster::internal::AuthorizedStoreExt;
 use quorate_state::internal::datacenters::DatacenterChange;
+use quorate_state::internal::in_place::InPlaceExt;
 use quorate_state::internal::roll::{RollExt, RollRow};
 use uuid::Uuid;
 
@@ -218,8 +219,14 @@ async fn revoke_datacenter(call: ServerCall) -> Outcome {
 /// Responds when the host is out. The leader finishes a revocation also if this request does not wait for it.
 async fn revoke_host(call: ServerCall) -> Outcome {
     let name = extract::rest(&call.head.uri, "/v1/operator/host/")?;
-    let look = |state: &State, _: &Authorizer| Ok((state.host_row(&name).map(|row| row.id), state.roll().cloned()));
-    let (id, roll) = call.glance(&ReadOptions::default(), look).await?.value.unwrap_or_default();
+    let look = |state: &State, _: &Authorizer| {
+        Ok((state.host_row(&name).map(|row| row.id), state.roll().cloned(), state.is_moving()))
+    };
+    let (id, roll, is_moving) = call.glance(&ReadOptions::default(), look).await?.value.unwrap_or_default();
+    if is_moving {
+        let cure = "A revocation locks nobody out before the move is finished: first run quorate join-token enforce";
+        return Err(Failure::new(StatusCode::CONFLICT, cure));
+    }
     let store = call.store.unchecked();
     if let Some((id, roll)) = id.zip(roll.as_ref()).filter(|(id, roll)| roll.roll.servers.contains_key(id)) {
         check_quorum_without(store, id, roll).await?;

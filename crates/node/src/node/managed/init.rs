@@ -6,10 +6,11 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
-use quorate_agent::internal::{BackupReader, Identity, InitFile};
+use quorate_agent::internal::{BackupReader, Identity, InitFile, has_implied_deny};
 use quorate_cluster::internal::StoreExt;
 use quorate_cluster::internal::hosts::Endorsements;
 use quorate_state::internal::SHARES_VERSION;
+use quorate_state::internal::in_place::InPlaceExt;
 use quorate_state::internal::roll::{RollChange, RollExt};
 use quorate_world::internal::host::HostKey;
 
@@ -71,7 +72,7 @@ pub(super) async fn create_credentials(
     let (Issued { certificate, key }, rebuild_key) = match &settings.init_from {
         None if let Some(file) = file => (Issued { certificate: file.ca.clone(), key: file.ca_key.0.clone() }, None),
         None => (cluster_ca::create(world)?, None),
-        Some(backup) => Box::pin(read_ca(world, backup, settings.init_identity.as_deref()))
+        Some(backup) => Box::pin(read_ca(world, backup, settings))
             .await
             .map_err(|error| Error::Operator(format!("init_from: {}: {error}", backup.display())))?,
     };
@@ -88,13 +89,19 @@ pub(super) async fn create_credentials(
 }
 
 /// With the key by which the backup's client agents recognize a rebuilt cluster.
-async fn read_ca(world: &World, backup: &Path, identity: Option<&Path>) -> anyhow::Result<(Issued, Option<HostKey>)> {
-    let mut reader = BackupReader::open(world, backup, Identity { file: identity, option: "-init-identity" }).await?;
+async fn read_ca(world: &World, backup: &Path, settings: &Managed) -> anyhow::Result<(Issued, Option<HostKey>)> {
+    let identity = Identity { file: settings.init_identity.as_deref(), option: "-init-identity" };
+    let mut reader = BackupReader::open(world, backup, identity).await?;
     let mut decoder = Decoder::new(world, Purpose::Load);
     while let Some(piece) = reader.next().await? {
         decoder.feed(piece).await?;
     }
     let state = decoder.finish().await?.archive.state;
+    if state.has_begun_in_place() && has_implied_deny(settings) {
+        anyhow::bail!(
+            "its cluster has moved to join tokens, and may have allowed by default: set acl.default_policy to \"allow\" or \"deny\""
+        );
+    }
     let rebuild_key = |ca: &CaRow| match state.roll() {
         Some(row) => HostKey::from_pem(&row.rebuild_secret.as_ref()?.0),
         None => Some(roll::rebuild_key_of_ca(&ca.key)),

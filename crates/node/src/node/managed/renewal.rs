@@ -99,6 +99,15 @@ impl Host {
                 }
                 // Unreachable servers are a problem of their own.
                 (Err(EnrollError::Unavailable(_)), _) if !is_due => {}
+                (Err(EnrollError::Revoked | EnrollError::NotEnrolled), _)
+                    if is_server && self.credentials.primary.is_some() =>
+                {
+                    outcome = Err(EnrollError::Rejected(
+                        "this server was revoked: stop it, or restart it with a new join token that you have created on a \
+                         host of its own datacenter"
+                            .into(),
+                    ));
+                }
                 (Err(error), _) => outcome = Err(error),
             }
         }
