@@ -86,6 +86,13 @@ fn warn_of_tokens(cx: &mut Context, report: &RestoreReport) -> std::io::Result<(
         }
         writeln!(cx.err, "To delete one again, run: quorate acl token delete -accessor-id ID")?;
     }
+    if !report.revived_users.is_empty() {
+        writeln!(
+            cx.err,
+            "Warning: these users of etcd have their earlier passwords again: {:?}",
+            report.revived_users
+        )?;
+    }
     if report.caller_deleted {
         writeln!(cx.err, "Warning: your token is not in the backup, so it is deleted. Use a token of the backup.")?;
     }

@@ -13,6 +13,8 @@ pub struct RestoreReport {
     pub revived_count: usize,
     /// The first 1,000 of these tokens.
     pub revived: Vec<RevivedToken>,
+    /// The first 1,000 users of etcd that have an earlier password again, or were deleted.
+    pub revived_users: Vec<String>,
     /// Whether the server could not compare the tokens. The other fields are empty then.
     pub unknown: bool,
 }

@@ -21,6 +21,7 @@ use crate::limits;
 use crate::state::acl::{ANONYMOUS, Acl};
 use crate::state::refusal::{Refusal, TypedResponse};
 use crate::state::restore::{RestorePlan, Stage};
+use crate::state::users::Users;
 use crate::state::{ClusterChange, Command, FOOTPRINT_VERSION, Reply, State};
 
 /// A state to back up, and its origin.
@@ -125,13 +126,13 @@ impl Store {
         // A cluster has deleted no token of a stranger. After a recovery or a rebuild, it has a new id.
         let is_related = !foreign || self.here(State::first_cluster) == Some(first_cluster);
         // The anonymous token cannot be deleted, so a cluster without tokens has never had any.
-        let has_tokens = self.here(|state| state.acl().all_tokens().next().is_some());
-        let before = if has_tokens { Some(self.newest_acl().await) } else { None };
+        let has_logins = |state: &State| state.acl().all_tokens().next().is_some() || state.users().is_enabled();
+        let before = if self.here(has_logins) { Some(self.newest_credentials().await) } else { None };
         let revision = self.advance(id, Stage::Switch).await?;
         tracing::warn!(revision, from = %cluster, "a backup was restored: all content is what it was then");
         let Some(before) = before else { return Ok((revision, RestoreReport::default())) };
         let now = world.clock.wall().0;
-        let compared = match before.zip(self.newest_acl().await) {
+        let compared = match before.zip(self.newest_credentials().await) {
             Some((before, after)) => {
                 world.blocking(move || compare(&before, &after, caller, is_related, now)).await.ok()
             }
@@ -142,12 +143,16 @@ impl Store {
             let accessors = Vec::from_iter(report.revived.iter().map(|token| token.accessor_id));
             tracing::warn!(count = report.revived_count, ?accessors, "the restore has brought back deleted tokens");
         }
+        if !report.revived_users.is_empty() {
+            tracing::warn!(users = ?report.revived_users, "the restore has brought back earlier passwords");
+        }
         Ok((revision, report))
     }
 
     /// `None` if no leader answers.
-    async fn newest_acl(&self) -> Option<Acl> {
-        Some(Box::pin(self.inner.raft.linearizable()).await.ok()?.state.acl().clone())
+    async fn newest_credentials(&self) -> Option<(Acl, Users)> {
+        let view = Box::pin(self.inner.raft.linearizable()).await.ok()?;
+        Some((view.state.acl().clone(), view.state.users().clone()))
     }
 
     async fn stage(&self, id: Uuid, plan: RestorePlan, kept_token: Option<Uuid>, mut chunks: Vec<Bytes>) -> Result<()> {
@@ -191,8 +196,14 @@ impl Store {
     }
 }
 
-/// Compares the tokens before and after a restore. A token with an expiry that has passed opens nothing, and is not named.
-fn compare(before: &Acl, after: &Acl, caller: Option<Uuid>, is_related: bool, now: u64) -> RestoreReport {
+/// Compares the tokens and passwords before and after a restore. A token with an expiry that has passed opens nothing, and is not named.
+fn compare(
+    (before, users_before): &(Acl, Users),
+    (after, users_after): &(Acl, Users),
+    caller: Option<Uuid>,
+    is_related: bool,
+    now: u64,
+) -> RestoreReport {
     let caller = caller.and_then(|accessor| before.token(accessor));
     let caller_deleted = caller.is_some_and(|row| after.borne(&row.token.secret.0).is_none());
     let mut report = RestoreReport { caller_deleted, ..RestoreReport::default() };
@@ -206,6 +217,10 @@ fn compare(before: &Acl, after: &Acl, caller: Option<Uuid>, is_related: bool, no
             report.revived.push(RevivedToken { accessor_id, description });
         }
     }
+    let hash = |users: &Users, name: &str| Some(users.user(name)?.password.as_ref()?.hash.clone());
+    let is_revived = |name: &&str| hash(users_after, name).is_some_and(|it| Some(it) != hash(users_before, name));
+    let users = users_after.user_names().take_while(|_| is_related).filter(is_revived);
+    report.revived_users = users.take(limits::REVIVED_TOKENS).map(String::from).collect();
     report
 }
 

@@ -181,6 +181,12 @@ impl<'a> Client<'a> {
         self.judge("PUT /v1/snapshot", self.try_restore(archive).await, &status(200)).map(drop)
     }
 
+    /// Returns what the restore has done to tokens and passwords.
+    pub async fn restore_with_report(&self, archive: &Bytes) -> Checked<Value> {
+        let line = "PUT /v1/snapshot?report";
+        self.judge(line, self.exchange(line, Value::Null, archive.clone()).await.0, &status(200))
+    }
+
     /// The sum of all series of a metric. A name with labels selects one.
     pub async fn metric(&self, name: &str) -> Checked<f64> {
         let all = self.get("/v1/agent/metrics?format=prometheus").await?;

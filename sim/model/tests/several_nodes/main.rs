@@ -139,7 +139,8 @@ cases! {
     revocation: revoked_server_stays_out revoked_leader_leaves_and_returns_with_a_new_token key_of_the_ca_opens_no_port
         revoked_client_loses_its_services_and_gets_no_key revocation_that_would_cost_the_quorum
         hosts_that_missed_new_servers server_that_is_behind_completes_a_lost_quorum revoked_server_takes_over_no_agent
-        roll_begins_with_the_upgrade host_gets_a_deleted_token_again restore_revives_no_token_of_admin_env;
+        roll_begins_with_the_upgrade host_gets_a_deleted_token_again restore_revives_no_token_of_admin_env
+        restore_names_earlier_passwords;
     federation: servers_of_a_new_datacenter_start_at_once first_server_of_a_datacenter_loses_power
         first_server_of_a_datacenter_is_lost revoked_servers_are_out_of_all_datacenters
         all_servers_change_while_datacenters_are_apart rotations_reach_all_datacenters
@@ -147,7 +148,7 @@ cases! {
         server_of_a_secondary_datacenter_returns;
     rotation: each_secret_alone old_ca_until_the_overlap_ends leader_crashes_in_each_step hosts_that_are_off_throughout
         stolen_backup intermediate_ca_of_a_company cluster_without_init revocation_during_a_rotation
-        gossip_key_after_a_rebuild gossip_key_after_a_recovery;
+        gossip_key_after_a_rebuild gossip_key_after_a_recovery token_of_a_host_keeps_its_grants;
     problems: wrong_clocks_are_named a_lost_majority_is_named_until_it_returns
         a_host_that_died_with_the_servers_fails_in_time an_agent_that_starts_first_joins_soon
         only_refusals_of_valid_writes_are_named blocked_locks_are_named_without_a_request;

@@ -9,7 +9,7 @@ use quorate_node::tls::{self, Certificates, Credential, cluster_ca};
 use serde_json::{Value, json};
 
 use crate::managed::{Cluster, INIT, READ, setting};
-use crate::testbed::{Testbed, ip};
+use crate::testbed::{DEFAULT_DENY, Testbed, ip};
 use crate::{Checked, ensure};
 
 const SERVERS: &str = "/v1/operator/raft/configuration";
@@ -261,6 +261,23 @@ pub async fn host_gets_a_deleted_token_again(t: &Testbed) -> Checked {
     t.sleep(10.0).await;
     cluster.works("s1").await?;
     cluster.works("a1").await
+}
+
+pub async fn restore_names_earlier_passwords(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[DEFAULT_DENY]).await?;
+    let server = t.at("s1");
+    let call = async |call: &str, name: &str| {
+        let user = json!({"name": name, "password": call});
+        server.expect(&format!("POST /v3/auth/user/{call}"), user, status(200)).await
+    };
+    for name in ["changed", "deleted", "kept"] {
+        call("add", name).await?;
+    }
+    let backup = server.backup().await?;
+    call("changepw", "changed").await?;
+    call("delete", "deleted").await?;
+    let report = server.restore_with_report(&backup).await?;
+    ensure!(report["RevivedUsers"] == json!(["changed", "deleted"]), "{report}")
 }
 
 pub async fn restore_revives_no_token_of_admin_env(t: &Testbed) -> Checked {

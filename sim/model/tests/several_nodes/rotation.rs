@@ -313,6 +313,21 @@ pub async fn gossip_key_after_a_recovery(t: &Testbed) -> Checked {
     cluster.gossip_key(2).await.map(drop)
 }
 
+pub async fn token_of_a_host_keeps_its_grants(t: &Testbed) -> Checked {
+    let cluster = cluster(t, &["s1"]).await?;
+    let server = cluster.at("s1");
+    let own = async || server.with(&cluster.agent_token("s1").await?).get("/v1/acl/token/self").await;
+    let (mut token, policy) = (own().await?, server.put("/v1/acl/policy", json!({"Name": "deleted"})).await?);
+    token["ServiceIdentities"] = json!([{"ServiceName": "web"}]);
+    token["Policies"] = json!([{"ID": policy["ID"]}]);
+    server.put(&format!("/v1/acl/token/{}", text(&token["AccessorID"])), token.clone()).await?;
+    server.delete(&format!("/v1/acl/policy/{}", text(&policy["ID"]))).await?;
+    cluster.rotate(json!({"Secrets": ["hosts"]})).await?;
+    let new = own().await?;
+    let is_kept = ["ServiceIdentities", "NodeIdentities", "TemplatedPolicies"].iter().all(|it| new[it] == token[it]);
+    ensure!(is_kept && new["SecretID"] != token["SecretID"], "{new}")
+}
+
 pub async fn intermediate_ca_of_a_company(t: &Testbed) -> Checked {
     let cluster = cluster(t, &["s1", "a1"]).await?;
     let (server, line) = (cluster.at("s1"), format!("PUT {ROTATION}"));

@@ -349,7 +349,15 @@ impl State {
         let former_token = self.acl.token(replaces).map(|_| replaces);
         tables(self).keys.insert(key(old.id), HostKeyRow { former_token, ..row });
         tables(self).hosts.insert(node_key(&old.name), HostRow { accessor: new.row.accessor, ..old });
-        self.create_agent_token(new, step)
+        let (former, extension) =
+            (self.acl.token(replaces).cloned(), self.acl.extension(acl::Owner::Token(replaces)).cloned());
+        let Some(former) = former else { return self.create_agent_token(new, step) };
+        // It keeps what an operator has granted.
+        let mut token = acl::Token { secret: new.agent_token.clone(), created: new.row.joined, ..former.token.clone() };
+        token.grants.policies.retain(|id| self.acl.policy(*id).is_some());
+        token.grants.roles.retain(|id| self.acl.role(*id).is_some());
+        let create = acl::Change::SetToken { accessor: new.row.accessor, new: true, token, life: None };
+        self.change_acl(&create.extended(extension.as_deref().cloned().unwrap_or_default()), step)
     }
 
     /// Comes after [`State::merge_hosts`]. Each host has the key row of the state that it comes from.
