@@ -20,6 +20,7 @@ pub use crate::turns::{Turn, Turns};
 
 /// Which peers are hosts of a cluster of `-init`.
 pub mod hosts {
+    pub use crate::gossip::keyring::adopt_keys;
     pub use crate::gossip::roll::GossipExt;
     pub use crate::rpc::enrollment::enroll_host;
     pub use crate::rpc::guard::{GuardExt, InPlace};

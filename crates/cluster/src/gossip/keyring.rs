@@ -112,15 +112,18 @@ impl Keyring {
         codec::seal(&*self.ring()).map_err(|error| Error::Bug(error.to_string()))
     }
 
-    /// Merges what a server has exported, and stores the result. The keys of a rebuilt cluster replace all earlier ones,
-    /// because no server could ever remove those.
+    /// Merges what a server has exported, and stores the result.
     ///
     /// # Errors
     /// [`Error::Operator`] if the keys cannot be read or stored.
     pub async fn merge(&self, exported: &[u8]) -> Result<()> {
+        self.merge_as(exported, false).await
+    }
+
+    async fn merge_as(&self, exported: &[u8], is_client: bool) -> Result<()> {
         let other: Ring = codec::open(exported).map_err(|error| Error::Operator(error.to_string()))?;
         let join = |ring: &mut Ring| {
-            if ring.is_unrelated(&other) {
+            if is_client && ring.is_unrelated(&other) {
                 *ring = Ring::default();
             }
             ring.join(&other);
@@ -181,6 +184,15 @@ impl Keyring {
         }
         Ok(())
     }
+}
+
+/// [`Keyring::merge`] for a client agent with a roll. The keys of a rebuilt cluster replace all of its own, because no
+/// server learns those, and so none could remove them.
+///
+/// # Errors
+/// The same.
+pub async fn adopt_keys(keyring: &Keyring, exported: &[u8]) -> Result<()> {
+    keyring.merge_as(exported, true).await
 }
 
 /// The stored keys.

@@ -26,7 +26,7 @@ mod distance;
 mod events;
 mod exchange;
 mod join;
-mod keyring;
+pub(crate) mod keyring;
 mod known;
 mod operate;
 mod probe;

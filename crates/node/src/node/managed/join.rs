@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use quorate_agent::internal::has_implied_deny;
-use quorate_cluster::internal::hosts::{Endorsements, enroll_host, is_rebuilt_from, server_in};
+use quorate_cluster::internal::hosts::{Endorsements, adopt_keys, enroll_host, is_rebuilt_from, server_in};
 use quorate_world::internal::host::{HostCertificate, HostKey, Proof};
 
 use super::messages::{EnrollError, EnrollRequest, EnrollResponse, Grant};
@@ -69,7 +69,10 @@ impl Host {
         if let Some(roll) = &roll {
             self.guards.hosts.set_issued(roll.clone());
         }
-        keyring.merge(&response.keyring).await?;
+        match response.grant {
+            Grant::Client { .. } if roll.is_some() => adopt_keys(keyring, &response.keyring).await?,
+            _ => keyring.merge(&response.keyring).await?,
+        }
         let is_new_key = key.public() != self.guards.passport().key.public();
         if let Grant::Client { certificate } = &response.grant
             && (is_new_key
