@@ -21,10 +21,13 @@ impl Reporter {
         Reporter { instance, previous }
     }
 
+    /// The next process of this host needs it as its `previous`.
     pub fn instance(&self) -> u64 {
         self.instance
     }
 
+    /// Says which revision the host has.
+    ///
     /// # Errors
     /// As [`Http::folder_report`].
     pub async fn report(&mut self, http: &Http, prefix: &str, report: &Report) -> Result<()> {

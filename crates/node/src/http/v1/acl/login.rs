@@ -135,8 +135,8 @@ pub(super) fn method_changed(method: &str) -> Failure {
 /// The method of a login, if this datacenter can store its tokens.
 pub(super) async fn usable_method(call: &ServerCall, name: &str) -> Result<Arc<Indexed<AuthMethod>>, Failure> {
     let unknown = || Failure::new(StatusCode::FORBIDDEN, format!("ACL not found: auth method {name:?} not found"));
-    let row = stored(call, |acl| acl.auth_method(name).cloned()).await.and_then(|row| row.ok_or_else(unknown));
-    let row = row.map_err(|failure| logged(name, failure))?;
+    let row = stored(call, |acl| acl.auth_method(name).cloned()).await.map_err(Failure::from);
+    let row = row.and_then(|row| row.ok_or_else(unknown)).map_err(|failure| logged(name, failure))?;
     check_locality(call, &row.value).and_then(|()| check_copy(call)).map_err(|failure| logged(name, failure))?;
     Ok(row)
 }
