@@ -81,7 +81,7 @@ impl LogStore {
     }
 
     /// Reads entries that are only on disk. An error would stop this server, although only a follower needs them. So
-    /// its streams fail, until [`Retention`] has purged them and the follower gets a snapshot.
+    /// there are no entries then, until [`Retention`] has purged them and the follower gets a snapshot.
     async fn read_evicted(&mut self, start: u64, end: u64) -> Vec<LogEntry> {
         let read = self.read_disk(start, end).await;
         read.inspect_err(|error| self.retention.read_failed(start, error)).unwrap_or_default()
@@ -140,9 +140,6 @@ impl RaftLogReader<TypeConfig> for LogStore {
             self.read_ahead = VecDeque::new();
             self.read(start, end)?
         };
-        if entries.is_empty() && start < end {
-            return self.retention.abandon_stream().await;
-        }
         let mut bytes = 0;
         let fits = |entry: &LogEntry| {
             bytes += entry.bytes.len();
@@ -234,22 +231,6 @@ mod tests {
             let error = log.try_get_log_entries(1..3).await.unwrap_err();
             assert!(error.to_string().contains("out of order"), "{error}");
             log.limited_get_log_entries(2, 3).await.unwrap_err();
-        })
-        .unwrap();
-    }
-
-    #[test]
-    fn a_read_without_entries_ends_its_stream_and_returns_no_empty_list() {
-        real::block_on(|mut world| async move {
-            world.disk = Arc::new(MemoryDisk::default());
-            let wal = Wal::open(&world, Path::new("wal"), crate::limits::SEGMENT_BYTES).await.unwrap();
-            let retention = Arc::new(Retention::new(&world));
-            let mut log = LogStore::new(wal, Unreadable::default(), limits::APPEND_BYTES, retention.clone());
-            let entry =
-                LogEntry { at: Position { term: 1, index: 1 }, kind: EntryKind::Blank, bytes: Vec::new().into() };
-            log.synced(|wal, done| wal.append(vec![entry], done)).await.unwrap();
-            assert!(retention.unless_abandoned(log.limited_get_log_entries(2, 3)).await.is_none());
-            assert_eq!(retention.unless_abandoned(log.limited_get_log_entries(1, 2)).await.unwrap().unwrap().len(), 1);
         })
         .unwrap();
     }

@@ -192,9 +192,6 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 let input = futures_util::stream::once(std::future::ready(first)).chain(input);
                 pipeline(&connection.links.world, &connection.links.contact, sender, receiver, input, send).await
             };
-            let appending = connection.links.retention.unless_abandoned(appending.boxed());
-            let appending =
-                appending.map(|ended| ended.unwrap_or_else(|| Err(fault("the log lacks the server's entries"))));
             let answers = driven(appending.boxed(), answers);
             Ok(answers.map(|answer| connection.believe(answer?)).boxed())
         }

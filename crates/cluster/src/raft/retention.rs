@@ -7,11 +7,8 @@
 //! so one slow follower could fill the disk. Therefore such a stream is ended ([`Retention::has_passed`]).
 
 use std::collections::BTreeMap;
-use std::future::{pending, poll_fn};
-use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::task::Poll;
 
 use openraft::async_runtime::WatchReceiver;
 use uuid::Uuid;
@@ -71,8 +68,6 @@ pub(super) struct Retention {
     followers: Mutex<BTreeMap<Uuid, Follower>>,
     snapshots_sent: AtomicU64,
     read_failures: AtomicU64,
-    /// The reads that have [abandoned](Retention::abandon_stream) their streams.
-    abandoned: AtomicU64,
 }
 
 #[derive(Default)]
@@ -104,7 +99,6 @@ impl Retention {
             followers: Mutex::default(),
             snapshots_sent: 0.into(),
             read_failures: 0.into(),
-            abandoned: 0.into(),
         }
     }
 
@@ -126,27 +120,6 @@ impl Retention {
             self.read_failures.fetch_add(1, Ordering::Relaxed);
             tracing::error!(%error, "cannot read old entries for a follower, which gets a snapshot; check the disk");
         }
-    }
-
-    /// Ends the stream that reads entries for a follower, and never returns. openraft allows that read no empty result,
-    /// and stops the server after an error. But it expects that a transport fails and drops its requests.
-    pub(super) async fn abandon_stream<T>(&self) -> T {
-        self.abandoned.fetch_add(1, Ordering::Relaxed);
-        pending().await
-    }
-
-    /// Runs a stream of entries. `None` if one of its reads has abandoned it. All streams run on Raft's thread, so a read
-    /// that counts during a poll is part of that stream.
-    pub(super) async fn unless_abandoned<T>(&self, stream: impl Future<Output = T>) -> Option<T> {
-        let mut stream = pin!(stream);
-        poll_fn(|cx| {
-            let before = self.abandoned.load(Ordering::Relaxed);
-            match stream.as_mut().poll(cx) {
-                Poll::Pending if self.abandoned.load(Ordering::Relaxed) != before => Poll::Ready(None),
-                polled => polled.map(Some),
-            }
-        })
-        .await
     }
 
     /// Whether a follower with the entries up to this one needs entries that are to be purged.
