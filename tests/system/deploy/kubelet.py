@@ -62,7 +62,11 @@ class Kubelet:
             elif name not in self.down and self.stops == stops:
                 self.start(pod)
         if self.stops > stops and self.expects_majority:
-            wait_until(f"a write with only {sorted(self.pods)}", self.write, seconds=60)
+            try:
+                wait_until("a write", self.write, seconds=60)
+            except TimeoutError as error:
+                # The caller's `wait_until` would ignore an OSError.
+                raise AssertionError(f"{sorted(self.pods)} have no majority") from error
 
     def write(self) -> bool:
         return any(pod.request("/v1/kv/kept", b"value", self.token) for pod in self.pods.values())

@@ -79,6 +79,7 @@ def delete_all(kubelet: Kubelet) -> None:
     # No garbage collector runs.
     kubectl("delete", "pods", "--all", "--wait=false")
     kubelet.run_until("the end of all pods", lambda: not read("pods", SERVERS)["items"])
+    wait_until("the end of the claims", lambda: not read("persistentvolumeclaims")["items"])
     shutil.rmtree(FILES / "volumes")
 
 
@@ -130,7 +131,7 @@ def check_manifests() -> None:
 
 isolate()
 install_program()
-start_control_plane()
+start_control_plane("pvc-protection")
 make_networks("shared")
 ip("addr add fd00::1/64 dev shared nodad")
 check_chart()
