@@ -18,6 +18,9 @@ use crate::tls::cluster_ca::{self, Fingerprint};
 use crate::tls::explain;
 use crate::world::{BoxStream, World};
 
+/// Accepts a server by what it has proven, or says why not.
+pub type ServerCheck<'a> = dyn Fn(&Proof) -> Result<(), String> + Sync + 'a;
+
 /// Sends the request to the port for servers, and returns the response of [`Service::enroll`].
 ///
 /// # Errors
@@ -48,7 +51,7 @@ pub async fn enroll_pinned(
 pub async fn enroll_host(
     world: &World,
     (own, pin): (&HostCertificate, (Fingerprint, &str)),
-    (server, check): (SocketAddr, &(dyn Fn(&Proof) -> Result<(), String> + Sync)),
+    (server, check): (SocketAddr, &ServerCheck<'_>),
     request: &[u8],
 ) -> Result<Vec<u8>, String> {
     let (mut config, verifier) = host::enrolling(world, own, pin).map_err(|error| error.to_string())?;

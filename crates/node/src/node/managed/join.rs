@@ -6,7 +6,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use quorate_agent::internal::has_implied_deny;
-use quorate_cluster::internal::hosts::{Endorsements, adopt_keys, enroll_host, is_rebuilt_from, server_in};
+use quorate_cluster::internal::hosts::{
+    Endorsements, ServerCheck, adopt_keys, enroll_host, is_rebuilt_from, server_in,
+};
 use quorate_world::internal::host::{HostCertificate, HostKey, Proof};
 
 use super::messages::{EnrollError, EnrollRequest, EnrollResponse, Grant};
@@ -199,7 +201,7 @@ impl Host {
     async fn ask(
         &self,
         server: SocketAddr,
-        (own, check): (&HostCertificate, &(dyn Fn(&Proof) -> Result<(), String> + Sync)),
+        (own, check): (&HostCertificate, &ServerCheck<'_>),
         request: &[u8],
     ) -> Result<EnrollResponse, EnrollError> {
         let identity = &self.credentials.identity;
