@@ -142,7 +142,7 @@ impl Contradictions {
     /// Takes a line of the result.
     fn look_at(&mut self, outline: &Outline<'_>, side: usize, line: &Line<'_>) {
         // One side has removed or changed this line, and the other has moved it.
-        self.found |= line.depth.is_some() && matches!(outline.counts(line.text), [1, 0, 1] | [1, 1, 0]);
+        self.found |= outline.is_removed_by_one_side(line);
         // Both sides have put this setting in different places.
         self.found |= outline.is_outside_lists(side, line) && !self.settings.insert(line.setting);
     }

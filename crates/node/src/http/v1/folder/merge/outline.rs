@@ -2,7 +2,7 @@
 //!
 //! Blocks follow from indentation and from `[section]` lines, so no format needs a parser.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::Conflict;
@@ -22,7 +22,7 @@ pub(super) struct Line<'a> {
     /// The number of its name together with those of the lines that enclose it.
     pub setting: usize,
     /// `None` for blank lines and comments, which are in no block.
-    pub depth: Option<usize>,
+    depth: Option<usize>,
     /// The position of the line that encloses it.
     parent: Option<usize>,
     /// The position after the last line that it encloses. `None` if it encloses none.
@@ -92,12 +92,12 @@ impl<'a> Outline<'a> {
     }
 
     /// How many lines of each text have a number.
-    pub fn counts(&self, number: usize) -> Three<u32> {
+    fn counts(&self, number: usize) -> Three<u32> {
         self.occurrences[number].map(|seen| seen.count)
     }
 
     /// The positions of the lines that are beyond doubt the same line in all texts: each occurs once, in its text or in
-    /// its block, and none has moved past another.
+    /// its block, none has moved past another, and none is in an entry that may have been replaced.
     pub fn anchors(&self) -> Vec<Three<usize>> {
         let positions = |line: &Line<'_>| {
             let number = [line.text, line.path].into_iter().find(|number| self.counts(*number) == [1; 3])?;
@@ -114,11 +114,40 @@ impl<'a> Outline<'a> {
                 has_moved[backwards] |= unique[backwards][side] > lowest;
             }
         }
-        unique.into_iter().zip(has_moved).filter(|(_, has_moved)| !has_moved).map(|(anchor, _)| anchor).collect()
+        let in_doubt = self.in_replaced_entries();
+        let unmoved = unique.into_iter().zip(has_moved).filter(|(_, has_moved)| !has_moved).map(|(anchor, _)| anchor);
+        unmoved.filter(|anchor| !in_doubt[anchor[0]]).collect()
+    }
+
+    /// For each line of the base, whether one side has removed what may be the name of its entry. An equal line can then
+    /// belong to a new entry in the same place. Only a field that differs in all entries shows that it is still the old one.
+    fn in_replaced_entries(&self) -> Vec<bool> {
+        let base = &self.texts[0];
+        let repeating = base.iter().filter(|line| self.counts(line.text)[0] > 1);
+        let repeating = BTreeSet::from_iter(repeating.map(|line| line.setting));
+        let may_be_name = |line: &Line<'_>| !repeating.contains(&line.setting);
+        let is_in_list = |line: &Line<'_>| self.counts(line.setting)[0] > 1;
+        let mut is_replaced = vec![false; base.len()];
+        for (position, line) in base.iter().enumerate() {
+            if may_be_name(line) && self.is_removed_by_one_side(line) {
+                let entry = line.end.map(|_| position).or(line.parent.filter(|parent| is_in_list(&base[*parent])));
+                entry.into_iter().for_each(|head| is_replaced[head] = true);
+            }
+        }
+        for (position, line) in base.iter().enumerate() {
+            is_replaced[position] |= line.parent.is_some_and(|parent| is_replaced[parent]);
+        }
+        let is_known = |line: &Line<'_>| may_be_name(line) && is_in_list(line);
+        base.iter().zip(is_replaced).map(|(line, is_replaced)| is_replaced && !is_known(line)).collect()
+    }
+
+    /// Whether the base and one side have a line once, and the other side has removed or changed it.
+    pub fn is_removed_by_one_side(&self, line: &Line<'_>) -> bool {
+        line.depth.is_some() && matches!(self.counts(line.text), [1, 0, 1] | [1, 1, 0])
     }
 
     /// Whether a line has a name that no text repeats. A repeated name belongs to the entries of a list.
-    pub fn is_setting(&self, line: &Line<'_>) -> bool {
+    fn is_setting(&self, line: &Line<'_>) -> bool {
         line.depth.is_some() && self.counts(line.setting).iter().all(|count| *count <= 1)
     }
 

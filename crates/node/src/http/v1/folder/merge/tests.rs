@@ -51,6 +51,8 @@ fn a_change_whose_place_is_in_doubt_is_a_conflict() {
         [base.as_str(), reordered.as_str(), denied.as_str()],
         [base.as_str(), replaced.as_str(), denied.as_str()],
         ["[staff]\nallow=1\n", "[admins]\nallow=1\n", "[staff]\nallow=0\n"],
+        // The replaced entry has a line in common with the new one.
+        ["[staff]\nzone=1\nallow=1\n", "[admins]\nzone=1\nallow=1\n", "[staff]\nzone=1\nallow=0\n"],
         // A move would undo a deletion.
         ["a\nb\nc\n", "b\nc\na\n", "b\nc\n"],
         // A setting would have two values.
