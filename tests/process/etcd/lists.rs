@@ -53,7 +53,7 @@ fn the_messages_of_a_range_stream_merge_to_the_range_of_one_revision() {
     let etcd = Etcd::start(&[]);
     let mut client = Grpc::open(etcd.port, "");
     for key in 1..=40 {
-        client.call("KV/Put", &[field(1, &[key]), field(2, &vec![key; 150_000])].concat()).unwrap();
+        Grpc::open(etcd.port, "").call("KV/Put", &[field(1, &[key]), field(2, &vec![key; 150_000])].concat()).unwrap();
     }
     let all = RangeRequest { key: "\0".into(), range_end: "\0".into(), ..RangeRequest::default() };
     let requests = [
