@@ -144,7 +144,7 @@ impl Contradictions {
         // One side has removed or changed this line, and the other has moved it.
         self.found |= outline.is_removed_by_one_side(line);
         // Both sides have put this setting in different places.
-        self.found |= outline.is_outside_lists(side, line) && !self.settings.insert(line.setting);
+        self.found |= outline.is_new_setting(side, line) && !self.settings.insert(line.setting);
     }
 }
 

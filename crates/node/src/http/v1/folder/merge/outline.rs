@@ -151,9 +151,10 @@ impl<'a> Outline<'a> {
         line.depth.is_some() && self.counts(line.setting).iter().all(|count| *count <= 1)
     }
 
-    /// Whether a line of a side is a setting, and not within an entry of a list.
-    pub fn is_outside_lists(&self, side: usize, line: &Line<'_>) -> bool {
-        self.is_setting(line) && line.parent.is_none_or(|parent| self.is_setting(&self.texts[side][parent]))
+    /// Whether a line of a side is new, and sets something outside the entries of lists.
+    pub fn is_new_setting(&self, side: usize, line: &Line<'_>) -> bool {
+        let is_outside_lists = line.parent.is_none_or(|parent| self.is_setting(&self.texts[side][parent]));
+        self.counts(line.path)[0] == 0 && self.is_setting(line) && is_outside_lists
     }
 
     /// The positions in the base of the lines that can mean something else if `new` replaces the line at `position`.
