@@ -321,6 +321,8 @@ pub(crate) const PRIMARY_SILENCE: Duration = Duration::from_secs(60);
 pub(crate) const CERTIFIED_INTERFACES: usize = 32;
 /// How often the leader looks at a rotation of secrets, and records its progress.
 pub(crate) const ROTATION_POLL: Duration = Duration::from_secs(1);
+/// Most servers that are enrolled, with those that are gone and not revoked. Each host gets their keys in one message.
+pub(crate) const ENROLLED_SERVERS: usize = 256;
 /// The pause after each step of a rotation. Hosts reread their certificate files in it, and requests with old tokens end.
 pub(crate) const ROTATION_STEP_PAUSE: Duration = Duration::from_secs(5);
 /// How long a step of a rotation waits for hosts if the old secrets were stolen.

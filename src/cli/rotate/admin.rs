@@ -42,7 +42,7 @@ pub(super) async fn rotate(
         Some((path, text)) => {
             let written = small::replace(&cx.world, &path, |_| with_token(&text, &new.secret_id).into_bytes()).await;
             written.with_context(|| format!("cannot write {}, so the old token stays valid", path.display()))?;
-            format!("Load it with `. {}`, and renew your copies of that file", path.display())
+            format!("Load {} again, and renew your copies of that file", path.display())
         }
         None => {
             write!(cx.out, "{}", with_token("", &new.secret_id))?;
@@ -80,8 +80,11 @@ async fn own_file(cx: &Context, http: &HttpFlags) -> Option<(PathBuf, String)> {
     text.contains(&format!("{VARIABLE}'{token}'")).then_some((path, text))
 }
 
-/// Keeps all other lines.
+/// Keeps all other lines. A file with nothing but a token keeps that form.
 fn with_token(text: &str, secret: &str) -> String {
+    if text.trim().parse::<Uuid>().is_ok() {
+        return format!("{secret}\n");
+    }
     let sets_token = |line: &&str| line.trim_start().trim_start_matches("export ").starts_with(VARIABLE);
     let others = text.lines().filter(|line| !sets_token(line)).map(|line| format!("{line}\n"));
     others.chain([format!("export {VARIABLE}'{secret}'\n")]).collect()
@@ -95,5 +98,6 @@ mod tests {
     fn only_the_token_of_a_file_changes() {
         let old = "# Mine\nexport CONSUL_HTTP_TOKEN='old'\nCONSUL_HTTP_TOKEN=older\nexport CONSUL_HTTP_TOKEN_FILE=f";
         assert_eq!(with_token(old, "new"), "# Mine\nexport CONSUL_HTTP_TOKEN_FILE=f\nexport CONSUL_HTTP_TOKEN='new'\n");
+        assert_eq!(with_token(&format!("{}\n", Uuid::max()), "new"), "new\n");
     }
 }

@@ -50,6 +50,9 @@ enum Fact {
 pub async fn run(cx: &mut Context, save: Save) -> anyhow::Result<ExitCode> {
     let recipients = (!save.recipient.is_empty()).then(|| Recipients::parse(&save.recipient));
     let recipients = recipients.transpose().context("-recipient")?;
+    if recipients.is_none() && save.file.extension().is_some_and(|ending| ending == "age") {
+        writeln!(cx.err, "Warning: despite its name, the backup is not encrypted. To encrypt it, add -recipient.")?;
+    }
     let client = save.http.client(cx).await?;
     let path = place(&save, &client).await?;
     check_replaceable(cx, &path).await?;

@@ -140,7 +140,7 @@ cases! {
         revoked_client_loses_its_services_and_gets_no_key revocation_that_would_cost_the_quorum
         hosts_that_missed_new_servers server_that_is_behind_completes_a_lost_quorum revoked_server_takes_over_no_agent
         roll_begins_with_the_upgrade host_gets_a_deleted_token_again restore_revives_no_token_of_admin_env
-        restore_names_earlier_passwords;
+        restore_names_earlier_passwords revocations_of_all_servers_at_once;
     federation: servers_of_a_new_datacenter_start_at_once first_server_of_a_datacenter_loses_power
         first_server_of_a_datacenter_is_lost revoked_servers_are_out_of_all_datacenters
         all_servers_change_while_datacenters_are_apart rotations_reach_all_datacenters

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use quorate_model::{ok, status, text};
 use quorate_node::rpc;
 use quorate_node::tls::issue::{KeyPair, Wanted};
@@ -164,6 +165,14 @@ pub async fn revocation_that_would_cost_the_quorum(t: &Testbed) -> Checked {
         cluster.at("a1").delete(&format!("/v1/operator/host/{host}")).await?;
     }
     cluster.has_servers("s1", &["s1"]).await
+}
+
+pub async fn revocations_of_all_servers_at_once(t: &Testbed) -> Checked {
+    let cluster = Cluster::with_hosts(t, &["s2", "s3"]).await?;
+    let revoke = async |(at, host)| cluster.at(at).send(&format!("DELETE /v1/operator/host/{host}"), Value::Null).await;
+    let answers = join_all([("s1", "s2"), ("s2", "s3"), ("s3", "s1")].map(revoke)).await;
+    let conflicts = answers.iter().filter(|answer| answer.status == 409).count();
+    ensure!(conflicts == 2, "{:?}", Vec::from_iter(answers.iter().map(|answer| answer.status)))
 }
 
 pub async fn hosts_that_missed_new_servers(t: &Testbed) -> Checked {

@@ -6,7 +6,7 @@ use quorate_agent::internal::{datacenter_name, with_primary};
 use quorate_cluster::internal::AuthorizedStoreExt;
 use quorate_state::internal::datacenters::DatacenterChange;
 use quorate_state::internal::in_place::InPlaceExt;
-use quorate_state::internal::roll::{RollExt, RollRow};
+use quorate_state::internal::roll::{RollChange, RollExt, RollRow};
 use uuid::Uuid;
 
 use super::acl::primary;
@@ -228,10 +228,20 @@ async fn revoke_host(call: ServerCall) -> Outcome {
         return Err(Failure::new(StatusCode::CONFLICT, cure));
     }
     let store = call.store.unchecked();
-    if let Some((id, roll)) = id.zip(roll.as_ref()).filter(|(id, roll)| roll.roll.servers.contains_key(id)) {
-        check_quorum_without(store, id, roll).await?;
-    }
-    let reply = call.write(Command::Enrollment(Change::RevokeHost(name).into())).await?;
+    let reply = match id.zip(roll.as_ref()).filter(|(id, roll)| roll.roll.servers.contains_key(id)) {
+        Some((id, roll)) => {
+            check_quorum_without(store, id, roll).await?;
+            let reply = call.write(RollChange::RevokeServer { name, staying: roll.staying() }.into()).await?;
+            if reply != Reply::Done(true) {
+                return Err(Failure::new(
+                    StatusCode::CONFLICT,
+                    "The servers have just changed, so nothing was done: try again",
+                ));
+            }
+            reply
+        }
+        None => call.write(Command::Enrollment(Change::RevokeHost(name).into())).await?,
+    };
     let Some(id) = id.filter(|_| reply == Reply::Done(true)) else {
         return Err(Failure::new(StatusCode::NOT_FOUND, "There is no such host"));
     };

@@ -204,6 +204,12 @@ impl Issuer {
             let token = SecretHash::of(join_secret.filter(|_| row.is_none()).ok_or(refusal)?);
             state.authorize_join(&token, &host.row)?;
             self.check_name(state, &host.row, source)?;
+            let enrolled = roll.map_or(0, |row| row.roll.servers.len());
+            if server && enrolled >= limits::ENROLLED_SERVERS && state.host_row(name).is_none() {
+                return Err(EnrollError::Rejected(format!(
+                    "{enrolled} servers are enrolled: find those that are gone with quorate join-token hosts, and revoke them"
+                )));
+            }
             check_id()?;
             let (host, replaces) = (host.clone(), state.enrolled_host(name).map(|old| old.accessor));
             return Ok(Decision::Join(match key.cloned() {

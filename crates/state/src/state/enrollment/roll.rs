@@ -74,6 +74,11 @@ pub struct RollRow {
 }
 
 impl RollRow {
+    /// The servers that are not revoked.
+    pub fn staying(&self) -> Vec<Uuid> {
+        self.roll.servers.keys().copied().filter(|id| !self.leaving.contains_key(id)).collect()
+    }
+
     pub(super) fn add_admin(&mut self, accessor: Uuid) {
         if !self.admins.contains(&accessor) {
             self.admins.drain(..(self.admins.len() + 1).saturating_sub(MAX_ADMIN_TOKENS));
@@ -146,6 +151,11 @@ pub enum RollChange {
     BeginInPlace {
         certificate: String,
         key: Secret,
+    },
+    /// Revokes a server, if the proposer has checked the quorum with today's [`RollRow::staying`].
+    RevokeServer {
+        name: String,
+        staying: Vec<Uuid>,
     },
 }
 
@@ -222,6 +232,10 @@ impl State {
             RollChange::Identify { name, hash, id, key } => return self.identify_host(name, hash, *id, key.as_ref()),
             RollChange::ReplaceToken { host, replaces } => return self.replace_agent_token(host, *replaces, step),
             RollChange::Datacenter(change) => return self.change_datacenters(change),
+            RollChange::RevokeServer { name, staying } => {
+                let is_current = self.roll().is_some_and(|row| row.staying() == *staying);
+                return Ok(is_current && self.remove_host(name, true, step)?);
+            }
             RollChange::Dismiss(id) => {
                 let Some(&by_operator) = self.roll().and_then(|row| row.leaving.get(id)) else { return Ok(false) };
                 self.edit_roll(|row, roll| {

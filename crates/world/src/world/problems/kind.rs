@@ -94,7 +94,8 @@ kinds! {
         "start the servers, and name them in retry_join";
     PeerRefused, "peer_refused", Warning, EXTERNAL,
         "refused a connection from a node",
-        "give that node the key (encrypt) and the CA of this cluster, or correct the addresses that it joins";
+        "stop that node if it was revoked. Otherwise give it the key (encrypt) and the CA of this cluster, or correct the \
+         addresses that it joins";
     IdConflict, "id_conflict", Error, EVENT,
         "two hosts have one node id",
         "stop the later host, and start it with an empty data directory, a node name of its own, and without node_id";

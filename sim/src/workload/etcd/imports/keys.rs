@@ -66,7 +66,7 @@ pub async fn import(client: &mut Client, number: u64, ending: Ending) -> Option<
         holder: None,
     };
     source.put(source.data.clone(), 0);
-    let mut importer = Importer::new(Protocol::Etcd, root);
+    let importer = Importer::new(Protocol::Etcd, root);
     while again(importer.begin(client, &[]).await, client).await? {}
     let run = Run { began, lock, source: source.into(), stage: Stage::Following.into(), belief: Mutex::default() };
     let contenders = (0..CONTENDERS).map(|_| run.contend(of_servers(client.beside("contender", &client.nodes))));
