@@ -294,9 +294,11 @@ fn an_import_keeps_revisions_and_leases_and_goes_on_above_the_source() {
             |number| json!({"request_put": {"key": STANDARD.encode(format!("{batch}/{number}")), "lease": 7 * batch}});
         source.call("kv/txn", json!({"success": Vec::from_iter((0..120).map(put))}));
     }
-    // As an earlier attempt leaves it.
+    // Its client may still want to take a lock with it.
     target.call("lease/grant", json!({"TTL": 300, "ID": 7}));
     let import = || target.agent.run(&["etcd", "import", &format!("http://{}", source.port)]);
+    assert!(stderr(&import()).contains("the lease 7 exists in this cluster too"));
+    target.call("lease/revoke", json!({"ID": 7}));
     assert_eq!(stdout(&import()), "Imported 240 keys and 1 leases of revision 3. The revision is now 5\n");
     let [copy, original] =
         [&target, &source].map(|etcd| etcd.call("kv/range", json!({"key": "AA==", "range_end": "AA=="})));

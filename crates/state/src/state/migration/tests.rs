@@ -127,7 +127,7 @@ fn the_refusals_have_pinned_bytes() {
         (Refusal::ImportsOverlap { root: "a".into() }, "02ec0161"),
         (Refusal::ImportConflict { name: "a".into() }, "02ed0161"),
         (Refusal::ImportedLeaseInUse { lease: 7, key: "a".into() }, "03ee0e0161"),
-        (Refusal::ImportedLeaseExists { lease: 7 }, "02fb0e"),
+        (Refusal::ImportedLeaseExists { lease: 7 }, "02fbfb000e"),
     ] {
         let response = TypedResponse { revision: 1, reply: Err(refusal) }.encode(ISOLATION_VERSION);
         let found = codec::hex(&codec::seal(&response).unwrap());
