@@ -412,6 +412,8 @@ pub(crate) const ETCD_CHUNKED_VALUES: usize = 4 * MIB;
 pub(crate) const ETCD_WATCH_CHUNK: usize = 512 * KIB;
 /// While a server computes the size of a list, or encodes it, it yields to other tasks after this many rows.
 pub(crate) const ETCD_MEASURED_ROWS: usize = 1_024;
+/// Rows in one message of RangeStream. Each is visited twice, and a connection can take two messages in one step.
+pub(crate) const ETCD_STREAMED_ROWS: usize = 256;
 /// Lease renewals in flight on one keep-alive stream.
 pub(crate) const ETCD_RENEWALS: usize = 64;
 /// Lease renewals in flight on all streams together. Beyond that, each stream renews one lease at a time, because reads

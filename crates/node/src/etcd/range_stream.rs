@@ -69,7 +69,7 @@ impl Rest {
     /// The number of rows in the next message, and their memory.
     fn measure(&self) -> (usize, usize) {
         let (mut count, mut bytes) = (0, 0);
-        for (key, row) in self.scan.rows() {
+        for (key, row) in self.scan.rows().take(limits::ETCD_STREAMED_ROWS) {
             (count, bytes) = (count + 1, bytes + kv::listed_size(key, row, self.keys_only));
             if bytes >= self.size {
                 break;
