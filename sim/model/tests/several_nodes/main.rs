@@ -151,7 +151,8 @@ cases! {
         gossip_key_after_a_rebuild gossip_key_after_a_recovery token_of_a_host_keeps_its_grants;
     problems: wrong_clocks_are_named a_lost_majority_is_named_until_it_returns
         a_host_that_died_with_the_servers_fails_in_time an_agent_that_starts_first_joins_soon
-        only_refusals_of_valid_writes_are_named blocked_locks_are_named_without_a_request;
+        only_refusals_of_valid_writes_are_named blocked_locks_are_named_without_a_request
+        a_feature_of_a_newer_version_is_named overload_is_named_if_it_hits_two_clients;
     members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates pruned_members
         corrected_key server_behind_a_broken_link failed_server_and_a_new_leader failed_host_and_a_new_leader
         recovered_host_behind_a_broken_link late_sync_of_a_server_that_has_left;

@@ -10,7 +10,7 @@ use crate::testbed::{THREE, Testbed, ip};
 use crate::{Checked, ensure};
 
 /// The memory of a machine that names no limit.
-const MEMORY: u64 = 4 << 30;
+pub const MEMORY: u64 = 4 << 30;
 
 async fn fill(t: &Testbed, server: &'static str, percent: u64) {
     t.set_memory_used(server, MEMORY / 100 * percent);

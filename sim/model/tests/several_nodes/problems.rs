@@ -3,7 +3,8 @@
 use quorate_model::{ok, status, text};
 use serde_json::{Value, json};
 
-use crate::testbed::{THREE, Testbed};
+use crate::pressure::MEMORY;
+use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed};
 use crate::{Checked, ensure};
 
 /// Waits until a node collects exactly these problems. The ports of every testbed are unsafe.
@@ -80,6 +81,29 @@ pub async fn blocked_locks_are_named_without_a_request(t: &Testbed) -> Checked {
     client.restore(&client.backup().await?).await?;
     finds(t, "s1", 10, &["s1 locks_delayed"]).await?;
     finds(t, "s1", 60, &[]).await
+}
+
+pub async fn a_feature_of_a_newer_version_is_named(t: &Testbed) -> Checked {
+    t.set_version("s1", 8);
+    t.found(&["s1"], &[]).await?;
+    finds(t, "s1", 1, &[]).await?;
+    t.at("s1").refuses("PUT /v1/kv/a?expire=1h", Value::Null, "upgrade").await?;
+    finds(t, "s1", 1, &["s1 upgrade_unfinished"]).await
+}
+
+pub async fn overload_is_named_if_it_hits_two_clients(t: &Testbed) -> Checked {
+    t.set_memory_used("s1", 1);
+    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    let client = t.at("s1");
+    let (other, _) = client.create_token(r#"key_prefix "" { policy = "write" }"#).await?;
+    t.set_memory_used("s1", MEMORY / 100 * 99);
+    t.sleep(1.5).await;
+    for (client, is_named) in [(&client, false), (&client, false), (&client.with(&other), true)] {
+        client.refuses("PUT /v1/kv/a", Value::Null, "limits.memory").await?;
+        let problems = t.at("s1").get("/v1/agent/problems").await?.to_string();
+        ensure!(problems.contains("overloaded") == is_named, "the register has {problems}")?;
+    }
+    Ok(())
 }
 
 /// `a2` runs, but never joins again. Only the dead `a1` loses the long grace of an unknown node (N1, N5).
