@@ -43,7 +43,7 @@ pub(super) fn common_names(identity: &HostIdentity, domain: &str, address: Optio
 /// The file with the certificate and its key. Empty if it cannot be read.
 pub(super) async fn read(world: &World, dir: &Path) -> String {
     let bytes = small::read(world, &dir.join(Managed::CERTIFICATE)).await.ok().flatten();
-    bytes.and_then(|bytes| String::from_utf8(bytes.into()).ok()).unwrap_or_default()
+    bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default()
 }
 
 pub(super) fn passport(credentials: &Credentials, chain: &str) -> Result<Passport> {
