@@ -62,7 +62,7 @@ pub static ROUTES: &[Route] = &[
     Route {
         method: Method::PUT,
         path: "/v1/operator/rotation/admin",
-        docs: "Creates the next token of the administrator. The former ones stay valid.",
+        docs: "Creates the next token of the administrator, beside the former ones.",
         parameters: &[],
         body: Content::Nothing,
         needs: WRITE,
