@@ -18,7 +18,7 @@ pub trait ZooKeeperStoreExt {
     /// The session of each connection that has a watch, with its paths.
     fn watches_by_session(&self) -> impl Iterator<Item = (i64, impl Iterator<Item = Key>)>;
 
-    /// Whether a client may know of a path: it may list the nearest ancestor that exists.
+    /// Whether a client may know of a path: it is valid, and the client may list the nearest ancestor that exists.
     fn may_see(&self, client: &Client, state: &State, path: &str) -> bool;
 }
 
@@ -41,11 +41,17 @@ impl ZooKeeperStoreExt for ZooKeeperStore {
 
     fn may_see(&self, client: &Client, state: &State, path: &str) -> bool {
         let Ok(rights) = self.rights(&client.caller, state) else { return false };
-        let mut ancestors = successors(path::parent(path), |own| path::parent(own).filter(|parent| parent != own));
-        ancestors.find_map(|own| Some((own, state.zookeeper().get(own)?))).is_some_and(|(own, node)| {
-            rights.demand(own.as_bytes(), Access::Read).is_ok()
-                && rights.is_listed(&node.acl, &client.credentials, Permission::Read)
-        })
+        // A client can watch any text, of any length and with line breaks.
+        if !path::is_valid(path) {
+            return false;
+        }
+        // Each lookup copies its path, and a path can have thousands of ancestors. So the search is binary.
+        let ancestors = Vec::from_iter(path.match_indices('/').map(|(slash, _)| &path[..slash.max(1)]));
+        let existing = ancestors.partition_point(|own| state.zookeeper().get(own).is_some());
+        let Some(nearest) = ancestors[..existing].last().copied() else { return false };
+        let node = state.zookeeper().get(nearest);
+        rights.demand(nearest.as_bytes(), Access::Read).is_ok()
+            && node.is_some_and(|node| rights.is_listed(&node.acl, &client.credentials, Permission::Read))
     }
 }
 
