@@ -44,12 +44,15 @@ pub(super) struct Outline<'a> {
     pub texts: Three<Vec<Line<'a>>>,
     /// By number.
     occurrences: Vec<Three<Occurrences>>,
+    /// By position in the base. See [`Outline::find_entries`].
+    entries: Vec<Option<Range<usize>>>,
 }
 
 impl<'a> Outline<'a> {
     /// Takes one from `budget` for each line.
     pub fn new(texts: Three<&'a [u8]>, newline: &[u8], budget: &mut usize) -> Result<Outline<'a>, Conflict> {
-        let mut outline = Outline { texts: Default::default(), occurrences: vec![Three::default(); SETTING + 1] };
+        let occurrences = vec![Three::default(); SETTING + 1];
+        let mut outline = Outline { texts: Default::default(), occurrences, entries: Vec::new() };
         let mut numbers = BTreeMap::new();
         for (side, mut text) in texts.into_iter().enumerate() {
             let lines = &mut outline.texts[side];
@@ -88,7 +91,36 @@ impl<'a> Outline<'a> {
                 }
             }
         }
+        outline.entries = outline.find_entries();
         Ok(outline)
+    }
+
+    /// The positions of a line of the base and of those that it encloses, if it encloses any.
+    fn block(&self, head: usize) -> Option<Range<usize>> {
+        Some(head..self.texts[0][head].end?)
+    }
+
+    /// For each line of the base, the outermost entry of a list that has it. An entry's name can be in any of its blocks.
+    ///
+    /// Where blocks with several names repeat side by side, as in a stream of YAML documents, nothing shows which of them
+    /// form an entry. So they all count as one.
+    fn find_entries(&self) -> Vec<Option<Range<usize>>> {
+        let base = &self.texts[0];
+        let is_head = |line: &Line<'_>| line.end.is_some() && self.counts(line.setting)[0] > 1;
+        let mut names = BTreeMap::<Option<usize>, BTreeSet<usize>>::new();
+        for line in base.iter().filter(|line| is_head(line)) {
+            names.entry(line.parent).or_default().insert(line.setting);
+        }
+        let mut entries = Vec::<Option<Range<usize>>>::with_capacity(base.len());
+        for (position, line) in base.iter().enumerate() {
+            let mut entry = line.parent.and_then(|parent| entries[parent].clone());
+            if entry.is_none() && is_head(line) {
+                let head = if names[&line.parent].len() > 1 { line.parent } else { Some(position) };
+                entry = Some(head.and_then(|head| self.block(head)).unwrap_or(0..base.len()));
+            }
+            entries.push(entry);
+        }
+        entries
     }
 
     /// How many lines of each text have a number.
@@ -159,19 +191,19 @@ impl<'a> Outline<'a> {
 
     /// The positions in the base of the lines that can mean something else if `new` replaces the line at `position`.
     ///
-    /// A new value of a setting concerns no other line. Any other line can be the name of its block, so that the block
-    /// is another entry afterwards.
+    /// A new value of a setting concerns no other line. Any other line can be the name of its entry or block, so that
+    /// this is another one afterwards.
     pub fn reach(&self, position: usize, new: &Line<'_>) -> Range<usize> {
         let base = &self.texts[0];
         let old = &base[position];
-        let block = |head: usize| Some(head..base[head].end?);
         if old.depth != new.depth {
             return 0..base.len();
         }
         if old.end.is_none() && old.setting == new.setting && self.is_setting(old) {
             return position..position + 1;
         }
-        block(position).or_else(|| block(old.parent?)).unwrap_or(0..base.len())
+        let entry = self.entries[position].clone();
+        entry.or_else(|| self.block(position)).or_else(|| self.block(old.parent?)).unwrap_or(0..base.len())
     }
 }
 

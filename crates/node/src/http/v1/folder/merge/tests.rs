@@ -67,6 +67,24 @@ fn a_change_whose_place_is_in_doubt_is_a_conflict() {
 }
 
 #[test]
+fn the_name_of_an_entry_can_be_in_another_block_than_the_change() {
+    for entry in [
+        "{\n  match {\n    group = NAME\n  }\n  then {\n    action = ACTION\n  }\n}\n",
+        "---\nmetadata:\n  name: NAME\nspec:\n  action: ACTION\n",
+    ] {
+        let write = |name: &str, action: &str| entry.replace("NAME", name).replace("ACTION", action);
+        let rules = |first: &str, second: &str, action: &str| [write(first, "allow"), write(second, action)].concat();
+        let (base, denied) = (rules("staff", "guests", "allow"), rules("staff", "guests", "deny"));
+        for ours in [rules("guests", "staff", "allow"), rules("staff", "admins", "allow")] {
+            assert!(
+                matches!(merged([base.as_str(), ours.as_str(), denied.as_str()]), Err(Conflict::Lines(_))),
+                "{ours}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_conflict_marks_only_its_own_lines() {
     let marked = "A\nb\n<<<<<<< published\n1\n=======\n2\n>>>>>>> draft\n";
     assert_eq!(merged(["a\nb\nc", "A\nb\n1", "a\nb\n2"]), Err(Conflict::Lines(marked.into())));
