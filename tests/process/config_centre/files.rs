@@ -226,6 +226,17 @@ fn the_command_runs_again_after_a_file_was_missing() {
 }
 
 #[test]
+fn a_file_that_the_command_creates_does_not_run_it_again() {
+    let desk = Desk::new();
+    desk.write("reload", "echo run >>runs; touch $QUORATE_SYNC_DIR/compiled");
+    desk.kv("put app/a 1");
+    for _ in 0..2 {
+        desk.kv("sync -once app out sh reload");
+    }
+    assert_eq!(desk.read("runs").unwrap(), "run\n");
+}
+
+#[test]
 fn a_daemon_of_the_command_can_print_after_the_sync_has_ended() {
     let desk = Desk::new();
     desk.write("start", "(while test -e start && ! test -e ended; do sleep 0.1; done; seq 100000 && touch printed) &");
