@@ -48,6 +48,18 @@ const MAY_BE_EMPTY: &[(&str, &[&str])] = &[
     ("watch", &["*"]),
 ];
 
+/// The flags whose empty value gets only a warning. It may be a slip, but it reaches nothing more than was meant, and a
+/// refusal would stop services and scripts that work.
+const WARNED_IF_EMPTY: &[(&str, &[&str])] = &[
+    ("acl token create", &["accessor"]),
+    ("doctor", &["ignore"]),
+    ("kv rule set", &["format"]),
+    ("kv status", &["draft"]),
+    ("kv sync", &["check", "host"]),
+    ("session create", &["node", "ttl"]),
+    ("tls cert create", &["node"]),
+];
+
 /// The arguments that hold another program's command line, which has its own flags.
 const PROGRAMS: &[&str] = &["command", "child"];
 
@@ -59,10 +71,11 @@ pub fn check(line: &Line) -> Result<Vec<String>> {
     let mut warnings = Vec::new();
     for flag in &line.flags {
         let name = &flag.name;
-        ensure!(
-            !flag.value.is_empty() || may_be_empty(&line.path, name),
-            "-{name} is empty: give it a value, or leave it out"
-        );
+        if flag.value.is_empty() && !is_listed(MAY_BE_EMPTY, &line.path, name) {
+            let slip = format!("-{name} is empty: give it a value, or leave it out");
+            ensure!(is_listed(WARNED_IF_EMPTY, &line.path, name), "{slip}");
+            warnings.push(slip);
+        }
         if let Some((taken, value)) = as_flag(&line.command, &flag.value).filter(|_| flag.is_separate) {
             let slip = format!("-{name} takes -{taken} as its value");
             let cure = format!("give -{name} a value. If you mean this one, join the two with =");
@@ -89,8 +102,8 @@ fn as_flag<'a>(command: &'a Command, word: &'a OsStr) -> Option<(&'a str, Option
     Some((arg.get_long()?, value))
 }
 
-fn may_be_empty(path: &str, flag: &str) -> bool {
-    let mut lists = MAY_BE_EMPTY.iter().filter(|(words, _)| begins_with(path, words));
+fn is_listed(table: &[(&str, &[&str])], path: &str, flag: &str) -> bool {
+    let mut lists = table.iter().filter(|(words, _)| begins_with(path, words));
     lists.any(|(_, flags)| flags.iter().any(|listed| *listed == flag || *listed == "*"))
 }
 
@@ -133,7 +146,13 @@ mod tests {
         for (path, command) in commands(&root) {
             for flag in flags_with_values(&command) {
                 let refusal = format!("-{flag} is empty: give it a value, or leave it out");
-                let expected = if may_be_empty(&path, flag) { Ok(Vec::new()) } else { Err(refusal) };
+                let expected = if is_listed(MAY_BE_EMPTY, &path, flag) {
+                    Ok(Vec::new())
+                } else if is_listed(WARNED_IF_EMPTY, &path, flag) {
+                    Ok(vec![refusal])
+                } else {
+                    Err(refusal)
+                };
                 assert_eq!(checked(&root, &format!("{path} -{flag}=")), expected, "{path}");
             }
         }
@@ -196,7 +215,7 @@ mod tests {
             let mut commands = all.iter().filter(|(path, _)| begins_with(path, words));
             commands.any(|(_, command)| flags_with_values(command).any(|name| name == flag || flag == "*"))
         };
-        for (words, flags) in MAY_BE_EMPTY.iter().copied().chain([("", SECRET)]) {
+        for (words, flags) in MAY_BE_EMPTY.iter().chain(WARNED_IF_EMPTY).copied().chain([("", SECRET)]) {
             flags.iter().for_each(|flag| assert!(exists(words, flag), "{words} -{flag}"));
         }
     }
