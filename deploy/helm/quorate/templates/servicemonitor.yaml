@@ -3,7 +3,10 @@
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
-metadata: {{- include "quorate.metadata" (list $ (print "-" $role) (pick $.Values.serviceMonitor "labels") $role) | nindent 2 }}
+{{- /* Only Prometheus selects by these labels, so they may replace the chart's. */}}
+{{- $metadata := include "quorate.metadata" (list $ (print "-" $role) $role) | fromYaml }}
+{{- range $key, $value := $.Values.serviceMonitor.labels }}{{ $_ := set $metadata.labels $key $value }}{{ end }}
+metadata: {{- toYaml $metadata | nindent 2 }}
 spec:
   selector:
     matchLabels:
