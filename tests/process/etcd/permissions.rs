@@ -51,7 +51,7 @@ const CALLS: &[(&str, &str, &str, Least)] = &[
     ("Lease/LeaseRevoke", "lease/revoke", r#""ID": 1"#, Writer),
     ("Lease/LeaseRevoke", "lease/revoke", r#""ID": 2"#, Login),
     ("Cluster/MemberList", "cluster/member/list", "", Stranger),
-    ("Maintenance/Status", "maintenance/status", "", Login),
+    ("Maintenance/Status", "maintenance/status", "", Stranger),
     ("Maintenance/Alarm", "maintenance/alarm", "", Login),
     ("Maintenance/Alarm", "maintenance/alarm", r#""action": "DEACTIVATE""#, Root),
     ("Maintenance/Defragment", "maintenance/defragment", "", Root),

@@ -43,7 +43,6 @@ pub(super) fn db_size(state: &State) -> u64 {
 }
 
 pub(super) async fn status(call: &Call, _: Empty) -> Result<StatusResponse, Status> {
-    call.demand_login().await?;
     let store = call.service.store();
     let (servers, (raft_term, applied)) = (store.servers(true).await?, store.applied());
     let leader = servers.iter().find(|server| server.leader && store.knows_leader()).map(|server| short_id(server.id));
