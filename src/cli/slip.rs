@@ -51,7 +51,8 @@ const MAY_BE_EMPTY: &[(&str, &[&str])] = &[
 /// The flags whose empty value gets only a warning. It may be a slip, but it reaches nothing more than was meant, and a
 /// refusal would stop services and scripts that work.
 const WARNED_IF_EMPTY: &[(&str, &[&str])] = &[
-    ("acl token create", &["accessor"]),
+    ("acl binding-rule create", &["selector"]),
+    ("acl token create", &["accessor", "secret"]),
     ("doctor", &["ignore"]),
     ("kv rule set", &["format"]),
     ("kv status", &["draft"]),
@@ -163,7 +164,6 @@ mod tests {
             "maint -enable -service=",
             "kv push -draft= dir app",
             "operator raft transfer-leader -id=",
-            "acl token create -secret=",
             "acl token read -id=",
             "keyring -remove ",
         ] {

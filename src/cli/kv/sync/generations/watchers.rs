@@ -75,7 +75,7 @@ impl Directory {
         let (Ok(bytes), Ok(mode)) = (disk.read_all(&path, limits::MAX_INPUT).await, disk.mode(&path).await) else {
             return Ok(());
         };
-        let private = is_secret || mode.is_some_and(|mode| mode & 0o077 == 0);
+        let private = is_secret || mode.is_some_and(|mode| mode & 0o004 == 0);
         let executable = mode.is_some_and(|mode| mode & 0o100 != 0);
         let copy = self.root.join(format!("{NEXT}-{slot}"));
         self.remove(&copy).await?;
