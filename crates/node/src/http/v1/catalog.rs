@@ -7,6 +7,7 @@ use axum::body::Body;
 use http::{HeaderMap, Method};
 use quorate_state::internal::CatalogExt;
 
+use super::visible::Visible;
 use crate::acl::{Access, Authorizer};
 use crate::api::catalog::{Node, NodeServiceList, NodeServices};
 use crate::api::decode::Unknown;
@@ -217,8 +218,8 @@ async fn listed(call: &ServerCall, name: String) -> Outcome {
     let (wanted, near) = (Wanted::tagged(query), call.near());
     let filter = call.filter::<CatalogInstance>().await?;
     let instances = move |state: &State, sight: &Authorizer, part: Part<'_>| {
-        let catalog = state.catalog();
-        let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
+        let (catalog, mut visible) = (state.catalog(), Visible::new(sight));
+        let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && visible.instance(row));
         let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
         let catalog = catalog.clone();
         Document::filter_list(rows.cloned(), move |row| to_api::catalog_service(&catalog, row))

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use http::Method;
 
 use super::catalog::{Wanted, listing};
+use super::visible::Visible;
 use crate::acl::Authorizer;
 use crate::convert::filter::{HealthInstance, selector};
 use crate::convert::to_api;
@@ -92,7 +93,8 @@ pub async fn node(call: ServerCall) -> Outcome {
     let name = named(&call, NODE, "Missing node name")?;
     let (scope, filter) = (Scope::Prefix(Subject::Check, watch_node(&name)), call.filter::<CheckRow>().await?);
     let checks = move |state: &State, sight: &Authorizer| {
-        let checks = state.catalog().checks_on(&name).filter(|row| sight.check(row) && filter.wants(row));
+        let mut visible = Visible::new(sight);
+        let checks = state.catalog().checks_on(&name).filter(|row| visible.check(row) && filter.wants(row));
         Document::rows(checks, to_api::check)
     };
     call.answer_subject(scope, Reuse::Watchers, checks).await
@@ -104,8 +106,8 @@ pub async fn checks(call: ServerCall) -> Outcome {
     let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.filter::<CheckRow>().await?, call.near());
     let table = Table::Instances(name.clone());
     let checks = move |state: &State, sight: &Authorizer, part: Part<'_>| {
-        let catalog = state.catalog();
-        let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && sight.instance(row));
+        let (catalog, mut visible) = (state.catalog(), Visible::new(sight));
+        let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && visible.instance(row));
         let own = rows.flat_map(|row| catalog.own_checks(&row.node_name, &row.service.id));
         Document::rows(near.sorted(catalog, own.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
@@ -134,13 +136,13 @@ async fn instances(call: &ServerCall, name: String) -> Outcome {
         Some(_) => return Err(Failure::bad_request("Invalid value for ?passing")),
     };
     let instances = move |state: &State, sight: &Authorizer, part: Part<'_>| {
-        let catalog = state.catalog();
+        let (catalog, mut visible) = (state.catalog(), Visible::new(sight));
         let well = |row: &ServiceRow| {
             !passing
                 || catalog.checks_of(&row.node_name, &row.service.id).all(|row| row.check.status == Status::Passing)
         };
         let rows =
-            part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && well(row) && sight.instance(row));
+            part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && well(row) && visible.instance(row));
         let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
         service_entries(catalog, rows.cloned())
     };
@@ -170,7 +172,7 @@ pub async fn state(call: ServerCall) -> Outcome {
         None => Scope::Prefix(Subject::Check, "".into()),
     };
     let checks = move |state: &State, sight: &Authorizer| {
-        let catalog = state.catalog();
+        let (catalog, mut visible) = (state.catalog(), Visible::new(sight));
         // An unknown state gives an empty list: some programs ask for Consul's "maintenance".
         let in_state = |row: &CheckRow| name == "any" || status == Some(row.check.status);
         let candidates: Box<dyn Iterator<Item = _>> = match failing {
@@ -179,7 +181,7 @@ pub async fn state(call: ServerCall) -> Outcome {
             None => Box::new(wanted.nodes(catalog).flat_map(|row| catalog.checks_on(&row.node.name))),
         };
         let rows =
-            candidates.filter(|row| in_state(row) && wanted.has_node(catalog, &row.node_name) && sight.check(row));
+            candidates.filter(|row| in_state(row) && wanted.has_node(catalog, &row.node_name) && visible.check(row));
         Document::rows(near.sorted(catalog, rows.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
     call.answer_list((scope, Subject::Check), checks).await

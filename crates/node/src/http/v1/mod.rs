@@ -41,4 +41,5 @@ pub(super) mod status;
 pub(super) mod stream;
 pub(super) mod summary;
 pub(super) mod txn;
+mod visible;
 pub(super) mod zookeeper;

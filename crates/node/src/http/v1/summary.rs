@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderMap;
@@ -12,11 +13,13 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use super::listing::{Selection, Shape};
+use super::visible::Visible;
 use super::{folder, kv};
 use crate::acl::{Access, Authorizer, Resource};
 use crate::api::folder::KeyVersion;
 use crate::api::summary::{self as api, Health, List};
 use crate::budget::Account;
+use crate::convert::filter::{CatalogInstance, selector};
 use crate::convert::to_api;
 use crate::http::extract;
 use crate::http::parameters::{BELOW, FAILING, FILTER, FRESH, PART, WAIT, number, text};
@@ -26,7 +29,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, Seen, no_state, seen, whole};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
-use crate::state::catalog::{CheckRow, ServiceRow, Status};
+use crate::state::catalog::{CheckRow, NodeRow, ServiceRow, Status};
 use crate::state::folder::Content;
 use crate::state::{Catalog, Key, KvRow, State, Subject};
 use crate::store::{Answer, Found, Scope};
@@ -101,7 +104,7 @@ pub async fn overview(call: ServerCall) -> Outcome {
     let listing = KeyListing::new(&call, "".into());
     let overview = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
-        let offers = offers(catalog, |row| sight.instance(row));
+        let offers = offers(catalog, sight, |_| true);
         let mut failing: Vec<_> = {
             let failing = catalog.checks().filter(|row| row.check.status != Status::Passing && sight.check(row));
             failing.collect()
@@ -130,14 +133,11 @@ pub async fn overview(call: ServerCall) -> Outcome {
 
 /// `GET /v1/summary/services`
 pub async fn services(call: ServerCall) -> Outcome {
-    let (part, filter) = (Part::of(&call)?, call.filter().await?);
+    let (part, filter) = (Part::of(&call)?, call.filter::<CatalogInstance>().await?);
     let only_failing = call.query.has("failing");
     let services = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
-        let fits = |row: &ServiceRow| {
-            filter.wants_all() || to_api::catalog_service(catalog, row).is_some_and(|row| filter.wants(&row))
-        };
-        let found = offers(catalog, |row| sight.instance(row) && fits(row));
+        let found = offers(catalog, sight, selector(&filter, catalog));
         let wanted =
             found.into_iter().filter(|(name, offer)| part.has(name) || offer.tags.iter().any(|tag| part.has(tag)));
         part.judged(only_failing, wanted.map(|(name, offer)| (offer.status(), (name, offer))), |(name, offer)| {
@@ -154,14 +154,12 @@ pub async fn services(call: ServerCall) -> Outcome {
 
 /// `GET /v1/summary/nodes`
 pub async fn nodes(call: ServerCall) -> Outcome {
-    let (part, filter) = (Part::of(&call)?, call.filter().await?);
+    let (part, filter) = (Part::of(&call)?, call.filter::<NodeRow>().await?);
     let only_failing = call.query.has("failing");
     let nodes = move |state: &State, sight: &Authorizer| {
         let catalog = state.catalog();
         let wanted = catalog.nodes().filter(|row| {
-            sight.node(&row.node.name)
-                && (part.has(&row.node.name) || part.has(&row.node.address))
-                && (filter.wants_all() || filter.wants(&to_api::node(row)))
+            sight.node(&row.node.name) && (part.has(&row.node.name) || part.has(&row.node.address)) && filter.wants(row)
         });
         let judged = wanted.map(|row| (status_of(catalog, &row.node.name, ""), row));
         part.judged(only_failing, judged, |row| {
@@ -476,10 +474,15 @@ impl Offer<'_> {
     }
 }
 
-/// The services with wanted instances, by name.
-fn offers(catalog: &Catalog, wanted: impl Fn(&ServiceRow) -> bool) -> BTreeMap<&str, Offer<'_>> {
+/// The services with wanted instances that the client may see, by name.
+fn offers<'a>(
+    catalog: &'a Catalog,
+    authorizer: &Authorizer,
+    wanted: impl FnMut(&&Arc<ServiceRow>) -> bool,
+) -> BTreeMap<&'a str, Offer<'a>> {
+    let mut visible = Visible::new(authorizer);
     let mut found: BTreeMap<&str, Offer<'_>> = BTreeMap::new();
-    for row in catalog.all_services().filter(|row| wanted(row)) {
+    for row in catalog.all_services().filter(|row| visible.instance(row)).filter(wanted) {
         let offer = found.entry(&row.service.name).or_default();
         count(&mut offer.instances, status_of(catalog, &row.node_name, &row.service.id));
         offer.tags.extend(row.service.tags.iter().map(String::as_str));
