@@ -1,11 +1,13 @@
 //! The `quorate` program. It chooses the allocator and starts [`quorate::cli`].
 
+#[cfg(feature = "mimalloc")]
+mod allocator;
+
 use std::process::ExitCode;
 
-/// Each request takes 2 to 4 µs less than with the system's allocator.
 #[cfg(feature = "mimalloc")]
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 fn main() -> ExitCode {
     quorate::cli::main()

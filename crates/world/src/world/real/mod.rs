@@ -10,6 +10,7 @@ mod blocking;
 pub mod child;
 mod clock;
 mod disk;
+pub(crate) mod heap;
 mod net;
 mod output;
 pub mod owner;

@@ -54,6 +54,10 @@ pub fn memory_limit() -> Option<u64> {
     Some(System::new_with_specifics(wanted).ok()?.total_memory()).filter(|bytes| *bytes > 0)
 }
 
+pub fn address_space_limit() -> Option<u64> {
+    None
+}
+
 pub fn memory_used(_limit: u64) -> Option<u64> {
     ask(std::process::id(), ProcessRefreshKind::nothing().with_memory(), Process::memory).ok()
 }

@@ -5,32 +5,40 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::{Resource, getrlimit};
 
+use crate::world::real::heap;
+
 /// The lowest limit among the machine, the cgroups of the process, and its resource limits.
 pub fn memory_limit() -> Option<u64> {
     let read = |path: &Path| fs::read_to_string(path).ok();
-    [machine_limit(&read), cgroup_limit(&read), resource_limit()].into_iter().flatten().min()
+    [machine_limit(&read), cgroup_limit(&read), address_space_limit()].into_iter().flatten().min()
 }
 
 pub fn memory_used(limit: u64) -> Option<u64> {
-    used(&fs::read_to_string("/proc/self/status").ok()?, resource_limit().map(|own| own.saturating_sub(limit)))
+    let status = fs::read_to_string("/proc/self/status").ok()?;
+    let limits = if heap::is_reserved() { address_space_limits() } else { [None; 2] };
+    used(&status, limit, limits)
 }
 
-fn resource_limit() -> Option<u64> {
-    [Resource::Data, Resource::As].into_iter().filter_map(|resource| getrlimit(resource).current).min()
+pub fn address_space_limit() -> Option<u64> {
+    address_space_limits().into_iter().flatten().min()
 }
 
-/// The memory that is no file, because the system can drop the pages of files at any time.
-///
-/// A resource limit also counts whole stacks, unless it has the `slack` for them. Its own figure, `VmData`, is of no use,
-/// because the allocator never lowers it.
-fn used(status: &str, slack: Option<u64>) -> Option<u64> {
-    let number = |name: &str| {
+/// Those of `ulimit -d` and `ulimit -v`.
+fn address_space_limits() -> [Option<u64>; 2] {
+    [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current)
+}
+
+/// The memory that is no file, because the system can drop the pages of files at any time. It is more if less of `limit` is
+/// free under a limit of the address space.
+fn used(status: &str, limit: u64, address_space_limits: [Option<u64>; 2]) -> Option<u64> {
+    let bytes = |name: &str| {
         let value = status.lines().find_map(|line| line.strip_prefix(name))?;
-        value.trim().trim_end_matches(" kB").parse::<u64>().ok()
+        Some(value.trim().trim_end_matches(" kB").parse::<u64>().ok()? * 1024)
     };
-    let stacks = number("Threads:")? * crate::world::real::THREAD_STACK as u64;
-    let anonymous = (number("RssAnon:")? + number("VmSwap:").unwrap_or(0)) * 1024;
-    Some(anonymous + slack.map_or(0, |slack| stacks.saturating_sub(slack)))
+    let anonymous = bytes("RssAnon:")? + bytes("VmSwap:").unwrap_or(0);
+    let sizes = address_space_limits.into_iter().zip(["VmData:", "VmSize:"]);
+    let free = sizes.filter_map(|(most, name)| Some(most?.saturating_sub(bytes(name)?))).min();
+    Some(anonymous.max(free.map_or(0, |free| limit.saturating_sub(free))))
 }
 
 type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
@@ -111,11 +119,11 @@ mod tests {
     }
 
     #[test]
-    fn stacks_count_only_where_a_resource_limit_has_no_room_for_them() {
-        let status = "VmRSS:\t 9 kB\nRssAnon:\t 2 kB\nVmSwap:\t 1 kB\nThreads:\t2\n";
-        let stack = crate::world::real::THREAD_STACK as u64;
-        let uses = [None, Some(2 * stack), Some(stack), Some(0)].map(|slack| used(status, slack));
-        assert_eq!(uses, [0, 0, stack, 2 * stack].map(|stacks| Some(3072 + stacks)));
+    fn reserved_memory_counts_only_where_a_limit_of_the_address_space_leaves_less_free() {
+        let status = "VmSize:\t 8 kB\nVmRSS:\t 9 kB\nRssAnon:\t 2 kB\nVmData:\t 6 kB\nVmSwap:\t 1 kB\n";
+        let used = |limits: [Option<u64>; 2]| used(status, 10 << 10, limits.map(|most| most.map(|most| most << 10)));
+        let uses = [[None, None], [Some(20), None], [Some(12), None], [Some(10), None], [Some(10), Some(10)]].map(used);
+        assert_eq!(uses, [3, 3, 4, 6, 8].map(|used| Some(used << 10)));
     }
 
     #[test]
