@@ -33,8 +33,9 @@ where
     let mut tested: Option<Instance<HEALTH>> = None;
     move |row| {
         filter.wants_all() || {
-            let catalog = tested.take().map_or_else(|| catalog.clone(), |before| before.catalog);
-            filter.wants(tested.insert(Instance { catalog, row: Arc::clone(row) }))
+            let tested = tested.get_or_insert_with(|| Instance { catalog: catalog.clone(), row: Arc::clone(row) });
+            tested.row = Arc::clone(row);
+            filter.wants(tested)
         }
     }
 }
