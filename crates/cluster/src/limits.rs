@@ -392,6 +392,11 @@ pub const APPEND_BYTES: usize = MIB;
 pub(crate) const APPEND_CALL_BYTES: usize = 16 * KIB;
 /// Unacknowledged append messages per follower. Further messages wait.
 pub const APPENDS_IN_FLIGHT: usize = 64;
+/// While writes follow each other within this time, the news of a commit waits this long at most for the next write. It
+/// waits only for a follower on which no client has lately waited for an entry.
+pub(crate) const COMMIT_DELAY: Duration = Duration::from_millis(20);
+/// After this many append messages for which none of its clients has waited, a follower accepts [`COMMIT_DELAY`].
+pub(crate) const UNAWAITED_APPENDS: usize = 256;
 /// How long a follower may take to acknowledge an append message. Longer than a disk can pause.
 pub const APPEND_WAIT: Duration = Duration::from_secs(5);
 /// Bytes of one chunk of a snapshot. A larger row is a chunk by itself.

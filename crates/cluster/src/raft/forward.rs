@@ -288,6 +288,8 @@ impl Carrying<'_> {
                 self.raft.propose_here(self.client, origin, command).await.map_err(Failed::answered)
             }
             Leader::There(node, member) => {
+                // Its client may read this server's state next.
+                self.raft.demand().note();
                 let GuardedOrigin { rights, guard, .. } = self.origin;
                 let write = Write { request: id, command: command.clone(), rights, guard, host: self.host() };
                 let asking = std::pin::pin!(self.raft.ask_leader::<call::Write>((*node, member), &write));

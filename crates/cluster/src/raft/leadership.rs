@@ -7,10 +7,10 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use openraft::async_runtime::WatchReceiver;
 use openraft::{ReadPolicy, ServerState};
 use tokio::sync::watch;
 
+use super::changes::Changes;
 use super::figures::Activity;
 use super::log_clock::LogClock;
 use super::types::OpenRaft;
@@ -22,10 +22,16 @@ use crate::world::World;
 pub(super) type Leadership = watch::Receiver<Option<LogClock>>;
 
 /// Starts the task that follows elections.
-pub(super) fn follow(world: &World, raft: OpenRaft, published: Arc<Published>, activity: Arc<Activity>) -> Leadership {
+pub(super) fn follow(
+    world: &World,
+    raft: OpenRaft,
+    changes: Changes,
+    published: Arc<Published>,
+    activity: Arc<Activity>,
+) -> Leadership {
     let (send, leadership) = watch::channel(None);
     let follow = Follow { world: world.clone(), raft, published, activity, ready: send };
-    world.spawn(follow.run());
+    world.spawn(follow.run(changes));
     leadership
 }
 
@@ -38,8 +44,8 @@ struct Follow {
 }
 
 impl Follow {
-    async fn run(self) {
-        let (mut metrics, mut last) = (self.raft.server_metrics(), None);
+    async fn run(self, mut metrics: Changes) {
+        let mut last = None;
         loop {
             let (leads, term) = {
                 let now = metrics.borrow_and_update();
@@ -49,7 +55,6 @@ impl Follow {
                 (now.state == ServerState::Leader, now.vote.leader_id.term)
             };
             if !leads {
-                // A follower comes here for each message of its leader, which must not wake the duties.
                 self.ready.send_if_modified(|earlier| earlier.take().is_some());
             } else if self.ready.borrow().is_none_or(|clock| clock.term != term) {
                 self.ready.send_if_modified(|earlier| earlier.take().is_some());

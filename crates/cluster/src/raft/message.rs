@@ -244,12 +244,20 @@ pub(super) struct Answered {
     /// The follower's clock. See [`News::answered`].
     #[serde(default)]
     pub clock: u64,
+    /// Whether the news of a commit may wait for the next entries. See `piggyback.rs`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_patient: bool,
 }
 
 impl Stored for Answered {
     const NAME: &'static str = "append answer";
-    const VERSION: u8 = 2;
-    const GROWN: &'static [Grown] = &[Grown { name: "Answered", until: 1, fields: 1 }];
+    const VERSION: u8 = SHARES_VERSION;
+    const GROWN: &'static [Grown] =
+        &[Grown { name: "Answered", until: 1, fields: 1 }, Grown { name: "Answered", until: 10, fields: 2 }];
+
+    fn written_version(&self) -> u8 {
+        if self.is_patient { SHARES_VERSION } else { 2 }
+    }
 }
 
 /// What a follower did with an [`Append`].
@@ -649,6 +657,15 @@ mod tests {
         let leasing = Append { news: News { lease: true, ..NEWS }, ..append() };
         assert_eq!([&append(), &leasing].map(|append| codec::version(&seal(append).unwrap())), [3, 4]);
         assert_eq!(open::<Append>(&seal(&leasing).unwrap()).unwrap(), leasing);
+    }
+
+    #[test]
+    fn only_the_answer_of_a_patient_follower_is_unreadable_for_earlier_releases() {
+        for (is_patient, version) in [(false, 2), (true, 11)] {
+            let answer = Answered { appended: Appended::Through(None), clock: 7, is_patient };
+            let sealed = codec::seal(&answer).unwrap();
+            assert_eq!((codec::version(&sealed), codec::open(&sealed)), (version, Ok(answer)));
+        }
     }
 
     #[test]

@@ -19,7 +19,7 @@
 //! `upgrade.rs` raises the cluster version, and `recovery` continues without a majority. `profiles.rs` compares
 //! the settings and the clocks of the servers. `failover.rs` replaces a dead leader at once, and `lease.rs` lets a leader
 //! read alone. `lag.rs` says whether this server is current. `offload.rs` runs heavy entries on another thread, and
-//! `lookahead.rs` answers renewals meanwhile.
+//! `lookahead.rs` answers renewals meanwhile. `piggyback.rs` saves the messages that only announce a commit.
 
 mod admission;
 mod backlog;
@@ -48,6 +48,7 @@ mod message;
 mod network;
 mod obstacles;
 mod offload;
+mod piggyback;
 mod pressure;
 mod profiles;
 mod propose;
@@ -114,6 +115,7 @@ pub use membership::Server;
 pub use membership::cluster::{Cluster, read_id, write_id};
 pub use membership::join::Discovery;
 pub use membership::roster::{Contact, Roster};
+pub(crate) use piggyback::Demand;
 pub use profiles::SharedSettings;
 pub(crate) use profiles::acl_mode;
 pub use retention::RetentionStats;
@@ -252,13 +254,14 @@ impl Raft {
 
         let (reads, waiting) = Reads::new(world, published.clone());
         let activity = Arc::<Activity>::default();
-        let leadership = leadership::follow(world, raft.clone(), published.clone(), activity.clone());
+        let changes = changes::watch(world, &raft);
+        let leadership = leadership::follow(world, raft.clone(), changes.clone(), published.clone(), activity.clone());
         let admitted_bytes = limits::admitted_bytes(wal.segment_bytes());
         let inner = Inner {
             world: world.clone(),
             started: world.clock.now(),
             grants: lease::Grants::new(world.clock.now(), has_run),
-            changes: changes::watch(world, &raft),
+            changes,
             raft,
             wal,
             unreadable,
@@ -401,6 +404,11 @@ impl Raft {
     /// The newest state of this server. Other servers can have a newer one.
     pub fn view(&self) -> Arc<View> {
         self.inner.published.view()
+    }
+
+    /// Takes note of clients that wait for entries on this server.
+    pub(crate) fn demand(&self) -> &Demand {
+        &self.inner.published.demand
     }
 
     /// The leader as this server knows it.

@@ -22,7 +22,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use uuid::Uuid;
 
 #[cfg(test)]
@@ -33,6 +33,7 @@ use super::contact::Contact;
 use super::integrity::recall::Recall;
 use super::links::Links;
 use super::message::{self, Answered, Append, Ballot, Transfer, Transferred, Voted, call};
+use super::piggyback::Requests;
 use super::snapshot;
 use super::types::{LogId, Member, RaftEntry, TypeConfig};
 use crate::limits;
@@ -302,11 +303,13 @@ async fn pipeline(
     contact: &Contact,
     sender: Sender,
     mut receiver: Receiver,
-    mut input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
+    input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
     answers: mpsc::Sender<AppendResult<TypeConfig>>,
 ) -> Result<(), Fault> {
     let (sent, mut unanswered) = mpsc::channel(world.entropy.portion(limits::APPENDS_IN_FLIGHT));
     let answered = &AtomicU64::default();
+    let (patience, is_patient) = watch::channel(false);
+    let mut input = Requests::new(world, input, is_patient);
     let sending = async move {
         while let Some(request) = input.next().await {
             let between = range(&request);
@@ -329,6 +332,7 @@ async fn pipeline(
             let answer = answer.ok_or_else(|| fault("the server ended the stream"))?;
             let answer: Answered = message::open(&answer).map_err(fault)?;
             answered.store(answer.clock, Ordering::Relaxed);
+            patience.send_if_modified(|old| std::mem::replace(old, answer.is_patient) != answer.is_patient);
             let answer = answer.appended.check(prev, last).map_err(fault)?;
             let over = answer.is_err();
             if answers.send(answer).await.is_err() || over {

@@ -95,6 +95,7 @@ impl Reads {
     }
 
     async fn queued(&self) -> Result<Round> {
+        self.published.demand.note();
         let (send, answer) = oneshot::channel();
         self.queue.send(send).await.map_err(|_| stopping())?;
         answer.await.map_err(|_| stopping())?
@@ -108,6 +109,7 @@ impl Raft {
         if published.view().state.revision() >= revision {
             return Ok(());
         }
+        published.demand.note();
         world.timeout(limits::READ_WAIT, published.reach(revision)).await.ok_or_else(lagging)
     }
 }

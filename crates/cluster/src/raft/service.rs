@@ -10,12 +10,14 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use openraft::raft::AppendEntriesRequest;
+use quorate_state::internal::SHARES_VERSION;
 use uuid::Uuid;
 
 use super::admission::Proposer;
 use super::contact::News;
 use super::message::{self, Answered, Append, Appended, Joined, Nothing, Question, ReadIndex, Servers, Target};
 use super::message::{ClusterVersionResponse, Transferred, Version, Voted, Write, call};
+use super::piggyback::Answers;
 use super::recovery::RecoveryResponse;
 use super::types::{Member, TypeConfig, Vote, to_vote};
 use super::{Inner, Raft, snapshot, upgrade};
@@ -205,14 +207,20 @@ impl Raft {
 
     /// Receives a leader's entries until the stream ends, and answers each message in order.
     async fn follow(&self, peer: Uuid, incoming: Receiver, outgoing: Sender) -> Result<()> {
-        // openraft answers each message in order. So the first news in the queue belong to the next answer.
-        let news = Arc::<Mutex<VecDeque<(u64, News)>>>::default();
-        let requests = requests(peer, self.clone(), incoming, news.clone());
-        let mut answers = std::pin::pin!(self.inner.raft.stream_append(requests));
-        while let Some(answer) = answers.next().await {
-            let appended = Appended::of(&answer.map_err(stopped)?);
-            let news = news.locked().pop_front().unwrap_or_default();
-            outgoing.send(message::seal(&self.answered(appended, news))?).await?;
+        // openraft answers each message in order. So the first one in the queue belongs to the next answer.
+        let unanswered = Arc::<Mutex<VecDeque<Unanswered>>>::default();
+        let requests = requests(peer, self.clone(), incoming, unanswered.clone());
+        let mut results = std::pin::pin!(self.inner.raft.stream_append(requests).peekable());
+        let mut answers = Answers::new(&self.inner.world, self.demand());
+        while let Some(result) = results.next().await {
+            let result = result.map_err(stopped)?;
+            let Unanswered { news, has_entries } = unanswered.locked().pop_front().unwrap_or_default();
+            let mut answer = self.answered(Appended::of(&result), news);
+            answer.is_patient = answers.note(has_entries) && self.view().state.cluster_version() >= SHARES_VERSION;
+            if !has_entries && result.is_ok() {
+                answers.await_company(results.as_mut()).await;
+            }
+            outgoing.send(message::seal(&answer)?).await?;
         }
         Ok(outgoing.end().await?)
     }
@@ -230,8 +238,16 @@ impl Raft {
         if !matches!(appended, Appended::HigherVote(_)) {
             contact.hear(term, news);
         }
-        Answered { appended, clock: contact.clock() }
+        Answered { appended, clock: contact.clock(), is_patient: false }
     }
+}
+
+/// What the answer to a request depends on.
+#[derive(Default)]
+struct Unanswered {
+    /// With the leader's term.
+    news: (u64, News),
+    has_entries: bool,
 }
 
 /// The requests of a leader, until the stream ends or contains one that is invalid or refused.
@@ -239,22 +255,22 @@ fn requests(
     peer: Uuid,
     raft: Raft,
     incoming: Receiver,
-    news: Arc<Mutex<VecDeque<(u64, News)>>>,
+    unanswered: Arc<Mutex<VecDeque<Unanswered>>>,
 ) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static {
-    futures_util::stream::unfold((incoming, raft, news), move |(mut incoming, raft, news)| async move {
+    futures_util::stream::unfold((incoming, raft, unanswered), move |(mut incoming, raft, unanswered)| async move {
         // The leader notices a lost stream and opens a new one.
         let body = incoming.receive().await.ok().flatten()?;
         let request = message::open::<Append>(&body).and_then(|append| {
             let told = append.news();
-            news.locked().push_back(told);
             let request = append.check(peer)?;
+            unanswered.locked().push_back(Unanswered { news: told, has_entries: !request.entries.is_empty() });
             raft.inner.links.terms.believe(&request.vote).map(|()| (request, told.1.lease))
         });
         match request {
             Ok((request, lease)) => {
                 raft.accepts_entries(&request.vote).ok()?;
                 raft.inner.admit_message(&request.vote, lease).ok()?;
-                Some((request, (incoming, raft, news)))
+                Some((request, (incoming, raft, unanswered)))
             }
             Err(error) => {
                 tracing::error!(%peer, %error, "refused a leader's entries");

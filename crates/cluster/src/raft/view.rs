@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
 
+use super::piggyback::Demand;
 use super::types::{LogId, StoredMembership};
 use crate::state::{Entry, Response, State, Touched};
 
@@ -72,12 +73,14 @@ pub(super) struct Published {
     observers: Vec<Arc<dyn Observer>>,
     /// How often a snapshot or a restore has replaced the whole state.
     pub(super) replacements: AtomicU64,
+    pub(super) demand: Demand,
 }
 
 impl Published {
     pub(super) fn new(view: View, observers: Vec<Arc<dyn Observer>>) -> Self {
         let (applied, _) = watch::channel(next(&view));
-        Published { view: ArcSwap::from_pointee(view), applied, observers, replacements: AtomicU64::new(0) }
+        let (replacements, demand) = Default::default();
+        Published { view: ArcSwap::from_pointee(view), applied, observers, replacements, demand }
     }
 
     pub(super) fn observers(&self) -> &[Arc<dyn Observer>] {

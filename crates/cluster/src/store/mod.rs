@@ -113,6 +113,7 @@ impl Store {
         watch: Arc<WatchIndex>,
     ) -> Store {
         watch.starting_at(&raft.view());
+        watch.report_to(raft.demand().clone());
         Store { inner: Opaque::new(Inner { world: world.clone(), identity, settings, raft, leader, watch }) }
     }
 

@@ -9,13 +9,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 
 use super::intervals::{Interval, Intervals};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::raft::{Observer, View};
+use crate::raft::{Demand, Observer, View};
 use crate::state::etcd::{End, KeyRange};
 use crate::state::{Key, Subject, Touched};
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
@@ -32,6 +32,7 @@ pub enum Scope {
 #[derive(Default)]
 pub struct WatchIndex {
     inner: Mutex<Inner>,
+    demand: OnceLock<Demand>,
 }
 
 #[derive(Default)]
@@ -141,7 +142,8 @@ fn service_of(subject: Subject, key: &Key) -> Option<&[u8]> {
 impl WatchIndex {
     /// An index that remembers this many recent changes.
     pub fn remembering(most: usize) -> Self {
-        WatchIndex { inner: Mutex::new(Inner { recent: Recent { most, ..Recent::default() }, ..Inner::default() }) }
+        let inner = Mutex::new(Inner { recent: Recent { most, ..Recent::default() }, ..Inner::default() });
+        WatchIndex { inner, demand: OnceLock::new() }
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
@@ -427,6 +429,11 @@ impl WatchIndex {
             (state.revision(), state.revision(), state.etcd().revision());
         inner.recent.forget_services();
     }
+
+    /// Notes each woken wait there.
+    pub(super) fn report_to(&self, demand: Demand) {
+        let _ = self.demand.set(demand);
+    }
 }
 
 pub(super) struct Wait {
@@ -442,6 +449,7 @@ impl Wait {
     /// Waits for a change in the scope after the wait was registered, or last woke up.
     pub(super) async fn changed(&self) {
         self.waiter.changed.notified().await;
+        self.index.demand.get().inspect(|demand| demand.note());
     }
 
     /// The keys of the scope that have changed after `seen`, which moves on to the newest revision. `None` if the index does

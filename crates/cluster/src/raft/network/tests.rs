@@ -39,7 +39,7 @@ impl Service for Follower {
                     Ok(None) | Err(_) => break,
                 },
                 Some(index) = answers.recv() => {
-                    let answer = Answered { appended: Appended::of(&Ok(Some(log_id((1, index))))), clock: 0 };
+                    let answer = Answered { appended: Appended::of(&Ok(Some(log_id((1, index))))), clock: 0, is_patient: false };
                     outgoing.send(message::seal(&answer).unwrap()).await.unwrap();
                 }
             }
