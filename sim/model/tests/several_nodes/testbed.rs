@@ -222,6 +222,10 @@ impl Testbed {
         self.host(name).version.replace(Some(version));
     }
 
+    pub fn machine(&self, name: &'static str) -> Arc<Machine> {
+        self.host(name).machine.clone()
+    }
+
     pub fn set_clock_offset(&self, name: &'static str, seconds: u64) {
         self.host(name).machine.clock_offset.store(seconds, Relaxed);
     }

@@ -2,6 +2,7 @@
 
 mod network;
 
+use std::backtrace::Backtrace;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::net::IpAddr;
@@ -43,6 +44,8 @@ pub struct Machine {
     /// Its tasks stand still until this time.
     resumes: Arc<AtomicU64>,
     tasks: Mutex<Vec<AbortHandle>>,
+    /// While polls are recorded: where the task of each one was spawned.
+    polls: Arc<Mutex<Option<Vec<Arc<Backtrace>>>>>,
 }
 
 impl Site {
@@ -67,8 +70,8 @@ impl Site {
 
     /// A machine with an empty disk.
     pub fn machine(self: &Arc<Self>, ip: IpAddr) -> (Arc<Machine>, World) {
-        let (clock_offset, memory_used, resumes, tasks) = Default::default();
-        let own = Arc::new(Machine { site: self.clone(), ip, clock_offset, memory_used, resumes, tasks });
+        let (clock_offset, memory_used, resumes, tasks, polls) = Default::default();
+        let own = Arc::new(Machine { site: self.clone(), ip, clock_offset, memory_used, resumes, tasks, polls });
         let (clock, net, entropy, spawn) = (own.clone(), own.clone(), self.entropy.clone(), own.clone());
         (own, World { clock, net, disk: Arc::new(MemoryDisk::default()), entropy, spawn })
     }
@@ -117,10 +120,33 @@ impl Machine {
         self.resumes.store((self.now() + time).0, Relaxed);
     }
 
+    pub fn record_polls(&self) {
+        *hold(&self.polls) = Some(Vec::new());
+    }
+
+    /// Ends the recording, and counts the polls by the function that has spawned their task. Without `RUST_BACKTRACE`, that
+    /// function is unknown.
+    pub fn take_polls(&self) -> BTreeMap<String, u64> {
+        let (mut spawners, mut counts) = (BTreeMap::new(), BTreeMap::new());
+        for origin in hold(&self.polls).take().iter().flatten() {
+            let name = spawners.entry(Arc::as_ptr(origin)).or_insert_with(|| spawner(origin));
+            *counts.entry(name.clone()).or_default() += 1;
+        }
+        counts
+    }
+
     /// Ends all its tasks, as `kill -9` does.
     pub fn kill(&self) {
         hold(&self.tasks).drain(..).for_each(|task| task.abort());
     }
+}
+
+/// The innermost function that does not only pass the task on.
+fn spawner(origin: &Backtrace) -> String {
+    let text = origin.to_string();
+    let mut functions = text.lines().filter_map(|line| Some(line.split_once(": ")?.1));
+    let passes_on = |name: &str| ["::spawn", "quorate_world::world::World"].iter().any(|part| name.contains(part));
+    functions.find(|name| !passes_on(name)).unwrap_or("unknown").into()
 }
 
 impl Clock for Machine {
@@ -153,10 +179,12 @@ fn spawn(task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
 impl Spawn for Machine {
     fn spawn(&self, mut task: BoxTask) -> Box<dyn Abort> {
         let (site, resumes, mut pause) = (self.site.clone(), self.resumes.clone(), None);
+        let (polls, origin) = (self.polls.clone(), Arc::new(Backtrace::capture()));
         let task = poll_fn(move |cx| match Instant(resumes.load(Relaxed)) {
             end if end > site.now() => pause.insert(site.sleep_until(end)).as_mut().poll(cx),
             _ => {
                 site.wakes.fetch_add(1, Relaxed);
+                hold(&polls).iter_mut().for_each(|polls| polls.push(origin.clone()));
                 task.as_mut().poll(cx)
             }
         });

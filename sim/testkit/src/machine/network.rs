@@ -42,12 +42,20 @@ pub struct Switch {
     listeners: Ports<BoxStream>,
     sockets: Ports<Vec<u8>>,
     bytes: AtomicU64,
+    /// The segments of connections, by sender and receiver.
+    packets: Mutex<BTreeMap<[IpAddr; 2], u64>>,
 }
 
 impl Switch {
     /// What all connections between machines have sent.
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Relaxed)
+    }
+
+    /// How many segments the connections between these machines have sent.
+    pub fn packets_among(&self, machines: &[IpAddr]) -> u64 {
+        let packets = hold(&self.packets);
+        packets.iter().filter(|(ends, _)| ends.iter().all(|end| machines.contains(end))).map(|(_, count)| count).sum()
     }
 }
 
@@ -79,6 +87,7 @@ impl Site {
             while len > 0 && !sender.is_closed() {
                 len = source.read(&mut buffer).await.unwrap_or(0);
                 self.network.bytes.fetch_add(len as u64, Relaxed);
+                *hold(&self.network.packets).entry([from, to]).or_default() += 1;
                 let _ = sender.send((self.now() + self.delay(from, to), buffer[..len].to_vec())).await;
             }
         };
