@@ -121,3 +121,8 @@ class Agents(Cluster):
     def default_reads(self, keys: Sequence[str], agent: str = "") -> Load:
         """Consul answers them without asking anybody."""
         return self.http([f"/v1/kv/app/{key}" for key in keys], agent, expect='"Value"')
+
+    def renewals(self) -> Load:
+        """Creates the session. It has no checks, so only its TTL could end it."""
+        session = self.call(self.leader(), "PUT", "/v1/session/create", {"TTL": "1h", "Checks": [], "NodeChecks": []})
+        return self.http([f"/v1/session/renew/{session['ID']}"], method="PUT", expect=session["ID"])

@@ -3,10 +3,11 @@
 import contextlib
 import itertools
 import os
+import re
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Self, TypeVar
 
@@ -55,6 +56,10 @@ class Cluster:
         """The strongest reads of the system, at the leader."""
         raise NotImplementedError
 
+    def renewals(self) -> Load:
+        """Renewals of a session or a lease, at the leader."""
+        raise NotImplementedError
+
     def __enter__(self) -> Self:
         progress(f"{self.name}: starting {len(self.servers)} server(s)")
         with contextlib.ExitStack() as self.stack:
@@ -98,6 +103,11 @@ class Cluster:
         self.check_running()
         return sum(cpu_time(process.pid) for process in self.processes.values())
 
+    def switches(self) -> dict[int, int]:
+        """The context switches of each living thread until now, by its ID."""
+        self.check_running()
+        return {thread: count for process in self.processes.values() for thread, count in thread_switches(process.pid)}
+
     def memory(self) -> list[int]:
         """The resident memory of each process, in bytes."""
         self.check_running()
@@ -113,8 +123,19 @@ class Cluster:
 
 
 def cpu_time(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return sum(int(ticks) for ticks in fields[11:13]) / os.sysconf("SC_CLK_TCK")
+    """Reads the process's CPU clock, which counts nanoseconds, and includes the threads that have ended."""
+    # The ID that clock_getcpuclockid(3) returns on Linux. Python does not have that function.
+    return time.clock_gettime(~pid << 3 | 2)
+
+
+def thread_switches(pid: int) -> Iterator[tuple[int, int]]:
+    """The ID of each thread, and the sum of its voluntary and involuntary context switches."""
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        try:
+            status = (task / "status").read_text()
+        except (FileNotFoundError, ProcessLookupError):
+            continue
+        yield int(task.name), sum(map(int, re.findall(r"ctxt_switches:\s*(\d+)", status)))
 
 
 def resident_memory(pid: int) -> int:

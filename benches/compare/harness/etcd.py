@@ -34,3 +34,6 @@ class Etcd(Cluster):
 
     def reads(self, keys: Sequence[str]) -> Load:
         return Load([f"{self.leader()}:2379"], keys, protocol="etcd")
+
+    def renewals(self) -> Load:
+        return Load([f"{self.leader()}:2379"], [""], protocol="etcd-lease")

@@ -27,8 +27,8 @@ class Load:
 
     addresses: Sequence[str]
     paths: Sequence[str]
-    # http, watch (blocking queries), dns, etcd, etcd-watch or zookeeper. With tcp, a path is the number of bytes to
-    # fetch from the generator's own server. tcp-once is the same, with a new connection for each request.
+    # http, watch (blocking queries), dns, etcd, etcd-watch, etcd-lease (renewals) or zookeeper. With tcp, a path is the
+    # number of bytes to fetch from the generator's own server. tcp-once is the same, with a new connection for each request.
     protocol: str = "http"
     # With DNS, the record type. load/etcd.go has the methods for etcd.
     method: str = "GET"

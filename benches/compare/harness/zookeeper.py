@@ -53,3 +53,6 @@ class ZooKeeper(Cluster):
 
     def local_reads(self, keys: Sequence[str]) -> Load:
         return self.load("GET", keys)
+
+    def renewals(self) -> Load:
+        return self.load("PING", [""])

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 )
@@ -18,6 +19,8 @@ const (
 	transactionPuts = 128
 	// The size of the pages in which Kubernetes' clients list.
 	pageKeys = 500
+	// Long enough that no lease expires during a later measurement.
+	renewedLeaseSeconds = 3600
 )
 
 // The requests, by their method. Each returns the size of the values in its answer.
@@ -95,6 +98,35 @@ func etcdPage(ctx context.Context, etcd clientv3.KV, load *Load, n int) (size in
 		size += len(row.Value)
 	}
 	return size, nil
+}
+
+// etcdLeaseClients opens clients that each renew a lease of their own. Like KeepAlive of etcd's client, they keep their
+// stream open. KeepAliveOnce would make the server set up a stream for each renewal.
+func etcdLeaseClients(load *Load) Dialer {
+	shared := sync.OnceValues(func() (*clientv3.Client, error) { return dialEtcd(load.Addresses...) })
+	return func(int) (Client, error) {
+		etcd, err := shared()
+		if err != nil {
+			return nil, err
+		}
+		lease, err := grant(etcd, renewedLeaseSeconds)
+		if err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithCancel(context.Background())
+		stream, err := etcdserverpb.NewLeaseClient(etcd.ActiveConnection()).LeaseKeepAlive(ctx)
+		return func(int) (int, error) {
+			defer time.AfterFunc(timeout, cancel).Stop()
+			if err := stream.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: int64(lease.ID)}); err != nil {
+				return 0, err
+			}
+			answer, err := stream.Recv()
+			if err == nil && answer.TTL <= 0 {
+				err = errors.New("no such lease")
+			}
+			return 0, err
+		}, err
+	}
 }
 
 // EtcdWatcher watches one prefix on its own connection.

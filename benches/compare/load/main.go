@@ -22,12 +22,13 @@ import (
 const timeout = 15 * time.Second
 
 var protocols = map[string]func(*Load) Dialer{
-	"http":      httpClients,
-	"dns":       dnsClients,
-	"tcp":       tcpClients,
-	"tcp-once":  tcpOnceClients,
-	"etcd":      etcdClients,
-	"zookeeper": zookeeperClients,
+	"http":       httpClients,
+	"dns":        dnsClients,
+	"tcp":        tcpClients,
+	"tcp-once":   tcpOnceClients,
+	"etcd":       etcdClients,
+	"etcd-lease": etcdLeaseClients,
+	"zookeeper":  zookeeperClients,
 }
 
 func main() {

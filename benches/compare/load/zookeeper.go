@@ -16,7 +16,9 @@ const (
 	opGetData = 4
 	opSetData = 5
 	opSync    = 9
+	opPing    = 11
 
+	pingXid        = -2
 	allPermissions = 31
 	anyVersion     = -1
 	sessionMillis  = 40_000
@@ -38,7 +40,7 @@ type Session struct {
 	reply  []byte
 }
 
-// zookeeperClients opens one session for each client. The methods are CREATE, PUT (setData), GET (getData), and
+// zookeeperClients opens one session for each client. The methods are CREATE, PUT (setData), GET (getData), PING, and
 // SYNC-GET, which sends sync and getData together.
 func zookeeperClients(load *Load) Dialer {
 	return func(number int) (Client, error) {
@@ -53,6 +55,8 @@ func zookeeperClients(load *Load) Dialer {
 				return session.call(session.request(opSetData, path).bytes(load.body(n)).int(anyVersion))
 			case "SYNC-GET":
 				return session.call(session.request(opSync, path), session.getData(path))
+			case "PING":
+				return session.call(Record{}.int(pingXid).int(opPing))
 			default:
 				return session.call(session.getData(path))
 			}

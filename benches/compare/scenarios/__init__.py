@@ -12,6 +12,7 @@ from scenarios import (
     isolation,
     large,
     overload,
+    paced,
     production,
     proxy,
     replication,
@@ -27,6 +28,7 @@ from scenarios import (
 
 SCENARIOS = {
     "stores": Scenario(stores.run, "reads and writes beside Consul, etcd and ZooKeeper; draws stores.svg", 1.5, 5),
+    "paced": Scenario(paced.run, "the cost of a lone request and of an idle second; draws paced.svg", 2, 5, paced.SIZES),
     "builds": Scenario(builds.run, "the CPU time of a write and a read, beside --baseline", 0.4, 6, builds.SIZES),
     "etcd": Scenario(etcd.run, "etcd's protocol beside etcd, and old pages of a million keys", 2, 3),
     "zookeeper": Scenario(zookeeper.run, "ZooKeeper's protocol beside ZooKeeper", 1.5, 5, zookeeper.SIZES),
