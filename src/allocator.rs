@@ -32,7 +32,7 @@ fn prepare() {
 }
 
 fn reserve_only_arena(bytes: usize) -> bool {
-    let is_reserved = mi_reserve_os_memory(bytes, true, false) == 0;
+    let is_reserved = mi_reserve_os_memory(bytes, false, false) == 0;
     if is_reserved {
         mi_option_set(ARENA_RESERVE, 0);
     }

@@ -74,7 +74,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("crates/node", &["limits", "serve", "dns", "http", "etcd", "zookeeper", "node", "compat"]),
-    (".", &["internals", "limits", "proxy", "cli", "compat", "main"]),
+    (".", &["allocator", "internals", "limits", "proxy", "cli", "compat", "main"]),
 ];
 
 /// The modules of `crates/node` that are no protocol.

@@ -3,6 +3,8 @@
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests drive real processes from outside")]
 
 mod access;
+#[cfg(all(target_os = "linux", feature = "mimalloc"))]
+mod address_space;
 mod agent_tokens;
 mod await_restore;
 mod bad_input;

@@ -1,6 +1,6 @@
 //! What a request costs when nothing is batched: the polls of tasks, and the packets between servers.
 //!
-//! To see which tasks are polled, run `RUST_BACKTRACE=1 cargo test --test several_nodes lone -- --nocapture`.
+//! To see which tasks are polled, run `TASK_ORIGINS=1 cargo test --test several_nodes lone_requests -- --nocapture`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,9 +16,9 @@ use crate::{Checked, ensure};
 /// The requests of one second.
 const RATE: u32 = 250;
 /// Enough requests for the followers to become patient.
-const WARM_UP: u32 = 2 * RATE;
+const WARM_UP: u32 = 270;
 /// The seconds of a measurement.
-const SECONDS: u32 = 2;
+const SECONDS: u32 = 1;
 
 /// The polls of the leader, the polls of a follower, and the packets between all servers.
 type Cost = [f64; 3];
@@ -93,10 +93,10 @@ pub async fn lone_requests(t: &Testbed) -> Checked {
         Ok(())
     };
     let idle = measure(t, "idle second", 10, rest).await?;
-    at_most("a write", write, [99.0, 99.0, 4.3])?;
-    at_most("a write that both followers watch", watched, [99.0, f64::MAX, 6.3])?;
-    at_most("a read", read, [99.0, 99.0, 4.3])?;
-    at_most("an idle second", idle, [999.0, 999.0, 99.0])
+    at_most("a write", write, [26.5, 14.0, 4.5])?;
+    at_most("a write that both followers watch", watched, [31.5, 24.0, 6.5])?;
+    at_most("a read", read, [18.5, 8.0, 4.5])?;
+    at_most("an idle second", idle, [225.0, 140.0, 70.0])
 }
 
 /// In virtual time, only a timer delays anything.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use quorate_world::world::{Abort, BoxTask, Clock, Instant, MemoryDisk, Sleep, Spawn, WallTime, World};
@@ -124,7 +124,7 @@ impl Machine {
         *hold(&self.polls) = Some(Vec::new());
     }
 
-    /// Ends the recording, and counts the polls by the function that has spawned their task. Without `RUST_BACKTRACE`, that
+    /// Ends the recording, and counts the polls by the function that has spawned their task. Without `TASK_ORIGINS`, that
     /// function is unknown.
     pub fn take_polls(&self) -> BTreeMap<String, u64> {
         let (mut spawners, mut counts) = (BTreeMap::new(), BTreeMap::new());
@@ -141,11 +141,19 @@ impl Machine {
     }
 }
 
+/// A backtrace takes longer than most tasks.
+fn origin() -> Backtrace {
+    static IS_WANTED: LazyLock<bool> = LazyLock::new(|| std::env::var_os("TASK_ORIGINS").is_some());
+    if *IS_WANTED { Backtrace::force_capture() } else { Backtrace::disabled() }
+}
+
 /// The innermost function that does not only pass the task on.
 fn spawner(origin: &Backtrace) -> String {
     let text = origin.to_string();
     let mut functions = text.lines().filter_map(|line| Some(line.split_once(": ")?.1));
-    let passes_on = |name: &str| ["::spawn", "quorate_world::world::World"].iter().any(|part| name.contains(part));
+    let passes_on = |name: &str| {
+        ["::spawn", "quorate_world::world::World", "LocalKey", "::origin"].iter().any(|part| name.contains(part))
+    };
     functions.find(|name| !passes_on(name)).unwrap_or("unknown").into()
 }
 
@@ -179,7 +187,7 @@ fn spawn(task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
 impl Spawn for Machine {
     fn spawn(&self, mut task: BoxTask) -> Box<dyn Abort> {
         let (site, resumes, mut pause) = (self.site.clone(), self.resumes.clone(), None);
-        let (polls, origin) = (self.polls.clone(), Arc::new(Backtrace::capture()));
+        let (polls, origin) = (self.polls.clone(), Arc::new(origin()));
         let task = poll_fn(move |cx| match Instant(resumes.load(Relaxed)) {
             end if end > site.now() => pause.insert(site.sleep_until(end)).as_mut().poll(cx),
             _ => {

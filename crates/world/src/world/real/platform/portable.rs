@@ -54,7 +54,7 @@ pub fn memory_limit() -> Option<u64> {
     Some(System::new_with_specifics(wanted).ok()?.total_memory()).filter(|bytes| *bytes > 0)
 }
 
-pub fn address_space_limit() -> Option<u64> {
+pub fn prepare_address_space() -> Option<crate::world::real::heap::Room> {
     None
 }
 

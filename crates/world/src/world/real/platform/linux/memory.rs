@@ -1,26 +1,58 @@
 //! How much memory this process may use, and does use.
 
 use std::fs;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use rustix::process::{Resource, getrlimit};
 
-use crate::world::real::heap;
+use crate::world::real::THREAD_STACK;
+use crate::world::real::heap::{self, Room};
 
 /// The lowest limit among the machine, the cgroups of the process, and its resource limits.
 pub fn memory_limit() -> Option<u64> {
     let read = |path: &Path| fs::read_to_string(path).ok();
-    [machine_limit(&read), cgroup_limit(&read), address_space_limit()].into_iter().flatten().min()
+    [machine_limit(&read), cgroup_limit(&read)].into_iter().chain(address_space_limits()).flatten().min()
 }
 
 pub fn memory_used(limit: u64) -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let limits = if heap::is_reserved() { address_space_limits() } else { [None; 2] };
-    used(&status, limit, limits)
+    used(&fs::read_to_string("/proc/self/status").ok()?, limit, address_space_limits(), heap::is_reserved())
 }
 
-pub fn address_space_limit() -> Option<u64> {
-    address_space_limits().into_iter().flatten().min()
+/// `None` without a limit of the address space. This allocates nothing.
+pub fn prepare_address_space() -> Option<Room> {
+    let [data, whole] = address_space_limits();
+    data.or(whole)?;
+    let mut buffer = [0; 4096];
+    let length = fs::File::open("/proc/self/status").and_then(|mut file| file.read(&mut buffer)).ok()?;
+    let status = str::from_utf8(&buffer[..length]).ok()?;
+    let mapped = number(status, "VmSize:")? * 1024;
+    let whole = whole.map(|most| most.saturating_sub(mapped)).inspect(|_| share_c_heap());
+    let mask = field(status, "Cpus_allowed:")?.chars().filter_map(|digit| digit.to_digit(16));
+    let processors = mask.map(|bits| u64::from(bits.count_ones())).sum();
+    Some(Room { bytes: [data, whole].into_iter().flatten().min()?, processors })
+}
+
+/// glibc would reserve 64 MiB for each thread, although it gets only a few small allocations.
+#[allow(unsafe_code, reason = "no maintained library wraps this call")]
+fn share_c_heap() {
+    #[cfg(target_env = "gnu")]
+    {
+        use std::ffi::c_int;
+        const M_ARENA_MAX: c_int = -8;
+        unsafe extern "C" {
+            safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
+        }
+        mallopt(M_ARENA_MAX, 1);
+    }
+}
+
+fn field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
+    status.lines().find_map(|line| line.strip_prefix(name))
+}
+
+fn number(status: &str, name: &str) -> Option<u64> {
+    field(status, name)?.trim().trim_end_matches(" kB").parse().ok()
 }
 
 /// Those of `ulimit -d` and `ulimit -v`.
@@ -30,14 +62,16 @@ fn address_space_limits() -> [Option<u64>; 2] {
 
 /// The memory that is no file, because the system can drop the pages of files at any time. It is more if less of `limit` is
 /// free under a limit of the address space.
-fn used(status: &str, limit: u64, address_space_limits: [Option<u64>; 2]) -> Option<u64> {
-    let bytes = |name: &str| {
-        let value = status.lines().find_map(|line| line.strip_prefix(name))?;
-        Some(value.trim().trim_end_matches(" kB").parse::<u64>().ok()? * 1024)
+///
+/// The size of the address space is of use only if it `can_fall`. Otherwise the stacks stand for all that is only reserved.
+fn used(status: &str, limit: u64, address_space_limits: [Option<u64>; 2], can_fall: bool) -> Option<u64> {
+    let number = |name| number(status, name);
+    let anonymous = (number("RssAnon:")? + number("VmSwap:").unwrap_or(0)) * 1024;
+    let size = |name| {
+        Some(if can_fall { number(name)? * 1024 } else { anonymous + number("Threads:")? * THREAD_STACK as u64 })
     };
-    let anonymous = bytes("RssAnon:")? + bytes("VmSwap:").unwrap_or(0);
-    let sizes = address_space_limits.into_iter().zip(["VmData:", "VmSize:"]);
-    let free = sizes.filter_map(|(most, name)| Some(most?.saturating_sub(bytes(name)?))).min();
+    let limits = address_space_limits.into_iter().zip(["VmData:", "VmSize:"]);
+    let free = limits.filter_map(|(most, name)| Some(most?.saturating_sub(size(name)?))).min();
     Some(anonymous.max(free.map_or(0, |free| limit.saturating_sub(free))))
 }
 
@@ -121,9 +155,17 @@ mod tests {
     #[test]
     fn reserved_memory_counts_only_where_a_limit_of_the_address_space_leaves_less_free() {
         let status = "VmSize:\t 8 kB\nVmRSS:\t 9 kB\nRssAnon:\t 2 kB\nVmData:\t 6 kB\nVmSwap:\t 1 kB\n";
-        let used = |limits: [Option<u64>; 2]| used(status, 10 << 10, limits.map(|most| most.map(|most| most << 10)));
+        let used =
+            |limits: [Option<u64>; 2]| used(status, 10 << 10, limits.map(|most| most.map(|most| most << 10)), true);
         let uses = [[None, None], [Some(20), None], [Some(12), None], [Some(10), None], [Some(10), Some(10)]].map(used);
         assert_eq!(uses, [3, 3, 4, 6, 8].map(|used| Some(used << 10)));
+    }
+
+    #[test]
+    fn stacks_count_in_place_of_a_size_that_cannot_fall() {
+        let (status, stack) = ("RssAnon:\t 3 kB\nVmData:\t 999999 kB\nThreads:\t2\n", THREAD_STACK as u64);
+        let uses = [2, 1, 0].map(|slack| used(status, 9 * stack, [Some((9 + slack) * stack), None], false));
+        assert_eq!(uses, [0, stack, 2 * stack].map(|stacks| Some(3072 + stacks)));
     }
 
     #[test]

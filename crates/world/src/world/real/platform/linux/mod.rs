@@ -9,7 +9,7 @@ mod supervise;
 
 pub use children::{Claim, Starting, children, reap_orphans};
 pub use machine::{default_interface, describe, prepare_datagrams, since_boot, usage};
-pub use memory::{address_space_limit, memory_limit, memory_used};
+pub use memory::{memory_limit, memory_used, prepare_address_space};
 pub use net::has_unsent;
 pub use process::{cpu_of, lower_thread_priority, most_open_files, nameless_file, notify_ready, unused_signals};
 pub use supervise::{
