@@ -218,27 +218,30 @@ pub async fn lease_after_a_recovery(t: &Testbed) -> Checked {
     expect_handover(t, holders, Holders::Renewing, contenders(t, survivor, MANAGEMENT), RECOVERY_DELAY + SOON).await
 }
 
-/// Kubernetes writes its events at once, and their leases of an hour delay no lock. A call for a lock waits.
+/// Kubernetes writes its events at once, and their leases of an hour delay no lock. A call for a lock waits, and so
+/// does the entry of an API server, which looks like a lock.
 pub async fn kubernetes_after_a_rebuild(t: &Testbed) -> Checked {
     t.found(&["s1"], &SETTINGS).await?;
     let client = t.at("s1");
     let grant = async |id: u64, ttl: u64| {
         client.expect("POST /v3/lease/grant", json!({"ID": id, "TTL": ttl}), status(200)).await
     };
-    let create = async |key: &str, lease: u64| {
+    let create = async |key: &str, lease: u64, seconds: f64| {
         let key = base64(&format!("/registry/{key}"));
         let txn = json!({"compare": [{"key": key, "target": "MOD", "mod_revision": 0}],
             "success": [{"request_put": {"key": key, "lease": lease}}]});
-        client.within(0.5, "POST /v3/kv/txn", txn, ok(json!({"succeeded": true}))).await
+        client.within(seconds, "POST /v3/kv/txn", txn, ok(json!({"succeeded": true}))).await
     };
-    grant(1, 3_660).await.and(create("events/default/a", 1).await)?;
-    grant(2, 15).await.and(create("masterleases/a", 2).await)?;
+    grant(1, 3_660).await.and(create("events/default/a", 1, 0.5).await)?;
+    grant(2, 15).await.and(create("masterleases/a", 2, 0.5).await)?;
     let backup = client.backup().await?;
     t.destroy("s1").await;
     t.found(&["s1"], &SETTINGS).await?;
     client.restore(&backup).await?;
-    create("events/default/b", 1).await?;
-    grant(3, 60).await.and(create("masterleases/b", 3).await)?;
-    let (answer, took) = client.timed("POST /v3/lock/lock", json!({"name": base64("job"), "lease": 3})).await;
+    create("events/default/b", 1, 0.5).await?;
+    grant(3, 60).await?;
+    let lock = client.timed("POST /v3/lock/lock", json!({"name": base64("job"), "lease": 3}));
+    let (entry, (answer, took)) = futures_util::future::join(create("masterleases/b", 3, 17.0), lock).await;
+    entry?;
     ensure!(answer.status == 200 && (14.0..17.0).contains(&took), "a lock gets {answer:?} after {took} s")
 }
