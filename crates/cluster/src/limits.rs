@@ -510,6 +510,8 @@ pub const RPC_HANDSHAKES: usize = 256;
 pub const RPC_CONNECT: Duration = Duration::from_secs(3);
 /// How long a server waits for the handshake of a new connection.
 pub const RPC_HANDSHAKE: Duration = Duration::from_secs(3);
+/// The waits of a busy connection share one timer for this long, so their timeouts can be shorter by this time.
+pub(crate) const TIMER_REUSE: Duration = Duration::from_millis(100);
 /// A side that has sent nothing for this long sends a ping.
 pub const RPC_PING: Duration = Duration::from_secs(2);
 /// A peer that has sent nothing for this long is disconnected. It has missed three pings.

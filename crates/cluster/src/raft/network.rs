@@ -37,7 +37,7 @@ use super::piggyback::Requests;
 use super::snapshot;
 use super::types::{LogId, Member, RaftEntry, TypeConfig};
 use crate::limits;
-use crate::rpc::{Call, Receiver, RpcError, Sender, StreamKind};
+use crate::rpc::{Call, Receiver, RpcError, Sender, StreamKind, Watchdog};
 use crate::state::State;
 use crate::world::{Instant, World};
 
@@ -325,9 +325,10 @@ async fn pipeline(
         sender.end().await.map_err(fault)
     };
     let receiving = async move {
+        let mut silence = Watchdog::new(limits::APPEND_WAIT);
         loop {
             let Some((prev, last)) = unanswered.recv().await else { return Ok(()) };
-            let answer = world.timeout(limits::APPEND_WAIT, receiver.receive()).await;
+            let answer = silence.guard(world, receiver.receive()).await;
             let answer = answer.ok_or_else(|| fault("the server does not answer"))?.map_err(fault)?;
             let answer = answer.ok_or_else(|| fault("the server ended the stream"))?;
             let answer: Answered = message::open(&answer).map_err(fault)?;

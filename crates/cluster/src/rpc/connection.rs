@@ -6,6 +6,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, R
 use super::error::Lost;
 use super::frame::{Batch, Frame, HEAD, Head, What};
 use super::queue::{Pop, Queued, Room};
+use super::watchdog::Watchdog;
 use crate::limits;
 use crate::world::{BoxStream, World};
 
@@ -17,7 +18,7 @@ pub(super) fn split(
 ) -> (FrameReader<ReadHalf<BoxStream>>, WriteHalf<BoxStream>) {
     let (read, write) = tokio::io::split(stream);
     let reader = BufReader::with_capacity(limits::RPC_READ_BUFFER, read);
-    (FrameReader { world: world.clone(), reader, room }, write)
+    (FrameReader { world: world.clone(), reader, room, silence: Watchdog::new(limits::RPC_SILENCE) }, write)
 }
 
 /// Reads frames from a stream of bytes.
@@ -25,6 +26,7 @@ pub(super) struct FrameReader<R> {
     world: World,
     reader: BufReader<R>,
     room: Room,
+    silence: Watchdog,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
@@ -51,7 +53,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     async fn fill(&mut self, into: &mut impl BufMut, len: usize) -> Result<(), Lost> {
         let mut into = into.limit(len);
         while into.has_remaining_mut() {
-            match self.world.timeout(limits::RPC_SILENCE, self.reader.read_buf(&mut into)).await {
+            match self.silence.guard(&self.world, self.reader.read_buf(&mut into)).await {
                 None => return Err(Lost::Silent),
                 Some(Ok(0)) => return Err(Lost::Closed),
                 Some(read) => drop(read?),
@@ -71,8 +73,9 @@ pub(super) async fn write_queue(
     let mut taken = Vec::new();
     let mut batch = Batch::default();
     let mut ended = false;
+    let mut pause = Watchdog::new(limits::RPC_PING);
     loop {
-        match world.timeout(limits::RPC_PING, queue.pop_all(&mut taken)).await {
+        match pause.guard(world, queue.pop_all(&mut taken)).await {
             Some(0) => return Ok(ended),
             Some(_) => taken.iter().for_each(|queued| batch.push(&queued.frame)),
             None => batch.push(&Frame::empty(What::Ping, 0)),

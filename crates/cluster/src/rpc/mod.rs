@@ -60,6 +60,7 @@ mod table;
 mod tasks;
 #[cfg(test)]
 mod tests;
+mod watchdog;
 
 use crate::sync::MutexExt;
 use std::net::SocketAddr;
@@ -81,6 +82,7 @@ pub use server::{Server, Service, serve};
 pub use stream::{Receiver, Sender};
 pub(crate) use table::unknown_call;
 pub use table::{CallKind, Repeat, StreamKind};
+pub(crate) use watchdog::Watchdog;
 
 /// What a node tells its peers about itself. Clones share the cluster id and the guard.
 #[derive(Debug, Clone)]

@@ -1,0 +1,41 @@
+//! A time limit for each of many waits, with few timers.
+//!
+//! A busy connection waits once for each frame, and [`World::timeout`] would create and cancel a timer each time.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
+use std::time::Duration;
+
+use crate::limits;
+use crate::world::{Instant, Sleep, World};
+
+pub(crate) struct Watchdog {
+    limit: Duration,
+    /// With the time at which it was set.
+    timer: Option<(Instant, Sleep)>,
+}
+
+impl Watchdog {
+    pub(crate) fn new(limit: Duration) -> Watchdog {
+        debug_assert!(limit >= 10 * limits::TIMER_REUSE, "a limit of {limit:?} would be too inexact");
+        Watchdog { limit, timer: None }
+    }
+
+    /// As [`World::timeout`], but the time can be shorter by [`limits::TIMER_REUSE`].
+    pub(crate) async fn guard<F: Future>(&mut self, world: &World, future: F) -> Option<F::Output> {
+        let (mut future, mut began) = (pin!(future), None);
+        poll_fn(|cx| {
+            if let Poll::Ready(output) = future.as_mut().poll(cx) {
+                return Poll::Ready(Some(output));
+            }
+            let began = *began.get_or_insert_with(|| world.clock.now());
+            self.timer.take_if(|(set, _)| began.since(*set) > limits::TIMER_REUSE);
+            let (_, timer) = self.timer.get_or_insert_with(|| (began, world.clock.sleep_until(began + self.limit)));
+            std::task::ready!(timer.as_mut().poll(cx));
+            self.timer = None;
+            Poll::Ready(None)
+        })
+        .await
+    }
+}
