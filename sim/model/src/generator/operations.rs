@@ -55,7 +55,7 @@ pub const NOT_GENERATED: &[(&str, &str)] = &[
     ("/oidc", "they need a provider: `tests/process/oidc.rs`. The token is written as by `/v1/acl/login`"),
     ("report/{*prefix}?instance", "not modelled: `testscripts/folder/hosts_with_one_name_report_apart`"),
     ("report/{*prefix}?previous", "the same"),
-    ("PUT /v1/snapshot?keep-token", "not modelled: `tests/several_nodes/revocation.rs`"),
+    ("PUT /v1/snapshot?keep-token", "not modelled: `tests/process/restored_tokens.rs`"),
     ("PUT /v1/snapshot?report", "the same"),
     ("/v1/acl/token/self?subject", "not modelled: a name for the web page"),
     ("/v1/acl/templated-polic", "they show constants"),

@@ -104,13 +104,24 @@ macro_rules! cases {
     };
 }
 
+/// The same for cases that take a quarter of a minute or more. `.ci/long nodes` runs them.
+macro_rules! slow_cases {
+    ($($module:ident: $($case:ident)*;)*) => {
+        $($(
+            #[test]
+            #[ignore = "slow"]
+            fn $case() {
+                run($module::$case);
+            }
+        )*)*
+    };
+}
+
 cases! {
     anti_entropy: syncs_with_weak_tokens syncs_without_enforcement repairs_of_the_catalog large_nodes syncs_after_a_cut
         repairs_at_an_older_server;
-    automation: hosts_that_start_in_one_pass init_file_outside_its_time init_file_after_a_rotation
-        machines_from_an_image clone_without_join_tokens
-        empty_tokens_and_token_files host_with_a_wrong_clock hosts_after_the_servers_have_moved hosts_move_to_a_new_cluster
-        cures_for_settings_and_directories cures_for_lost_credentials;
+    automation: init_file_outside_its_time init_file_after_a_rotation clone_without_join_tokens
+        empty_tokens_and_token_files host_with_a_wrong_clock hosts_move_to_a_new_cluster cures_for_lost_credentials;
     autopilot: votes_and_removals health_of_servers read_replicas failed_leave commands_beside_a_dead_voter
         servers_that_come_back_changed readiness_of_each_role readiness_after_a_lost_disk;
     cache: cached_answers cache_without_servers cache_after_a_pause bounds_of_the_cache shared_queries
@@ -125,7 +136,7 @@ cases! {
         streamed_bodies;
     health: alias_of_a_dead_host maintenance_in_a_new_catalog registrations_over_an_outage;
     heavy: renewals_beside_a_heavy_entry lease_ends_behind_a_heavy_entry renewal_that_waits_for_a_heavy_entry;
-    in_place: move_from_a_gossip_key move_from_own_certificates moves_that_are_refused move_with_crashes_and_restores;
+    in_place: moves_that_are_refused move_with_crashes_and_restores;
     lag: server_that_lags revocations_at_a_server_that_lags server_without_a_leader leases_at_a_server_that_lags
         users_at_a_server_that_lags login_while_its_method_changes renewals_at_a_server_that_lags
         lookup_after_a_revocation;
@@ -135,22 +146,18 @@ cases! {
     locks: queue_of_a_lock many_leases leases_and_leaders remote_sessions;
     lone: lone_requests commits_reach_waiting_clients_at_once;
     managed: join_tokens_that_admit_nobody certificate_of_a_client_agent init_replaces_no_cluster power_loss_during_init
-        power_loss_during_a_join certificates_renew_themselves host_that_missed_a_new_key_and_the_first_server
-        hosts_after_a_restore_and_a_rebuild init_beside_signs_of_a_cluster
-        revoked_credentials_never_return absent_hosts_expire;
+        power_loss_during_a_join host_that_missed_a_new_key_and_the_first_server hosts_after_a_restore_and_a_rebuild
+        init_beside_signs_of_a_cluster revoked_credentials_never_return absent_hosts_expire;
     revocation: revoked_server_stays_out revoked_leader_leaves_and_returns_with_a_new_token key_of_the_ca_opens_no_port
         revoked_client_loses_its_services_and_gets_no_key revocation_that_would_cost_the_quorum
         hosts_that_missed_new_servers server_that_is_behind_completes_a_lost_quorum revoked_server_takes_over_no_agent
         roll_begins_with_the_upgrade host_gets_a_deleted_token_again restore_revives_no_token_of_admin_env
         restore_names_earlier_passwords revocations_of_all_servers_at_once;
-    federation: servers_of_a_new_datacenter_start_at_once first_server_of_a_datacenter_loses_power
-        first_server_of_a_datacenter_is_lost revoked_servers_are_out_of_all_datacenters
-        all_servers_change_while_datacenters_are_apart rotations_reach_all_datacenters
+    federation: first_server_of_a_datacenter_is_lost all_servers_change_while_datacenters_are_apart
         primary_datacenter_is_rebuilt_and_then_replaced administrator_in_a_secondary_datacenter
         server_of_a_secondary_datacenter_returns;
-    rotation: each_secret_alone old_ca_until_the_overlap_ends leader_crashes_in_each_step hosts_that_are_off_throughout
-        stolen_backup intermediate_ca_of_a_company cluster_without_init revocation_during_a_rotation
-        gossip_key_after_a_rebuild gossip_key_after_a_recovery token_of_a_host_keeps_its_grants;
+    rotation: intermediate_ca_of_a_company cluster_without_init revocation_during_a_rotation gossip_key_after_a_rebuild
+        token_of_a_host_keeps_its_grants;
     problems: wrong_clocks_are_named a_lost_majority_is_named_until_it_returns
         a_host_that_died_with_the_servers_fails_in_time an_agent_that_starts_first_joins_soon
         only_refusals_of_valid_writes_are_named blocked_locks_are_named_without_a_request
@@ -179,4 +186,15 @@ cases! {
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore
         events_between_pings watches_before_credentials
         watches_without_the_primary rights_of_open_connections default_token_at_a_server_that_lags;
+}
+
+slow_cases! {
+    automation: hosts_that_start_in_one_pass machines_from_an_image hosts_after_the_servers_have_moved
+        cures_for_settings_and_directories;
+    federation: servers_of_a_new_datacenter_start_at_once first_server_of_a_datacenter_loses_power
+        revoked_servers_are_out_of_all_datacenters rotations_reach_all_datacenters;
+    in_place: move_from_a_gossip_key move_from_own_certificates;
+    managed: certificates_renew_themselves;
+    rotation: each_secret_alone old_ca_until_the_overlap_ends leader_crashes_in_each_step hosts_that_are_off_throughout
+        stolen_backup gossip_key_after_a_recovery;
 }
