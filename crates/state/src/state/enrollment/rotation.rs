@@ -81,7 +81,7 @@ pub struct FormerCa {
 pub struct Progress {
     pub hosts: u64,
     pub done: u64,
-    /// At most [`ROTATION_NAMES`].
+    /// At most `ROTATION_NAMES`.
     pub waiting_for: Vec<String>,
 }
 
