@@ -5,6 +5,7 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod managed;
 mod refused;
 
 use std::fs;

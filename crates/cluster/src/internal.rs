@@ -22,6 +22,7 @@ pub use crate::turns::{Turn, Turns};
 pub mod hosts {
     pub use crate::gossip::keyring::adopt_keys;
     pub use crate::gossip::roll::GossipExt;
+    pub use crate::raft::recovery::roll::revoke_lost_servers;
     pub use crate::rpc::enrollment::{ServerCheck, enroll_host};
     pub use crate::rpc::guard::{GuardExt, InPlace};
     pub use crate::rpc::hosts::{Endorsements, Federation, Hosts, Notice, Registrar, is_rebuilt_from, server_in};

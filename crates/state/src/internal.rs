@@ -32,6 +32,7 @@ pub mod datacenters {
 
 /// The keys by which hosts know each other.
 pub mod roll {
+    pub use crate::state::enrollment::recovery::{LostRoll, RecoveryExt, Revocations};
     pub use crate::state::enrollment::roll::{
         HostKeyRow, HostKeys, PublicKey, RebuildKey, Revoked, Roll, RollChange, RollExt, RollRow,
     };

@@ -68,6 +68,11 @@ pub fn has_implied_deny(settings: &Managed) -> bool {
     settings.has_implied_deny
 }
 
+/// Whether the host's join token comes from `join_token_file`.
+pub fn has_token_file(settings: &Managed) -> bool {
+    settings.has_token_file
+}
+
 /// The keys that the host must keep as they are. `has_joined` says whether `identity` is stored, or is the join token's.
 ///
 /// # Errors

@@ -45,6 +45,7 @@ pub struct Managed {
     pub(super) init_file: Option<InitFile>,
     pub(super) in_place: bool,
     pub(super) has_implied_deny: bool,
+    pub(super) has_token_file: bool,
 }
 
 impl Managed {
@@ -132,6 +133,7 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
         init_file,
         in_place,
         has_implied_deny,
+        has_token_file: path("join_token_file").is_some(),
     };
 
     let founds = managed.init && joined.is_none();

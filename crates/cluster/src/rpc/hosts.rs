@@ -143,7 +143,7 @@ pub(crate) struct Shared {
 
 #[derive(Default)]
 struct Known {
-    /// From this host's last enrollment. After a recovery or a rebuild, it can have a lower version than the one before.
+    /// From this host's last enrollment. After a rebuild, it can have a lower version than the one before.
     issued: Option<Arc<Roll>>,
     /// From the state of this server.
     applied: Option<Arc<Roll>>,
@@ -320,7 +320,7 @@ mod tests {
             version,
             servers: servers.iter().map(|server| (server.0, server.1.public())).collect(),
             revoked: revoked.iter().map(|server| Revoked { id: server.0, by_operator: true }).collect(),
-            rebuild_key: None,
+            ..Roll::default()
         }));
         hosts
     }

@@ -9,7 +9,7 @@ use quorate_cluster::internal::StoreExt;
 use quorate_state::internal::in_place::InPlaceExt;
 use tokio::sync::watch;
 
-use super::obstacles::{Importers, delayed_locks};
+use super::obstacles::{Importers, delayed_locks, lost_secrets};
 use super::unsafe_settings::ExposedPort;
 use crate::budget::Resource;
 use crate::context::Context;
@@ -91,6 +91,8 @@ impl Monitor {
                 world.problems().replace(ProblemKind::HostMissing, missing.unwrap_or_default());
                 let unfinished = store.raft().leads_in().and_then(|_| self.unfinished_move(&store.here(State::clone)));
                 world.problems().replace(ProblemKind::MoveUnfinished, unfinished);
+                let lost = store.raft().leads_in().and_then(|_| store.here(lost_secrets));
+                world.problems().replace(ProblemKind::SecretsLost, lost);
                 let delayed = store.log_now().map(|now| store.here(|state| delayed_locks(state, now)));
                 world.problems().replace(ProblemKind::LocksDelayed, delayed.unwrap_or_default());
                 // Each server keeps count, so that the problem outlasts an election.

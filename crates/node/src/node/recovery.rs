@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use quorate_cluster::internal::hosts::revoke_lost_servers;
 use uuid::Uuid;
 
 use super::data::{self, Data};
@@ -106,6 +107,7 @@ pub(super) async fn apply(
             let store = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
             let mut survivor = Survivor::load(world, &data.wal, store.clone()).await?;
             election.check_lost(&survivor).await?;
+            revoke_lost_servers(&mut survivor, &peers, world)?;
             survivor.recover(world, dir, cluster, (data.id, member)).await?;
             tracing::warn!(
                 index = survivor.state().revision(),

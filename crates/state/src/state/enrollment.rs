@@ -5,6 +5,7 @@
 
 pub(crate) mod datacenters;
 pub(crate) mod in_place;
+pub(crate) mod recovery;
 pub(crate) mod roll;
 pub(crate) mod rotation;
 #[cfg(test)]
@@ -271,6 +272,8 @@ impl State {
         let Some(old) = tables(self).hosts.remove(node_key(name).as_bytes()) else { return Ok(false) };
         if by_operator {
             self.note_revocation();
+            let tokens = self.join_tokens().map(|token| token.hash).collect();
+            self.edit_roll(|row, _| row.older_tokens = tokens);
         }
         for accessor in self.remove_key(&old, by_operator).into_iter().chain([old.accessor]) {
             self.change_acl(&acl::Change::DropToken(accessor), step)?;

@@ -290,3 +290,23 @@ pub async fn primary_datacenter_is_rebuilt_and_then_replaced(t: &Testbed) -> Che
     t.start("u1", &[&setting(&text(&created["Token"]).parse()?)]).await?;
     cluster.replicates("t1", "u1").await
 }
+
+/// The copy's roll has neither of the other servers, and a higher version.
+pub async fn recovered_copy_replaces_no_running_datacenter(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, INIT).await?;
+    cluster.add_datacenter("dc2", &SECOND).await?;
+    t.kill("t3").await;
+    t.cut(&["t3"], &["t1", "t2"]);
+    t.prepare_recovery("t3").await;
+    t.start("t3", &[]).await?;
+    t.sleep(70.0).await;
+    cluster.reads("t1", "dc1").await?;
+
+    // A true recovery counts.
+    for server in ["t1", "t2"] {
+        t.kill(server).await;
+    }
+    t.sleep(70.0).await;
+    cluster.has_pool("s1", &["s1", "t3"]).await?;
+    cluster.reads("s1", "dc2").await
+}

@@ -152,12 +152,13 @@ cases! {
         revoked_client_loses_its_services_and_gets_no_key revocation_that_would_cost_the_quorum
         hosts_that_missed_new_servers server_that_is_behind_completes_a_lost_quorum revoked_server_takes_over_no_agent
         roll_begins_with_the_upgrade host_gets_a_deleted_token_again restore_revives_no_token_of_admin_env
-        restore_names_earlier_passwords revocations_of_all_servers_at_once;
+        restore_names_earlier_passwords revocations_of_all_servers_at_once refreshed_join_tokens_readmit_nobody
+        recovery_from_a_survivor_that_missed_revocations;
     federation: first_server_of_a_datacenter_is_lost all_servers_change_while_datacenters_are_apart
         primary_datacenter_is_rebuilt_and_then_replaced administrator_in_a_secondary_datacenter
         server_of_a_secondary_datacenter_returns;
     rotation: intermediate_ca_of_a_company cluster_without_init revocation_during_a_rotation gossip_key_after_a_rebuild
-        token_of_a_host_keeps_its_grants;
+        token_of_a_host_keeps_its_grants rebuild_continues_the_overlap_of_cas;
     problems: wrong_clocks_are_named a_lost_majority_is_named_until_it_returns
         a_host_that_died_with_the_servers_fails_in_time an_agent_that_starts_first_joins_soon
         only_refusals_of_valid_writes_are_named blocked_locks_are_named_without_a_request
@@ -192,7 +193,8 @@ slow_cases! {
     automation: hosts_that_start_in_one_pass machines_from_an_image hosts_after_the_servers_have_moved
         cures_for_settings_and_directories;
     federation: servers_of_a_new_datacenter_start_at_once first_server_of_a_datacenter_loses_power
-        revoked_servers_are_out_of_all_datacenters rotations_reach_all_datacenters;
+        revoked_servers_are_out_of_all_datacenters rotations_reach_all_datacenters
+        recovered_copy_replaces_no_running_datacenter;
     in_place: move_from_a_gossip_key move_from_own_certificates;
     managed: certificates_renew_themselves;
     rotation: each_secret_alone old_ca_until_the_overlap_ends leader_crashes_in_each_step hosts_that_are_off_throughout

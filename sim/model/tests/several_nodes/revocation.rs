@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use quorate_model::{ok, status, text};
+use quorate_node::config::JoinToken;
 use quorate_node::rpc;
 use quorate_node::tls::issue::{KeyPair, Wanted};
 use quorate_node::tls::{self, Certificates, Credential, cluster_ca};
@@ -297,4 +298,64 @@ pub async fn restore_revives_no_token_of_admin_env(t: &Testbed) -> Checked {
     admin.delete(&format!("/v1/acl/token/{}", text(&stolen.get("/v1/acl/token/self").await?["AccessorID"]))).await?;
     admin.restore(&backup).await?;
     stolen.expect(READ, Value::Null, status(403)).await.map(drop)
+}
+
+/// The survivor was off during both revocations, and only `a2` has heard of them.
+pub async fn recovery_from_a_survivor_that_missed_revocations(t: &Testbed) -> Checked {
+    let cluster = Cluster::with_hosts(t, &["s2", "s3", "s4", "a1", "a2"]).await?;
+    cluster.at("s1").put("/v1/operator/autopilot/configuration", json!({"CleanupDeadServers": false})).await?;
+    let revoked = [cluster.agent_token("a1").await?, cluster.agent_token("s4").await?];
+    let used_up = cluster.token(json!({"Uses": 1})).await?;
+    t.sleep(1.0).await;
+    t.kill("s3").await;
+    t.join("a3", &[&setting(&used_up)]).await?;
+    for host in ["a1", "s4"] {
+        cluster.at("s1").delete(&format!("/v1/operator/host/{host}")).await?;
+    }
+    t.sleep(10.0).await;
+    for host in ["s1", "s2", "s4", "a3"] {
+        t.kill(host).await;
+    }
+    t.prepare_recovery("s3").await;
+    t.start("s3", &[]).await?;
+    cluster.at("a2").soon(90.0, READ, status(200)).await?;
+    t.start("s4", &[]).await?;
+    t.sleep(30.0).await;
+    let survivor = cluster.at("s3");
+    let hosts = async || survivor.get("/v1/operator/hosts").await.map(|hosts| names(&hosts, "Node"));
+    ensure!(hosts().await? == ["a2", "s3"], "the hosts are {:?}", hosts().await?)?;
+    survivor.shows("/v1/operator/join-tokens", json!([])).await?;
+    for token in &revoked {
+        survivor.with(token).expect(READ, Value::Null, status(403)).await?;
+    }
+    let is_reported =
+        async || survivor.get("/v1/agent/problems").await.map(|it| it.to_string().contains("secrets_lost"));
+    ensure!(is_reported().await?, "doctor does not report the loss")?;
+
+    cluster.add_through("s3", "a1").await?;
+    survivor.put("/v1/operator/rotation", json!({"Secrets": ["gossip", "ca", "hosts"]})).await?;
+    survivor.soon(120.0, "GET /v1/operator/rotation", ok(json!({"Step": "done"}))).await?;
+    t.sleep(10.0).await;
+    ensure!(hosts().await? == ["a1", "a2", "s3"] && !is_reported().await?, "the cure has not worked")
+}
+
+pub async fn refreshed_join_tokens_readmit_nobody(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, INIT).await?;
+    let restart_with = async |token: JoinToken| {
+        t.write_file("a1", "join-token", token.encode().unwrap()).await;
+        t.start("a1", &[]).await?;
+        t.sleep(15.0).await;
+        Checked::Ok(cluster.at("a1").send("GET /v1/agent/problems", Value::Null).await.body.to_string())
+    };
+    let is_enrolled = async || cluster.at("s1").get("/v1/operator/hosts").await.map(|it| names(&it, "Node").len() == 2);
+    t.write_file("a1", "join-token", cluster.token(json!({})).await?.encode().unwrap()).await;
+    t.join("a1", &["join_token_file = \"/data/join-token\""]).await?;
+    let older = cluster.token(json!({"Uses": 1})).await?;
+    cluster.at("s1").delete("/v1/operator/host/a1").await?;
+    for token in [older, cluster.token(json!({})).await?] {
+        let problems = restart_with(token).await?;
+        ensure!(!is_enrolled().await?, "the host is back: {problems}")?;
+    }
+    restart_with(cluster.token(json!({"Uses": 1})).await?).await?;
+    ensure!(is_enrolled().await?, "the cure has not worked")
 }

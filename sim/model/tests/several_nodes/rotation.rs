@@ -366,3 +366,17 @@ pub async fn cluster_without_init(t: &Testbed) -> Checked {
     t.at("s1").refuses(&format!("PUT {ROTATION}"), json!({"Secrets": ALL}), "not created with -init").await?;
     t.at("s1").refuses(&format!("PUT {ROTATION}/admin"), Value::Null, "not created with -init").await
 }
+
+pub async fn rebuild_continues_the_overlap_of_cas(t: &Testbed) -> Checked {
+    let cluster = cluster(t, &["s1"]).await?;
+    let first = t.read_file("s1", "tls/ca.pem").await;
+    cluster.rotate(json!({"Secrets": ["ca"], "Overlap": "2m"})).await?;
+    let backup = cluster.at("s1").backup().await?;
+    t.destroy("s1").await;
+    t.write_bytes("s1", "old.snap", backup.to_vec()).await;
+    Cluster::init(t, "init_from = \"/data/old.snap\"").await?.at("s1").restore(&backup).await?;
+    t.sleep(15.0).await;
+    ensure!(is_accepted(t, "s1", &first).await, "a client with the former CA refuses the rebuilt cluster")?;
+    t.sleep(120.0).await;
+    ensure!(!is_accepted(t, "s1", &first).await, "the overlap does not end")
+}

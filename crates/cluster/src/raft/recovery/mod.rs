@@ -8,6 +8,7 @@
 
 mod election;
 mod peers;
+pub(crate) mod roll;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

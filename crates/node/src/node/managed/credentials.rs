@@ -13,6 +13,7 @@ use quorate_world::internal::host::HostKey;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::attestation::Attestation;
 use super::messages::Compact;
 use crate::config::{HostIdentity, Managed};
 use crate::error::{Error, Result};
@@ -58,6 +59,7 @@ pub(super) struct Credentials {
     pub next_key: Option<Secret>,
     /// From the last enrollment.
     pub roll: Option<Compact<Arc<Roll>>>,
+    pub attestation: Option<Compact<Attestation>>,
     pub endorsements: Option<Compact<Endorsements>>,
     /// `None` while it is the one that follows from `secret`.
     pub agent_token: Option<Secret>,
@@ -93,6 +95,7 @@ impl Credentials {
             key: Some(Secret(HostKey::generate(world).pem())),
             next_key: None,
             roll: None,
+            attestation: None,
             endorsements: None,
             agent_token: None,
             used_join_token: None,

@@ -17,6 +17,7 @@ use quorate_world::internal::succession;
 use tokio::sync::watch;
 use uuid::Uuid;
 
+use super::attestation::Attestation;
 use super::guards::Guards;
 use super::messages::{self, Compact, EnrollError, EnrollRequest, EnrollResponse, Grant};
 use super::{Host, certificate, in_place, renewal};
@@ -24,7 +25,7 @@ use crate::gossip::{Gossip, Keyring, Life, Member, Members};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::catalog::Status;
-use crate::state::enrollment::{CaRow, Change, HostRow, NewHost, SecretHash};
+use crate::state::enrollment::{CaRow, Change, HostRow, JoinTokenRow, NewHost, SecretHash};
 use crate::state::refusal::Refusal;
 use crate::state::session::SERF_HEALTH;
 use crate::state::{Command, State};
@@ -119,6 +120,7 @@ impl Issuer {
                 succession::sign_permitted(&world, (&ca.certificate, &ca.key.0), &wanted, request.public_key)?;
             Grant::Client { certificate }
         };
+        let attestation = roll.as_ref().map(|roll| Compact(Attestation::new(&own, roll)));
         let (ca, keyring, roll) = (ca.certificate, self.keyring.export()?, roll.map(Compact));
         Ok(EnrollResponse {
             ca,
@@ -128,6 +130,7 @@ impl Issuer {
             keyring,
             servers,
             roll,
+            attestation,
             agent_token,
             endorsements,
         })
@@ -148,11 +151,11 @@ impl Issuer {
         }
         let world = self.store.raft().world_with_cluster_time();
         let host = messages::new_host(&world, &request.identity, request.id, &request.host_secret);
-        // A host can need a join, then its key, then a token, and the last look finds all done.
-        for _ in 0..4 {
+        // A host can need a join, then its key, then a token. It can bring revocations, and the last look finds all done.
+        for _ in 0..5 {
             let state = self.store.glance(&ReadOptions::default(), State::clone).await?.value;
             let state = state.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))?;
-            match self.decide(&state, &host, key, (source, request.join_secret.as_ref()))? {
+            match self.decide(&state, &host, key, (source, request))? {
                 // From the state of the roll, so that the host's acknowledgement covers the CAs.
                 Decision::Issue(record) => {
                     let ca = state.cluster_ca().ok_or_else(|| EnrollError::Unavailable("it has no CA".into()))?;
@@ -178,7 +181,7 @@ impl Issuer {
         state: &State,
         host: &NewHost,
         proven: Option<&PublicKey>,
-        (source, join_secret): (IpAddr, Option<&Secret>),
+        (source, request): (IpAddr, &EnrollRequest),
     ) -> Result<Decision, EnrollError> {
         let HostRow { ref name, id, server, hash, .. } = host.row;
         let roll = state.roll();
@@ -201,8 +204,9 @@ impl Issuer {
                 |row: &RollRow| row.leaving.get(&id).copied().or(row.roll.revocation(id).map(|it| it.by_operator));
             let is_revoked = key.is_some() && roll.and_then(revocation) == Some(true);
             let refusal = if is_revoked { EnrollError::Revoked } else { EnrollError::NotEnrolled };
-            let token = SecretHash::of(join_secret.filter(|_| row.is_none()).ok_or(refusal)?);
-            state.authorize_join(&token, &host.row)?;
+            let token = SecretHash::of(request.join_secret.as_ref().filter(|_| row.is_none()).ok_or(refusal)?);
+            let join_token = state.authorize_join(&token, &host.row)?;
+            roll.filter(|_| is_revoked).map_or(Ok(()), |row| check_readmission(row, join_token, request))?;
             self.check_name(state, &host.row, source)?;
             let enrolled = roll.map_or(0, |row| row.roll.servers.len());
             if server && enrolled >= limits::ENROLLED_SERVERS && state.host_row(name).is_none() {
@@ -233,6 +237,11 @@ impl Issuer {
         let Some(own) = state.host_key(id).filter(|_| key.is_some()) else {
             return Ok(Decision::Issue(Record::default()));
         };
+        if let Some(Compact((revocations, attestation))) = &request.revocations
+            && attestation.is_news(revocations, state)
+        {
+            return Ok(Decision::Write(RollChange::Repeat(revocations.clone()).into()));
+        }
         let is_due = RotationRow::of(state).is_token_due(state, row);
         let Some(token) = state.acl().token(row.accessor).filter(|_| !is_due) else {
             let agent_token = Secret(self.store.world().entropy.uuid().to_string());
@@ -275,4 +284,16 @@ impl Issuer {
         }
         Ok(())
     }
+}
+
+/// Only a decision about this host undoes its revocation, and no join token that it had anyway or that all hosts get.
+fn check_readmission(row: &RollRow, token: &JoinTokenRow, request: &EnrollRequest) -> Result<(), EnrollError> {
+    let cure = if row.older_tokens.contains(&token.hash) {
+        "its join token is older than the last revocation: stop it, or restart it with a new join token"
+    } else if request.has_token_file && token.uses_left != Some(1) {
+        "its join_token_file has a token for several hosts: stop it, or restart it with a new join token of -uses=1"
+    } else {
+        return Ok(());
+    };
+    Err(EnrollError::Rejected(format!("this host was revoked, and {cure}")))
 }

@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use quorate_agent::internal::has_implied_deny;
+use quorate_agent::internal::{has_implied_deny, has_token_file};
 use quorate_cluster::internal::hosts::{
     Endorsements, ServerCheck, adopt_keys, enroll_host, is_rebuilt_from, server_in,
 };
+use quorate_state::internal::roll::Revocations;
 use quorate_world::internal::host::{HostCertificate, HostKey, Proof};
 
-use super::messages::{EnrollError, EnrollRequest, EnrollResponse, Grant};
+use super::messages::{Compact, EnrollError, EnrollRequest, EnrollResponse, Grant};
 use super::{Host, server_name};
 use crate::backoff::Backoff;
 use crate::config::Join;
@@ -95,7 +96,10 @@ impl Host {
             credentials.used_join_token = token.or(credentials.used_join_token);
             credentials.token_addresses = token_addresses;
             credentials.primary = response.primary.or(credentials.primary.take());
-            credentials.roll = response.roll.or(credentials.roll.take());
+            // Each server has another signature, and a new one for the same roll is worth no write.
+            if response.roll.is_some() && (response.roll != credentials.roll || credentials.attestation.is_none()) {
+                (credentials.roll, credentials.attestation) = (response.roll, response.attestation);
+            }
             // The first ones lead back furthest.
             if !is_endorsed {
                 credentials.endorsements = response.endorsements;
@@ -159,6 +163,7 @@ impl Host {
         claim: &Claim,
         join_secret: Option<Secret>,
     ) -> Result<EnrollResponse, EnrollError> {
+        let attested = self.credentials.roll.as_ref().zip(self.credentials.attestation.as_ref());
         let request = EnrollRequest {
             identity: self.credentials.identity.clone(),
             id: self.id,
@@ -169,6 +174,8 @@ impl Host {
             in_place: self.is_in_place(),
             former_cluster: self.former_cluster().await?,
             has_implied_deny: has_implied_deny(&self.settings),
+            has_token_file: has_token_file(&self.settings),
+            revocations: attested.map(|(roll, signed)| Compact((Revocations::of(&roll.0), signed.0.clone()))),
         };
         let first = match (via, &self.issuer) {
             (Via::State, Some(issuer)) => return issuer.issue(self.advertise, Some(claim.key.public()), request).await,

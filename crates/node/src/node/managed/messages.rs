@@ -6,13 +6,14 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_cluster::internal::hosts::Endorsements;
-use quorate_state::internal::roll::Roll;
+use quorate_state::internal::roll::{Revocations, Roll};
 use quorate_state::internal::rotation::OtherCas;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
+use super::attestation::Attestation;
 use crate::config::HostIdentity;
 use crate::error::Error;
 use crate::secret::Secret;
@@ -36,6 +37,11 @@ pub(super) struct EnrollRequest {
     /// Whether it denies by default only because of its join token.
     #[serde(default)]
     pub has_implied_deny: bool,
+    /// Whether `join_secret` comes from a file, which a program may keep fresh on all hosts.
+    #[serde(default)]
+    pub has_token_file: bool,
+    /// Those of the host's last roll.
+    pub revocations: Option<Compact<(Revocations, Attestation)>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -51,6 +57,7 @@ pub(super) struct EnrollResponse {
     pub servers: Vec<SocketAddr>,
     /// This and the following ones are only for a host whose key the cluster has.
     pub roll: Option<Compact<Arc<Roll>>>,
+    pub attestation: Option<Compact<Attestation>>,
     pub agent_token: Option<Secret>,
     /// Only for a server.
     pub endorsements: Option<Compact<Endorsements>>,

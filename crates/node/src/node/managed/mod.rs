@@ -8,6 +8,7 @@
 //! the cluster follow the roll (`roll.rs`), and tells the hosts of each new one (`notices.rs`). `federation` adds other
 //! datacenters. `in_place.rs` is for the hosts of a cluster that has run without join tokens.
 
+mod attestation;
 mod cas;
 mod certificate;
 mod credentials;

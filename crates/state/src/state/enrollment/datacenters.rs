@@ -180,7 +180,7 @@ pub enum DatacenterChange {
     },
     Revoke(String),
     /// Raises the version of the own roll above this one, which another datacenter has from before a recovery.
-    Overtake(u32),
+    Overtake(u64),
 }
 
 impl From<DatacenterChange> for Command {
@@ -261,7 +261,7 @@ impl State {
             },
             DatacenterChange::Hear { report, seen, now } => return self.hear_report(report, *seen, *now),
             DatacenterChange::Overtake(version) => {
-                self.edit_roll(|_, roll| roll.version = roll.version.max(u64::from(*version) + 1));
+                self.edit_roll(|_, roll| roll.version = roll.version.max(version.saturating_add(1)));
                 return Ok(true);
             }
         };

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::in_place::NO_ADMIN;
+use super::recovery::{LostRoll, Revocations};
 use super::{Change, HostRow, NewHost, SecretHash, saved, tables};
 use crate::codec::stored;
 use crate::limits::{MAX_ADMIN_TOKENS, MAX_REVOKED_HOSTS};
@@ -37,6 +38,8 @@ pub struct Roll {
     /// Endorses the first server of a cluster that is rebuilt from a backup. `None` after the revocation of a server, until
     /// the leader has made one that this server does not know.
     pub rebuild_key: Option<PublicKey>,
+    /// The version with which the last recovery has begun, or 0.
+    pub recovered_at: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,7 +54,7 @@ impl Roll {
         self.revoked.iter().copied().find(|revoked| revoked.id == id)
     }
 
-    fn revoke(&mut self, revoked: Revoked) {
+    pub(super) fn revoke(&mut self, revoked: Revoked) {
         self.revoked.retain(|other| other.id != revoked.id);
         if self.revoked.len() >= MAX_REVOKED_HOSTS {
             let oldest = self.revoked.iter().position(|other| !other.by_operator);
@@ -71,6 +74,10 @@ pub struct RollRow {
     pub leaving: BTreeMap<Uuid, bool>,
     /// The accessors of the present and former tokens of `admin.env`, the newest last. A restore changes none of them.
     pub admins: Vec<Uuid>,
+    /// The join tokens from before the last revocation. A revoked host may have them already, so they readmit none.
+    pub older_tokens: Vec<SecretHash>,
+    /// From a recovery until the next rotation of all secrets.
+    pub lost: Option<LostRoll>,
 }
 
 impl RollRow {
@@ -157,6 +164,8 @@ pub enum RollChange {
         name: String,
         staying: Vec<Uuid>,
     },
+    /// Repeats what the lost servers have done before a recovery. The proposer has checked their signature.
+    Repeat(Revocations),
 }
 
 /// Keeps a [`RollChange`] out of the public API.
@@ -232,6 +241,7 @@ impl State {
             RollChange::Identify { name, hash, id, key } => return self.identify_host(name, hash, *id, key.as_ref()),
             RollChange::ReplaceToken { host, replaces } => return self.replace_agent_token(host, *replaces, step),
             RollChange::Datacenter(change) => return self.change_datacenters(change),
+            RollChange::Repeat(revocations) => return self.repeat_revocations(revocations, step),
             RollChange::RevokeServer { name, staying } => {
                 let is_current = self.roll().is_some_and(|row| row.staying() == *staying);
                 return Ok(is_current && self.remove_host(name, true, step)?);
@@ -279,7 +289,7 @@ impl State {
         }
         let admins = Vec::from_iter(self.cluster_ca().map(|ca| ca.admin).filter(|admin| *admin != NO_ADMIN));
         let rebuild_secret = Some(rebuild.private.clone());
-        let row = RollRow { roll: roll.into(), rebuild_secret, leaving: BTreeMap::new(), admins };
+        let row = RollRow { roll: roll.into(), rebuild_secret, admins, ..RollRow::default() };
         tables(self).roll.insert(Key::from(""), row);
     }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::roll::{HostKeyRow, RollExt};
-use super::{CaRow, Change, HostRow, tables};
+use super::{CaRow, Change, HostRow, is_rebuilt, saved, tables};
 use crate::api::rotation::{RotatedSecret, RotationStep};
 use crate::codec::stored;
 use crate::limits::{MAX_FORMER_CAS, ROTATION_NAMES};
@@ -18,9 +18,9 @@ use crate::secret::Secret;
 use crate::state::acl::{self, Token};
 use crate::state::cluster::SHARES_VERSION;
 use crate::state::declared::Rows;
-use crate::state::lifecycle::{Lifecycle, Restore, Restoring};
+use crate::state::lifecycle::{Restore, Restoring};
 use crate::state::refusal::Result;
-use crate::state::table::{self, Row, Table};
+use crate::state::table::{self, Row};
 use crate::state::{AuthorityChange, Command, Key, State, Step};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -187,6 +187,13 @@ impl RotationRow {
             && state.key_row_of(host).is_some_and(is_replaceable)
     }
 
+    /// What a stolen CA has signed helps no thief, and keeps clients working until they have the new CA.
+    fn distrust_stolen_cas(&mut self) {
+        if self.plan.compromised && self.replaces(RotatedSecret::Ca) {
+            self.former.iter_mut().for_each(|former| former.certificate.clear());
+        }
+    }
+
     fn replaces(&self, secret: RotatedSecret) -> bool {
         self.plan.secrets.contains(&secret)
     }
@@ -316,10 +323,7 @@ impl State {
 
     fn retire_former_secrets(&mut self, row: &mut RotationRow, step: &mut Step<'_>) -> Result<()> {
         row.step = RotationStep::Retire;
-        if row.plan.compromised && row.replaces(RotatedSecret::Ca) {
-            // What a stolen CA has signed helps no thief, and keeps clients working until they have the new CA.
-            row.former.iter_mut().for_each(|former| former.certificate.clear());
-        }
+        row.distrust_stolen_cas();
         if row.plan.compromised && row.replaces(RotatedSecret::Mesh) {
             self.authority.change(&AuthorityChange::Prune { now: u64::MAX }, step)?;
         }
@@ -331,7 +335,22 @@ impl State {
             // The leader makes another, so no backup with the former secrets can rebuild a cluster that hosts follow.
             self.edit_roll(|row, roll| (row.rebuild_secret, roll.rebuild_key) = (None, None));
         }
+        if row.replaces(RotatedSecret::Ca) && row.replaces(RotatedSecret::Hosts) {
+            self.edit_roll(|row, _| row.lost = None);
+        }
         Ok(())
+    }
+
+    /// A rebuilt cluster continues the overlap of the backup's CAs, because clients may still trust only a former one.
+    fn keep_rotation(&mut self, at: &Restoring<'_>) {
+        tables(self).rotation = at.own.enrollment.rotation.clone();
+        let (own, mut saved) = (RotationRow::of(at.own), RotationRow::of(at.backup));
+        if at.own.cluster_ca().is_none() || !is_rebuilt(at) || !own.former.is_empty() || saved.former.is_empty() {
+            return;
+        }
+        saved.distrust_stolen_cas();
+        tables(self).rotation.insert(Key::from(""), RotationRow { former: saved.former, ..own });
+        self.edit_roll(|_, roll| roll.version += 1);
     }
 }
 
@@ -353,8 +372,5 @@ pub(in crate::state) static ROTATION: Rows<RotationRow> = Rows {
     kind: "Rotation",
     of: |state| &state.enrollment.rotation,
     load: |state, key, row| drop(tables(state).rotation.insert(key, row)),
-    lifecycle: Lifecycle::unsaved(
-        |state| tables(state).rotation = Table::default(),
-        Restore::Keep(|state, at| tables(state).rotation = at.own.enrollment.rotation.clone()),
-    ),
+    lifecycle: saved(Restore::Keep(State::keep_rotation)),
 };

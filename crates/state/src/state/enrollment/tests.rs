@@ -1,5 +1,6 @@
 //! Tests the entries that race with each other, which no single server's check can decide, and pins the formats.
 
+use super::recovery::{RecoveryExt, Revocations};
 use super::roll::{RebuildKey, RollChange};
 use super::*;
 use crate::state::ext::StateExt;
@@ -98,4 +99,26 @@ fn commands_rows_and_refusals_keep_their_bytes() {
         bytes.update(codec::seal(&TypedResponse { revision: 1, reply: Err(refusal) }.encode(VERSION)).unwrap());
     }
     assert_eq!(codec::hex(&bytes.finalize()[..8]), "df8159307e22b3e9");
+}
+
+#[test]
+fn a_recovered_cluster_repeats_each_missed_revocation_once() {
+    let state = &mut State::default();
+    state.upgrade(crate::state::cluster::SHARES_VERSION, true);
+    let run = |state: &mut State, command: Command| {
+        let entry = Entry { time: LogTime(0), request: None, command, rights: None };
+        state.apply_entry(1, &entry, None, &mut Vec::new()).reply.unwrap() == Reply::Done(true)
+    };
+    commands("12345678").into_iter().chain(roll_commands("key")).for_each(|(_, command)| assert!(run(state, command)));
+    let (server, client) = (host("first", "first", true).row.id, host("a", "1", false));
+    apply(state, create("token", 9, None)).unwrap();
+    apply(state, join("token", client.clone())).unwrap();
+    // A crash can repeat the recovery.
+    (0..2).for_each(|_| state.recover_roll(&[server], 0).unwrap());
+    let repeat = |version| RollChange::Repeat(Revocations { version, ids: vec![client.row.id, server] }).into();
+    let recovered = state.roll().unwrap().roll.version;
+    assert!(!run(state, repeat(1)) && !run(state, repeat(recovered)), "the survivor has these versions");
+    assert!(run(state, repeat(2)) && state.enrolled_host("a").is_none() && state.enrolled_host("first").is_some());
+    apply(state, join("token", client.clone())).unwrap();
+    assert!(run(state, repeat(3)) && state.enrolled_host("a").is_some(), "the readmission stays");
 }

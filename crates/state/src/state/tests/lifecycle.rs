@@ -404,7 +404,6 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::STAGED, "the memory of the smallest server, or MAX_ARCHIVE_DATA"),
     (id::RESTORE_PLAN, "one row"),
     (id::SIZING, "one row"),
-    (id::ROTATION, "one row"),
     (id::JOIN_TOKENS, "MAX_JOIN_TOKENS rows"),
     (id::PROTECTIONS, "MAX_ERASURES rows, and what the source of each replica has"),
     (id::UPLOADS, "MAX_UPLOADS"),

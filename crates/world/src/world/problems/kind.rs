@@ -108,6 +108,9 @@ kinds! {
     MoveUnfinished, "move_unfinished", Warning, CONDITION,
         "the move to join tokens is unfinished",
         "restart each host that has not enrolled with a join token, and then run quorate join-token enforce";
+    SecretsLost, "secrets_lost", Warning, CONDITION,
+        "a recovery has lost changes of hosts or secrets",
+        "check quorate join-token hosts and quorate join-token list, and then run quorate rotate all";
     MemberSilent, "member_silent", Warning, EVENT,
         "cannot get the problems of a member",
         "open its port for gossip for TCP, or upgrade it if it is older; meanwhile, read its log";

@@ -9,7 +9,7 @@ mod admission;
 mod founding;
 mod reports;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -73,8 +73,9 @@ pub(super) struct Federator {
     guards: Arc<Guards>,
     /// `None` in the primary datacenter.
     primary: Option<String>,
-    /// When a known server of the primary datacenter has last reported, or this server has started.
-    heard_from_primary: Mutex<Instant>,
+    /// When each datacenter has last reported, as the cluster that this server knows.
+    heard: Mutex<BTreeMap<String, Instant>>,
+    started: Instant,
 }
 
 #[async_trait]
@@ -97,7 +98,8 @@ impl Host {
             keyring: keyring.clone(),
             guards: self.guards.clone(),
             primary: config.other_primary.clone(),
-            heard_from_primary: Mutex::new(store.world().clock.now()),
+            heard: Mutex::default(),
+            started: store.world().clock.now(),
         });
         self.guards.hosts.set_federation(Arc::downgrade(&(federator.clone() as Arc<dyn Federation>)));
         self.federator = Some(federator);

@@ -75,7 +75,7 @@ impl Federator {
             world.problems().observe(ProblemKind::JoinFailed, subject(&name), &outcome);
             let repeat_at = world.clock.now() + if is_stored { limits::REPORT_PERIOD } else { limits::REPORT_RETRY };
             sent.insert(name, Sent { content, repeat_at });
-            if let Some(version) = outcome.ok().flatten().and_then(|version| u32::try_from(version).ok()) {
+            if let Some(version) = outcome.ok().flatten().filter(|version| *version < u64::MAX / 2) {
                 self.store.raft().propose_in(term, DatacenterChange::Overtake(version).into()).await?;
             }
         }
@@ -150,16 +150,26 @@ impl Federator {
         };
         let roll = &known.get(&report.sender.name).ok_or_else(refusal)?.datacenter.roll;
         let now = self.store.world().clock.now();
-        if server_in(roll, proof).is_none() {
-            // A stolen backup can be rebuilt too, so that counts only while the known servers are gone.
-            let is_lost = is_primary && now.since(*self.heard_from_primary.locked()) >= limits::PRIMARY_SILENCE;
-            if !is_lost || !is_rebuilt_from(roll, proof) {
-                return Err(refusal());
-            }
-        } else if report.sender.roll.version < roll.version {
+        let is_known = server_in(roll, proof).is_some();
+        if !(is_known || (is_primary && is_rebuilt_from(roll, proof))) {
+            return Err(refusal());
+        }
+        // A stolen backup can be rebuilt too, and a stolen disk recovered. So both count only once the original is gone.
+        let is_original = is_known && report.sender.roll.recovered_at == roll.recovered_at;
+        let heard = self.heard.locked().get(&report.sender.name).copied().unwrap_or(self.started);
+        if !is_original && now.since(heard) < limits::DATACENTER_SILENCE {
+            return Err(EnrollError::Unavailable(format!(
+                "it follows a recovered or rebuilt cluster only after the original has been silent for {:?}",
+                limits::DATACENTER_SILENCE
+            )));
+        }
+        if is_known && report.sender.roll.version < roll.version {
             return Ok(Response::Outdated(roll.version));
-        } else if is_primary {
-            *self.heard_from_primary.locked() = now;
+        }
+        if is_original {
+            let mut heard = self.heard.locked();
+            heard.retain(|name, _| known.get(name).is_some());
+            heard.insert(report.sender.name.clone(), now);
         }
         if report.is_news(&state) {
             let change = DatacenterChange::Hear { report, seen: Some(roll.version), now: self.now() };

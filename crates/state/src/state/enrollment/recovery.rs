@@ -1,0 +1,117 @@
+//! The roll after a recovery from a lost majority, whose last changes the survivor may have missed.
+//!
+//! Any lost server may have been revoked, so the recovery revokes them all. The other hosts still know which client agents
+//! were revoked, and tell the recovered cluster when they enroll ([`Revocations`]). Start with [`RecoveryExt`].
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::roll::{Revoked, Roll, RollChange, RollExt};
+use super::tables;
+use crate::state::refusal::Result;
+use crate::state::{State, Step};
+
+/// The least step of the roll's version in a recovery. The lost servers cannot have made so many changes.
+const JUMP: u64 = 1 << 32;
+
+/// What is known of the roll that the lost servers had.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostRoll {
+    /// The survivor's roll, with the [`Revocations`] that have arrived since.
+    pub roll: Arc<Roll>,
+    /// The newest version that a host has shown.
+    version: u64,
+}
+
+impl LostRoll {
+    /// Whether the lost servers had a newer roll than the survivor.
+    pub fn was_newer(&self) -> bool {
+        self.version > self.roll.version
+    }
+}
+
+/// The hosts that an operator had revoked in one version of a roll.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Revocations {
+    pub version: u64,
+    pub ids: Vec<Uuid>,
+}
+
+impl Revocations {
+    pub fn of(roll: &Roll) -> Revocations {
+        let ids = roll.revoked.iter().filter(|revoked| revoked.by_operator).map(|revoked| revoked.id).collect();
+        Revocations { version: roll.version, ids }
+    }
+}
+
+pub trait RecoveryExt {
+    /// Revokes the servers that do not continue. `time` is in milliseconds since 1970, so that a later recovery from the same
+    /// data has a newer roll. It is safe to do this again.
+    ///
+    /// # Errors
+    /// If the state refuses a revocation, which is a bug.
+    fn recover_roll(&mut self, kept: &[Uuid], time: u64) -> crate::error::Result<()>;
+
+    /// The roll of the lost servers, if they have changed it to this version and the recovered cluster does not know that.
+    fn lost_roll_before(&self, version: u64) -> Option<&Roll>;
+}
+
+impl RecoveryExt for State {
+    fn recover_roll(&mut self, kept: &[Uuid], time: u64) -> crate::error::Result<()> {
+        let Some(row) = self.roll().cloned() else { return Ok(()) };
+        let mut touched = Vec::new();
+        let mut step = Step::new(self.revision, 0, self.log_time, &mut touched);
+        for id in row.roll.servers.keys().filter(|id| !kept.contains(id)) {
+            let revoked =
+                self.revoke_by_id(*id, &mut step).and_then(|()| self.change_roll(&RollChange::Dismiss(*id), &mut step));
+            revoked.map_err(|refusal| crate::error::Error::Bug(refusal.to_string()))?;
+        }
+        // Nobody knows how many uses they have left.
+        for token in Vec::from_iter(self.join_tokens().filter(|it| it.uses_left.is_some()).map(|it| it.hash.id())) {
+            tables(self).tokens.remove(token.as_bytes());
+        }
+        let is_repeated = row.roll.version == row.roll.recovered_at;
+        self.edit_roll(|new, roll| {
+            if !is_repeated {
+                new.lost = Some(LostRoll { version: row.roll.version, roll: row.roll });
+            }
+            roll.version += time.max(JUMP);
+            roll.recovered_at = roll.version;
+        });
+        Ok(())
+    }
+
+    fn lost_roll_before(&self, version: u64) -> Option<&Roll> {
+        let row = self.roll()?;
+        row.lost.as_ref().filter(|lost| lost.version < version && version < row.roll.recovered_at).map(|it| &*it.roll)
+    }
+}
+
+impl State {
+    fn revoke_by_id(&mut self, id: Uuid, step: &mut Step<'_>) -> Result<()> {
+        let Some(name) = self.host_key(id).map(|row| row.name.clone()) else { return Ok(()) };
+        self.remove_host(&name, true, step).map(drop)
+    }
+
+    /// Each revocation counts once, so a host that was off for long undoes no readmission. The operator has chosen the servers.
+    pub(super) fn repeat_revocations(&mut self, news: &Revocations, step: &mut Step<'_>) -> Result<bool> {
+        let Some(mut lost) = self.lost_roll_before(news.version).cloned() else { return Ok(false) };
+        let version = lost.version;
+        for &id in &news.ids {
+            if lost.revocation(id).is_some_and(|known| known.by_operator) {
+                continue;
+            }
+            if self.roll().is_some_and(|row| !row.roll.servers.contains_key(&id)) {
+                self.revoke_by_id(id, step)?;
+            }
+            lost.servers.remove(&id);
+            lost.revoke(Revoked { id, by_operator: true });
+        }
+        // With its own version, it still accepts the endorsements of all later servers.
+        let roll = Roll { version, ..lost }.into();
+        self.edit_roll(|row, _| row.lost = Some(LostRoll { roll, version: news.version }));
+        Ok(true)
+    }
+}
