@@ -2,17 +2,19 @@
 //!
 //! It never guesses which line is which. A diff does, where lines repeat, and so can put a change into another entry of a
 //! list. Here the texts are cut at their anchors (`outline`), and each part comes from the side that has changed it.
+//! Then `entries` checks that each change has stayed in its entry and its block.
 
+mod entries;
 mod outline;
+mod shape;
 #[cfg(test)]
 mod tests;
-
-use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
 use crate::limits;
 use crate::state::folder::Value;
+use entries::Census;
 use outline::{Line, Outline, Three};
 
 /// Why two changes of a key cannot be merged.
@@ -70,26 +72,35 @@ impl Merger {
 
     fn merge_texts(&mut self, texts: Three<&[u8]>) -> Result<Bytes, Conflict> {
         let newline = newline(texts).ok_or(Conflict::NotText)?;
-        let outline = Outline::new(texts, newline, &mut self.lines)?;
+        let mut outline = Outline::new(texts, newline, &mut self.lines)?;
         let ends = outline.texts.each_ref().map(Vec::len);
         let mut output = Output { newline, text: Vec::new(), has_conflict: false };
-        let mut contradictions = Contradictions::default();
+        // The lines of the result, for somebody who resolves all conflicts with our side, and with their side.
+        let mut results: [Vec<&[u8]>; 2] = Default::default();
         let mut start = [0; 3];
         for end in outline.anchors().into_iter().chain([ends]) {
             let part = [0, 1, 2].map(|side| &outline.texts[side][start[side]..end[side]]);
-            match merge_part(&outline, start[0], part) {
-                Some(lines) => {
-                    for (side, line) in lines {
-                        contradictions.look_at(&outline, side, line);
-                        output.write([line]);
-                    }
-                }
+            let merged = merge_part(&outline, part);
+            match &merged {
+                Some(lines) => output.text.extend(lines.concat()),
                 None => output.write_conflict(part[1], part[2]),
             }
-            output.write(outline.texts[0].get(end[0]));
+            let anchor = outline.texts[0].get(end[0]);
+            output.write(anchor);
+            for (result, side) in results.iter_mut().zip([part[1], part[2]]) {
+                result.extend(merged.clone().unwrap_or_else(|| bytes_of(side)));
+                result.extend(anchor.map(|line| line.bytes));
+            }
             start = end.map(|position| position + 1);
         }
-        if contradictions.found && !output.has_conflict {
+        // What stands outside the markers looks settled, so it must be right too.
+        let has_conflict = output.has_conflict;
+        let is_sound = results.iter().take(1 + usize::from(has_conflict)).all(|result| {
+            let lines = outline.read_result(result);
+            let census = Census::new(&outline, &lines);
+            if has_conflict { census.invents_nothing() } else { census.is_merged() }
+        });
+        if !is_sound {
             output.text.clear();
             output.write_conflict(&outline.texts[1], &outline.texts[2]);
         }
@@ -101,51 +112,26 @@ impl Merger {
     }
 }
 
-/// Merges the lines between two anchors, which begin at `start` in the base. Each line comes with its side.
-fn merge_part<'a>(
-    outline: &Outline<'_>,
-    start: usize,
-    part: Three<&'a [Line<'a>]>,
-) -> Option<Vec<(usize, &'a Line<'a>)>> {
-    let [base, ours, theirs] = part.map(|lines| Vec::from_iter(lines.iter().map(|line| line.text)));
-    if let Some(changed) = changed_side(&base, &ours, &theirs) {
-        let side = if *changed == ours { 1 } else { 2 };
-        return Some(part[side].iter().map(|line| (side, line)).collect());
+/// Merges the lines between two anchors.
+fn merge_part<'a>(outline: &Outline<'_>, part: Three<&[Line<'a>]>) -> Option<Vec<&'a [u8]>> {
+    let [base, ours, theirs] = part;
+    if let Some(changed) = changed_side(bytes_of(base), bytes_of(ours), bytes_of(theirs)) {
+        return Some(changed);
     }
-    // Both sides have changed the part. That merges if they have only replaced lines, out of each other's reach.
+    // Both sides have changed the part. That merges if they have only given new values to different lines.
     if ours.len() != base.len() || theirs.len() != base.len() {
         return None;
     }
-    let changes = |side: &[usize]| BTreeSet::from_iter((0..base.len()).filter(|at| side[*at] != base[*at]));
-    let changes = [BTreeSet::new(), changes(&ours), changes(&theirs)];
     let merge_line = |at: usize| {
-        let (side, other) = if changes[1].contains(&at) { (1, 2) } else { (2, 1) };
-        let line = &part[side][at];
-        if ours[at] == theirs[at] {
-            return Some((side, line));
-        }
-        let reach = outline.reach(start + at, line);
-        let mut within = changes[other].range(reach.start.saturating_sub(start)..reach.end - start);
-        within.next().is_none().then_some((side, line))
+        let (old, ours, theirs) = (&base[at], &ours[at], &theirs[at]);
+        let new = if changed_side(old.text, ours.text, theirs.text)? == ours.text { ours } else { theirs };
+        (ours.text == theirs.text || outline.is_new_value(old, new)).then_some(new.bytes)
     };
     (0..base.len()).map(merge_line).collect()
 }
 
-/// Finds changes that contradict each other in different parts of the text.
-#[derive(Default)]
-struct Contradictions {
-    settings: BTreeSet<usize>,
-    found: bool,
-}
-
-impl Contradictions {
-    /// Takes a line of the result.
-    fn look_at(&mut self, outline: &Outline<'_>, side: usize, line: &Line<'_>) {
-        // One side has removed or changed this line, and the other has moved it.
-        self.found |= outline.is_removed_by_one_side(line);
-        // Both sides have put this setting in different places.
-        self.found |= outline.is_new_setting(side, line) && !self.settings.insert(line.setting);
-    }
+fn bytes_of<'a>(lines: &[Line<'a>]) -> Vec<&'a [u8]> {
+    lines.iter().map(|line| line.bytes).collect()
 }
 
 /// The encoded line feed, if all values are text in one encoding.

@@ -1,6 +1,6 @@
 //! Tests the merge with examples, and with random lists against their parsed values and `git merge-file`.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use rand::rngs::StdRng;
@@ -53,6 +53,10 @@ fn a_change_whose_place_is_in_doubt_is_a_conflict() {
         ["[staff]\nallow=1\n", "[admins]\nallow=1\n", "[staff]\nallow=0\n"],
         // The replaced entry has a line in common with the new one.
         ["[staff]\nzone=1\nallow=1\n", "[admins]\nzone=1\nallow=1\n", "[staff]\nzone=1\nallow=0\n"],
+        // Any field can be the name, also together with another one.
+        ["- n: a\n  x: 1\n  y: 1\n", "- n: a\n  x: 2\n  y: 1\n", "- n: a\n  x: 1\n  y: 2\n"],
+        // New lines give the old ones to another entry.
+        ["- n: a\n  x: 1\n  y: 1\n", "- n: a\n  x: 5\n- n: b\n  x: 1\n  y: 1\n", "- n: a\n  x: 1\n  y: 2\n"],
         // A move would undo a deletion.
         ["a\nb\nc\n", "b\nc\na\n", "b\nc\n"],
         // A setting would have two values.
@@ -85,6 +89,52 @@ fn the_name_of_an_entry_can_be_in_another_block_than_the_change() {
 }
 
 #[test]
+fn a_change_never_lands_under_another_name() {
+    for base in [
+        "- match:\n    group: staff\n  port: 1\n  allow: 1\n- match:\n    group: guests\n  port: 2\n  allow: 1\n",
+        "- zone: 1\n  group: staff\n  port: 1\n  allow: 1\n",
+        "group: staff\nport: 1\nallow: 1\n---\nport: 2\n",
+        "group: staff\nport: 1\nallow: 1\n\ngroup: guests\nport: 2\nallow: 1\n",
+        "[[rule]]\nallow: 1\n[rule.match]\ngroup: staff\n",
+        "/staff:\n  zone: 1\n  allow: 1\n",
+        "  [staff]\n  zone: 1\n  allow: 1\n",
+        "staff\n{\n  zone: 1\n  allow: 1\n}\n",
+        "group staff\nallow: 1\ngroup guests\nport: 2\n",
+        "metadata:\n  name: staff\nspec:\n  allow: 1\n",
+        "rule {\n  allow: 1\n  zone: 1\n  id: staff\n}\n",
+        "rules.0.name: staff\nrules.0.allow: 1\n",
+    ] {
+        let (renamed, denied) = (base.replace("staff", "admins"), base.replacen("allow: 1", "allow: 0", 1));
+        for texts in [[base, renamed.as_str(), denied.as_str()], [base, denied.as_str(), renamed.as_str()]] {
+            assert!(matches!(merged(texts), Err(Conflict::Lines(_))), "{texts:?}");
+        }
+    }
+}
+
+#[test]
+fn different_settings_and_different_entries_merge() {
+    for template in [
+        "---\nname: a\nx: X\ny: Y\n",
+        "name: a\nx: X\n---\nname: b\nx: Y\n",
+        "{\n  \"db\": {\n    \"x\": X,\n    \"y\": Y\n  }\n}\n",
+        "[[a]]\nx=X\n[b]\ny=Y\n",
+        "key \"a\" {\n  x=X\n}\nnode \"a\" {\n  x=Y\n}\nkey \"b\" {\n  x=0\n}\nnode \"b\" {\n  x=0\n}\n",
+        "include a\nx X\ny Y\ninclude b\n",
+    ] {
+        let write = |x: &str, y: &str| template.replace('X', x).replace('Y', y);
+        let texts = [write("1", "1"), write("2", "1"), write("1", "2")];
+        assert_eq!(merged(texts.each_ref().map(String::as_str)), Ok(write("2", "2").into()));
+    }
+}
+
+#[test]
+fn no_misplaced_change_stands_outside_the_markers_of_another_conflict() {
+    let texts = ["a=0\n[staff]\nx=1\ny=1\n", "a=1\n[admins]\nx=1\ny=1\n", "a=2\n[staff]\nx=1\ny=0\n"];
+    let marked = format!("<<<<<<< published\n{}=======\n{}>>>>>>> draft\n", texts[1], texts[2]);
+    assert_eq!(merged(texts), Err(Conflict::Lines(marked.into())));
+}
+
+#[test]
 fn a_conflict_marks_only_its_own_lines() {
     let marked = "A\nb\n<<<<<<< published\n1\n=======\n2\n>>>>>>> draft\n";
     assert_eq!(merged(["a\nb\nc", "A\nb\n1", "a\nb\n2"]), Err(Conflict::Lines(marked.into())));
@@ -112,98 +162,86 @@ fn the_lines_of_a_request_and_the_result_have_bounds() {
     assert_eq!(Merger::new(5).merge_texts(texts), Err(Conflict::TooLarge));
 }
 
-/// An entry of a list, by the names of its fields.
-type Entry = BTreeMap<String, u32>;
+/// The fields of an entry of a list. Any of them can be its name.
+type Entry = [u32; 4];
 
-const FIELDS: [&str; 3] = ["allow", "weight", "zone"];
+/// What precedes the entries, an entry with `@` for each field, what separates the entries, and what follows them.
+type Format = [&'static str; 4];
 
-#[derive(Debug, Clone, Copy)]
-enum Format {
-    Yaml,
-    Json,
-    Toml,
-    Ini,
+/// Nothing shows where its entries end, so it never merges.
+const FLAT: Format = ["", "a @\nb @\nc @\nd @\n", "\n", ""];
+
+const FORMATS: [Format; 11] = [
+    ["", "- a: @\n  b: @\n  c: @\n  d: @\n", "", ""],
+    ["rules:\n", "- metadata:\n    a: @\n    b: @\n  spec:\n    c: @\n    d: @\n", "", "end: true\n"],
+    ["", "metadata:\n  a: @\n  b: @\nspec:\n  c: @\n  d: @\n", "---\n", ""],
+    ["[\n", "  {\n    \"a\": @,\n    \"b\": @,\n    \"c\": @,\n    \"d\": @\n  }", ",\n", "\n]\n"],
+    [
+        "{\n  \"rules\": [{\n",
+        "    \"metadata\": {\n      \"a\": @,\n      \"b\": @\n    },\n    \"c\": @,\n    \"d\": @\n",
+        "  }, {\n",
+        "  }]\n}\n",
+    ],
+    ["", "[[rule]]\na = @\nb = @\n[rule.match]\nc = @\nd = @\n", "\n", ""],
+    ["", "rule {\n  a = @\n  match {\n    b = @\n    c = @\n  }\n  d = @\n}\n", "", ""],
+    ["<rules>\n", "  <rule>\n    <a>@</a>\n    <b>@</b>\n    <c>@</c>\n    <d>@</d>\n  </rule>\n", "", "</rules>\n"],
+    ["", "[rule@]\nb = @\nc = @\nd = @\n", "", ""],
+    ["", "rule@\n{\n  b @\n  c @\n  d @\n}\n", "", ""],
+    FLAT,
+];
+
+fn write([before, template, between, after]: Format, entries: &[Entry]) -> String {
+    let fill = |text: String, field: &u32| text.replacen('@', &field.to_string(), 1);
+    let entries = Vec::from_iter(entries.iter().map(|entry| entry.iter().fold(template.to_owned(), fill)));
+    format!("{before}{}{after}", entries.join(between))
 }
 
-impl Format {
-    /// `name_at` is the position of the name among the fields.
-    fn write(self, entries: &[Entry], name_at: usize) -> String {
-        let mut named = FIELDS.to_vec();
-        named.insert(name_at, "name");
-        let write = |entry: &Entry| {
-            let lines = |fields: &[&str], line: fn(&str, u32) -> String| {
-                Vec::from_iter(fields.iter().map(|field| line(field, entry[*field])))
-            };
-            let assign: fn(&str, u32) -> String = |field, value| format!("{field} = {value}\n");
-            match self {
-                Format::Yaml => format!("- {}", lines(&named, |field, value| format!("{field}: {value}\n")).join("  ")),
-                Format::Json => {
-                    let fields = lines(&named, |field, value| format!("    {field:?}: {value}"));
-                    format!("  {{\n{}\n  }}", fields.join(",\n"))
-                }
-                Format::Toml => format!("[[rule]]\n{}", lines(&named, assign).concat()),
-                Format::Ini => format!("[rule{}]\n{}", entry["name"], lines(&FIELDS, assign).concat()),
-            }
-        };
-        let entries = Vec::from_iter(entries.iter().map(write));
-        if matches!(self, Format::Json) { format!("[\n{}\n]\n", entries.join(",\n")) } else { entries.concat() }
-    }
-
-    /// The entries in the order of their names. `None` if the text is invalid.
-    fn parse(self, text: &[u8]) -> Option<Vec<Entry>> {
-        let mut entries = Vec::<Entry>::new();
-        if matches!(self, Format::Json) {
-            entries = serde_json::from_slice(text).ok()?;
-        } else {
-            for line in str::from_utf8(text).ok()?.lines() {
-                entries.extend(line.starts_with(['-', '[']).then(Entry::new));
-                let section = line.strip_prefix("[rule").map(|name| ("name", name.trim_end_matches(']')));
-                let Some((field, value)) = section.or(line.split_once([':', '='])) else { continue };
-                let field = field.trim_matches([' ', '-']).to_owned();
-                if entries.last_mut()?.insert(field, value.trim().parse().ok()?).is_some() {
-                    return None;
-                }
-            }
-        }
-        entries.sort_by_key(|entry| entry.get("name").copied());
-        Some(entries)
-    }
+/// The sorted entries. `None` if the text is invalid.
+fn parse(format: Format, text: &[u8]) -> Option<Vec<Entry>> {
+    let text = str::from_utf8(text).ok()?;
+    let fields = Vec::from_iter(text.split(|c: char| !c.is_ascii_digit()).filter_map(|it| it.parse::<u32>().ok()));
+    let mut entries = fields.chunks(4).map(|entry| Entry::try_from(entry).ok()).collect::<Option<Vec<Entry>>>()?;
+    let is_valid = write(format, &entries) == text;
+    entries.sort_unstable();
+    is_valid.then_some(entries)
 }
 
 /// Few different values, so that lines repeat.
-fn entry(name: u32, luck: &mut StdRng) -> Entry {
-    let fields = FIELDS.map(|field| (field.to_owned(), luck.random_range(0..2)));
-    fields.into_iter().chain([("name".to_owned(), name)]).collect()
+fn entry(name_at: usize, name: u32, luck: &mut StdRng) -> Entry {
+    std::array::from_fn(|field| if field == name_at { name } else { luck.random_range(0..2) })
 }
 
-/// Changes a field, or moves, adds, removes or replaces an entry.
-fn edit(entries: &mut Vec<Entry>, new_name: u32, luck: &mut StdRng) {
+/// Changes a field, or moves, swaps, adds, removes, replaces or renames an entry.
+fn edit(entries: &mut Vec<Entry>, name_at: usize, new_name: u32, luck: &mut StdRng) {
     let (at, to) = (luck.random_range(0..entries.len()), luck.random_range(0..entries.len()));
-    match luck.random_range(0..8) {
+    match luck.random_range(0..10) {
         0 => {
             let moved = entries.remove(at);
             entries.insert(to, moved);
         }
-        1 => entries.insert(at + to % 2, entry(new_name, luck)),
-        2 => drop(entries.remove(at)),
-        3 => entries[at] = entry(new_name, luck),
-        _ => drop(entries[at].insert(FIELDS[to % FIELDS.len()].to_owned(), luck.random_range(0..4))),
+        1 => entries.swap(at, to),
+        2 => entries.insert(at + to % 2, entry(name_at, new_name, luck)),
+        3 => _ = entries.remove(at),
+        4 => entries[at] = entry(name_at, new_name, luck),
+        5 => entries[at][name_at] = new_name,
+        _ => entries[at][(name_at + luck.random_range(1..4_usize)) % 4] = luck.random_range(0..4),
     }
 }
 
-/// Merges the values, so that each change stays with its entry. `None` for a conflict.
-fn merge_values(lists: &Three<Vec<Entry>>) -> Option<Vec<Entry>> {
-    let mut result = Vec::new();
-    for name in BTreeSet::from_iter(lists.iter().flatten().map(|entry| entry["name"])) {
-        let [base, ours, theirs] = lists.each_ref().map(|list| list.iter().find(|entry| entry["name"] == name));
+/// Merges the values, so that each change stays with its entry, and sorts them. `None` for a conflict.
+fn merge_values(lists: &Three<Vec<Entry>>, name_at: usize) -> Option<Vec<Entry>> {
+    let mut result = Vec::<Entry>::new();
+    for name in BTreeSet::from_iter(lists.iter().flatten().map(|entry| entry[name_at])) {
+        let [base, ours, theirs] = lists.each_ref().map(|list| list.iter().find(|entry| entry[name_at] == name));
         if let Some(entry) = changed_side(base, ours, theirs) {
-            result.extend(entry.cloned());
+            result.extend(entry.copied());
             continue;
         }
         let (base, ours, theirs) = (base?, ours?, theirs?);
-        let merge = |field: &String| Some((field.clone(), changed_side(base[field], ours[field], theirs[field])?));
-        result.push(base.keys().map(merge).collect::<Option<Entry>>()?);
+        let [a, b, c, d] = [0_usize, 1, 2, 3].map(|field| changed_side(base[field], ours[field], theirs[field]));
+        result.push([a?, b?, c?, d?]);
     }
+    result.sort_unstable();
     Some(result)
 }
 
@@ -221,37 +259,36 @@ fn merge_with_git(texts: &Three<String>) -> Option<Vec<u8>> {
 }
 
 #[test]
-fn where_git_does_not_merge_the_same_each_change_stays_with_its_entry() {
+fn each_change_stays_with_its_entry_and_most_of_what_git_merges_correctly_merges() {
     const SEEDS: u64 = 2_000;
-    /// git runs for these, and otherwise only to judge a surprising result.
-    const COMPARED: u64 = 200;
+    /// git runs for these.
+    const COMPARED: u64 = 600;
     let (mut by_git, mut by_both, mut by_us_alone) = (0, 0, 0);
     for seed in 0..SEEDS {
         let luck = &mut StdRng::seed_from_u64(seed);
-        let format = [Format::Yaml, Format::Json, Format::Toml, Format::Ini][luck.random_range(0..4_usize)];
-        let name_at = luck.random_range(0..=FIELDS.len());
-        let base = Vec::from_iter((0..luck.random_range(3..7)).map(|name| entry(name, luck)));
+        let format = FORMATS[luck.random_range(0..FORMATS.len())];
+        let name_at = if format[1].contains("rule@") { 0 } else { luck.random_range(0..4_usize) };
+        let base = Vec::from_iter((0..luck.random_range(3..7_u32)).map(|name| entry(name_at, name, luck)));
         let mut lists = [base.clone(), base.clone(), base];
         for (list, first_name) in lists[1..].iter_mut().zip([10, 20]) {
             for name in first_name..first_name + luck.random_range(1..3_u32) {
-                edit(list, name, luck);
+                edit(list, name_at, name, luck);
             }
         }
-        let texts = lists.each_ref().map(|list| format.write(list, name_at));
+        let texts = lists.each_ref().map(|list| write(format, list));
         let [base, ours, theirs] = texts.each_ref().map(String::as_str);
         if changed_side(base, ours, theirs).is_some() {
             continue;
         }
         let result = merged([base, ours, theirs]).ok();
         assert_eq!(result, merged([base, theirs, ours]).ok(), "seed {seed}: the sides are not equal");
-        let expected = merge_values(&lists);
-        let is_right = |text: &[u8]| expected.is_some() && format.parse(text) == expected;
-        // Some pairs of changes give the same text as another change, such as the renaming of an entry.
-        if let Some(text) = result.as_deref().filter(|text| !is_right(text)) {
-            let shown = String::from_utf8_lossy(text);
-            assert!(merge_with_git(&texts).as_deref() == Some(text), "seed {seed}: {texts:#?} merge into\n{shown}");
+        let expected = merge_values(&lists, name_at);
+        let is_right = |text: &[u8]| expected.is_some() && parse(format, text) == expected;
+        // It is no excuse that git makes the same mistake.
+        if let Some(text) = result.as_deref() {
+            assert!(is_right(text), "seed {seed}: {texts:#?} merge into\n{}", String::from_utf8_lossy(text));
         }
-        if seed < COMPARED {
+        if seed < COMPARED && format != FLAT {
             let git = merge_with_git(&texts);
             let is_git_right = git.as_deref().is_some_and(is_right);
             by_git += u32::from(is_git_right);
