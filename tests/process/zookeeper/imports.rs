@@ -1,5 +1,8 @@
 //! `quorate zookeeper import` between two agents. `tests/run programs imports` has a real ZooKeeper, and kills both sides.
 
+use std::net::{Shutdown, TcpListener};
+use std::process::Output;
+
 use super::*;
 use crate::support::importer::Importer;
 
@@ -111,8 +114,123 @@ fn no_access_list_stops_the_way_back_or_stays_wider_after_it() {
         new.create(path, open, 0).unwrap();
     }
     set_acl(&mut new, "/public", read_only);
-    run("-copy-back -overwrite-source -exclude=/relocked -exclude=/new", "");
+    // Without a login, no later run could finish that node.
+    let flags = "-copy-back -overwrite-source -exclude=/relocked -exclude=/new";
+    import.fails(flags, "Set ZOOKEEPER_DIGEST to a user:password of your choice");
+    assert_eq!(content(&mut old, "/public"), None);
+    run(flags, "operator:pw");
     for path in ["/public", "/public/a"] {
         assert_eq!(content(&mut old, path), content(&mut new, path), "{path}");
+    }
+}
+
+/// Passes one connection on to a server, and cuts it in place of the write that follows the first `writes`.
+fn relay(listener: &TcpListener, server: SocketAddr, mut writes: usize) {
+    let stream = listener.accept().unwrap().0;
+    let (mut replies, far) = (stream.try_clone().unwrap(), TcpStream::connect(server).unwrap());
+    [&stream, &far].into_iter().for_each(|stream| stream.set_nodelay(true).unwrap());
+    let mut near = Session { stream, hello: Hello::default(), zxid: 0, events: Vec::new() };
+    std::thread::scope(|scope| {
+        scope.spawn(|| drop(std::io::copy(&mut &far, &mut replies)));
+        // The handshake has zeros in the place of the opcode.
+        while let Some(frame) = near.frame() {
+            let code = Reader(&frame[4..]).int().unwrap();
+            if [opcode::CREATE, opcode::DELETE, opcode::SET_DATA, opcode::SET_ACL, opcode::MULTI].contains(&code) {
+                let Some(left) = writes.checked_sub(1) else { break };
+                writes = left;
+            }
+            if (&far).write_all(&Writer::default().bytes(&frame).0).is_err() {
+                break;
+            }
+        }
+        let _ = near.stream.shutdown(Shutdown::Both);
+        let _ = far.shutdown(Shutdown::Both);
+    });
+}
+
+/// The command sends nothing after its connection is cut, so that is the same as a kill.
+#[test]
+fn a_way_back_that_dies_at_any_write_gives_nobody_else_more_and_can_be_repeated() {
+    let [source, target] = [(); 2].map(|()| Server::start(&[]));
+    let [mut old, mut new] = [&source, &target].map(Server::open);
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let everybody = |permissions| Acl::from(vec![Grant::everybody(permissions)]);
+    let list = |session: &mut Session, path: &str| {
+        session.call(opcode::GET_ACL, |out| out.bytes(path)).ok().map(|reply| Reader(&reply).acl().unwrap())
+    };
+    // The new node gives `admin` to everybody, or to nobody.
+    for (digest, user, of_new_node) in [("", "quorate-copy-back:", 17), ("operator:pw", "operator:", 1)] {
+        // What everybody may do with each node in the source and in the copy. 0 if that side lacks it.
+        let nodes = [
+            ("", [17, 1]),
+            ("/deleted", [1, 0]),
+            ("/changed", [17, 17]),
+            ("/new", [0, of_new_node]),
+            ("/new/child", [0, 1]),
+        ];
+        let mut has_warned = false;
+        for writes in 0_usize.. {
+            let root = format!("/{of_new_node}-{writes}");
+            let nodes = nodes.map(|(name, permissions)| (format!("{root}{name}"), permissions));
+            for (side, session) in [&mut old, &mut new].into_iter().enumerate() {
+                let own = Vec::from_iter(nodes.iter().filter(|(_, permissions)| permissions[side] != 0));
+                own.iter().for_each(|(path, _)| session.create(path, &Acl::default(), 0).unwrap());
+                if side == 1 {
+                    session.set(&format!("{root}/changed")).unwrap();
+                    let brief = format!("{root}/new/brief");
+                    session.create(&brief, &Acl::default(), 0).unwrap();
+                    session.call(opcode::DELETE, |out| out.bytes(&brief).int(-1)).unwrap();
+                }
+                for (path, permissions) in own {
+                    let acl = everybody(permissions[side]);
+                    session.call(opcode::SET_ACL, |out| out.bytes(path).acl(&acl).int(-1)).unwrap();
+                }
+            }
+            let run = |flags: &str, address: SocketAddr| -> Output {
+                let import =
+                    Importer { target: &target.agent, protocol: "zookeeper", source: format!("{address}{root}") };
+                import.command(flags).env("ZOOKEEPER_DIGEST", digest).output().unwrap()
+            };
+            let first = std::thread::scope(|scope| {
+                scope.spawn(|| relay(&listener, source.port, writes));
+                run("-copy-back -overwrite-source", listener.local_addr().unwrap())
+            });
+
+            let mut is_widened = false;
+            for (path, permissions) in &nodes {
+                let Some(acl) = list(&mut old, path) else { continue };
+                for grant in acl.grants().iter().filter(|grant| grant.permissions != 0) {
+                    let is_own = grant.identity.scheme == Identity::DIGEST && grant.identity.id.starts_with(user);
+                    assert!(is_own || permissions.map(Grant::everybody).contains(grant), "{path}: {grant:?}");
+                    is_widened |= is_own;
+                }
+            }
+            if is_widened && !has_warned {
+                has_warned = true;
+                for flags in ["-check", "-verify"] {
+                    let warnings = stderr(&run(flags, source.port));
+                    assert!(warnings.contains("an unfinished -copy-back"), "{flags}: {warnings}");
+                }
+            }
+
+            if !first.status.success() {
+                assert!(writes < 50 && stderr(&first).contains("connection"), "{}", stderr(&first));
+                let second = run("-copy-back -overwrite-source", source.port);
+                assert!(second.status.success(), "after {writes} writes: {}", stderr(&second));
+            }
+            for (path, _) in &nodes {
+                let [ours, theirs] = [&mut old, &mut new].map(|session| {
+                    let reply = session.call(opcode::GET_DATA, |out| out.bytes(path).flag(false)).ok();
+                    (list(session, path), reply.map(|reply| Reader(&reply).data().unwrap()))
+                });
+                assert_eq!(ours, theirs, "{path}");
+            }
+            let stat = old.call(opcode::EXISTS, |out| out.bytes(format!("{root}/new")).flag(false)).unwrap();
+            assert_eq!(Reader(&stat).stat().unwrap().cversion, 3, "two creations and a deletion");
+            if first.status.success() {
+                break;
+            }
+        }
+        assert!(has_warned);
     }
 }

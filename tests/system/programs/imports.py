@@ -305,7 +305,8 @@ def from_zookeeper(target: Host) -> None:
     session(target, (jute.SET_ACL, "/apps/one/acl", jute.OPEN, -1))
     read_only = (jute.SET_ACL, "/apps/one/locked", [(1, "world", "anyone")], -1)
     session(target, create("/apps/one/locked"), create("/apps/one/locked/child"), read_only)
-    importer.run("-copy-back -overwrite-source")
+    importer.refused("-copy-back -overwrite-source", "/apps/one/locked", "ZOOKEEPER_DIGEST")
+    target.run("env ZOOKEEPER_DIGEST=operator:pw " + importer.command.format("-copy-back -overwrite-source"))
     for host in (target, source):
         assert session(host, create("/apps/one/n", flags=SEQUENTIAL))[0].error == 0
     ours, theirs = ({path: node[::2] for path, node in nodes(host, ["/apps/one"]).items()} for host in (target, source))

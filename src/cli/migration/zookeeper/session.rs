@@ -69,6 +69,14 @@ impl Session {
         Ok(session)
     }
 
+    /// Adds a login that nobody else has, and that ends with the connection.
+    pub async fn add_random_digest(&mut self, user: &str) -> anyhow::Result<()> {
+        let digest = format!("{user}:{}", self.world.entropy.uuid());
+        let code = self.call(opcode::AUTH, |out| out.int(0).bytes(Identity::DIGEST).bytes(&digest)).await?;
+        ensure!(code == 0, "the source refuses a temporary login with error {code}. {LOG_IN}");
+        Ok(())
+    }
+
     async fn log_in(&mut self, user: &str, password: &str) -> anyhow::Result<()> {
         let challenge = self.exchange_sasl(b"").await?;
         let response = sasl_response(&challenge, user, password, self.world.entropy.uuid());
@@ -166,7 +174,24 @@ impl Session {
     /// Sends one request, and returns its error code.
     pub async fn call(&mut self, opcode: i32, fields: impl FnOnce(&mut Writer) -> &mut Writer) -> anyhow::Result<i32> {
         self.queue(opcode, fields);
-        Ok(self.next_reply().await?.error)
+        self.next_code(opcode).await
+    }
+
+    /// The error code of the next reply, whose request had this opcode.
+    pub async fn next_code(&mut self, request: i32) -> anyhow::Result<i32> {
+        let reply = self.next_reply().await?;
+        if request != opcode::MULTI || reply.error != 0 {
+            return Ok(reply.error);
+        }
+        // If a `multi` fails, all its results are errors. Those before the cause have the code 0.
+        let mut results = reply.fields();
+        while let (opcode::ERROR, false, _) = (results.int()?, results.flag()?, results.int()?) {
+            let code = results.int()?;
+            if code != 0 {
+                return Ok(code);
+            }
+        }
+        Ok(0)
     }
 
     /// The next reply, which is about `path`. `None` if there is no such node.

@@ -1,7 +1,9 @@
 //! Writes nodes back to a ZooKeeper. That gives them Stats of its own.
 //!
-//! An access list can forbid the very writes that led to its node's content, because it was set after them. Such a
-//! node has a wider list until the end. If the command dies, that list is a difference, which the next run repairs.
+//! An access list can forbid the very writes that led to its node's content, because it was set after them. A `multi`
+//! cannot set a list, so such a node has a *widened* one until the end. That gives more to the session's logins, and
+//! never to anybody else. If the command dies, the next run must find the list as a difference, and be able to set it.
+//! So an existing node keeps its old grants meanwhile, and a new one is widened only for a login that the operator has.
 
 use std::collections::BTreeMap;
 
@@ -11,75 +13,70 @@ use quorate_state::state::migration::Record;
 use super::session::{Session, check_code};
 use super::{WINDOW, created};
 use crate::cli::migration::diff::Difference;
+use crate::cli::migration::{Endpoint, fatal};
 use crate::state::zookeeper::{Acl, Code, Credentials, Grant, Identity, Permission, Znode, path};
 
 const ANY_VERSION: i32 = -1;
 const PERSISTENT: i32 = 0;
-const EPHEMERAL: i32 = 1;
 const ALL_PERMISSIONS: i32 = 31;
+/// The name of the temporary child, and of the user of a run without a login.
+const OWN_NAME: &str = "quorate-copy-back";
 
-#[derive(Default)]
 pub struct WriteBack {
-    /// The final access lists of the nodes that have a wider one for now.
-    pending: BTreeMap<String, Acl>,
+    /// Whether the operator has given a login, which the next run can have too.
+    has_login: bool,
+    has_random_login: bool,
+    /// The final access lists of the nodes that have a widened one for now.
+    widened: BTreeMap<String, Acl>,
+    /// The nodes whose new lists may forbid the writes below them, and whether their data have changed too. The data wait
+    /// for the list that protects them.
+    postponed: Vec<(String, Znode, bool)>,
 }
 
 impl WriteBack {
+    pub fn new(endpoint: &Endpoint) -> WriteBack {
+        let has_login = !endpoint.logins.is_empty() || endpoint.has_certificate;
+        WriteBack { has_login, has_random_login: false, widened: BTreeMap::new(), postponed: Vec::new() }
+    }
+
     pub async fn node(&mut self, session: &mut Session, difference: &Difference<'_>) -> anyhow::Result<()> {
         let path = &difference.name.to_string();
         let parent = path::parent(path).unwrap_or(path::ROOT);
         let Some(Record::Node(new)) = difference.copy else {
             let code = self.write(session, parent, opcode::DELETE, |out| out.bytes(path).int(ANY_VERSION)).await?;
             check_code(path, if code == Code::NoNode as i32 { 0 } else { code })?;
-            self.pending.remove(path);
+            self.widened.remove(path);
             return Ok(());
         };
-        let data = new.data.as_deref();
-        if let Some(Record::Node(old)) = difference.source {
-            if old.data != new.data {
-                let set =
-                    self.write(session, path, opcode::SET_DATA, |out| out.bytes(path).data(data).int(ANY_VERSION));
-                check_code(path, set.await?)?;
-            }
-            if old.acl == new.acl {
-                return Ok(());
-            }
+        let Some(Record::Node(old)) = difference.source else { return self.create(session, parent, path, new).await };
+        let (has_new_data, has_new_list) = (old.data != new.data, old.acl != new.acl);
+        if has_new_list && may_forbid_children(new) {
+            self.postponed.push((path.clone(), new.clone(), has_new_data));
+            return Ok(());
         }
-        for acl in interim_lists(new).iter().chain([&new.acl]) {
-            let code = if difference.source.is_some() {
-                set_acl(session, path, acl).await?
-            } else {
-                self.write(session, parent, opcode::CREATE, |out| out.bytes(path).data(data).acl(acl).int(PERSISTENT))
-                    .await?
-            };
-            if *acl == new.acl {
-                check_code(path, code)?;
-                self.pending.remove(path);
-            } else if code != Code::InvalidAcl as i32 {
-                check_code(path, code)?;
-                self.pending.insert(path.clone(), new.acl.clone());
-                break;
-            }
+        if has_new_data {
+            self.set_data(session, path, new).await?;
+        }
+        if has_new_list {
+            self.set_final_list(session, path, &new.acl).await?;
         }
         Ok(())
     }
 
     /// Raises the next sequence number of a node. Only the creation of a child can do that.
     pub async fn sequence_number(&mut self, session: &mut Session, parent: &str, next: u64) -> anyhow::Result<()> {
-        let child = &path::join(parent, "quorate-copy-back");
+        let child = &path::join(parent, OWN_NAME);
         session.queue(opcode::EXISTS, |out| out.bytes(parent).flag(false));
         let stat = session.expect(parent).await?.fields().stat()?;
         let Some(mut missing) = next.checked_sub(created(&stat) + 1) else { return Ok(()) };
-        // The first pair goes alone, because it may have to unlock the parent.
-        check_code(child, self.write(session, parent, opcode::CREATE, |out| create_ephemeral(out, child)).await?)?;
-        check_code(child, self.write(session, parent, opcode::DELETE, |out| out.bytes(child).int(ANY_VERSION)).await?)?;
+        // The first one goes alone, because it may have to unlock the parent.
+        check_code(child, self.write(session, parent, opcode::MULTI, |out| create_and_delete(out, child)).await?)?;
         while let count @ 1.. = missing.min(WINDOW as u64) {
             for _ in 0..count {
-                session.queue(opcode::CREATE, |out| create_ephemeral(out, child));
-                session.queue(opcode::DELETE, |out| out.bytes(child).int(ANY_VERSION));
+                session.queue(opcode::MULTI, |out| create_and_delete(out, child));
             }
-            for _ in 0..2 * count {
-                session.expect(child).await?;
+            for _ in 0..count {
+                check_code(child, session.next_code(opcode::MULTI).await?)?;
             }
             missing -= count;
         }
@@ -88,18 +85,68 @@ impl WriteBack {
 
     /// Gives all nodes their final access lists.
     pub async fn finish(&mut self, session: &mut Session) -> anyhow::Result<()> {
-        while let Some((path, acl)) = self.pending.first_key_value() {
+        while let Some((path, new, has_new_data)) = self.postponed.pop() {
+            if has_new_data {
+                self.set_data(session, &path, &new).await?;
+            }
+            self.set_final_list(session, &path, &new.acl).await?;
+        }
+        while let Some((path, acl)) = self.widened.first_key_value() {
             check_code(path, set_acl(session, path, acl).await?)?;
-            self.pending.pop_first();
+            self.widened.pop_first();
         }
         Ok(())
     }
 
     /// Adds to an error what it leaves behind.
     pub fn explain(&self, error: anyhow::Error) -> anyhow::Error {
-        let Some(first) = self.pending.keys().next() else { return error };
-        let count = self.pending.len();
-        error.context(format!("{count} nodes such as {first:?} keep a wider access list until the command succeeds"))
+        let Some(first) = self.widened.keys().next() else { return error };
+        let count = self.widened.len();
+        error
+            .context(format!("{count} nodes such as {first:?} keep a grant for this command's login until it succeeds"))
+    }
+
+    async fn create(&mut self, session: &mut Session, parent: &str, path: &str, new: &Znode) -> anyhow::Result<()> {
+        let needs_login = || {
+            fatal(format!(
+                "the access list of {path:?} forbids creating its children. Set ZOOKEEPER_DIGEST to a user:password \
+                 of your choice, and keep it until the command has succeeded"
+            ))
+        };
+        // A run without a login can count only on these grants to change the list later.
+        let may_unlock = new.acl.grants().iter().any(|Grant { permissions, identity }| {
+            (*permissions & Permission::Admin as i32) != 0
+                && ["world", Identity::IP].contains(&identity.scheme.as_str())
+        });
+        let is_widened = may_forbid_children(new) && (self.has_login || !may_unlock);
+        if is_widened && !self.has_login {
+            return Err(needs_login());
+        }
+        let (data, acl) = (new.data.as_deref(), if is_widened { widen(&new.acl) } else { new.acl.clone() });
+        let create =
+            self.write(session, parent, opcode::CREATE, |out| out.bytes(path).data(data).acl(&acl).int(PERSISTENT));
+        match create.await? {
+            // The source does not take the certificate as a login.
+            code if is_widened && code == Code::InvalidAcl as i32 => return Err(needs_login()),
+            code => check_code(path, code)?,
+        }
+        if is_widened {
+            self.widened.insert(path.into(), new.acl.clone());
+        }
+        Ok(())
+    }
+
+    async fn set_data(&mut self, session: &mut Session, path: &str, new: &Znode) -> anyhow::Result<()> {
+        let data = new.data.as_deref();
+        let code =
+            self.write(session, path, opcode::SET_DATA, |out| out.bytes(path).data(data).int(ANY_VERSION)).await?;
+        check_code(path, code)
+    }
+
+    async fn set_final_list(&mut self, session: &mut Session, path: &str, acl: &Acl) -> anyhow::Result<()> {
+        check_code(path, set_acl(session, path, acl).await?)?;
+        self.widened.remove(path);
+        Ok(())
     }
 
     /// Sends a write about which the access list of `guard` decides, and returns its error code.
@@ -118,45 +165,53 @@ impl WriteBack {
         session.call(opcode, &fields).await
     }
 
-    /// Gives all permissions to those who may change the access list, and so could take them anyway.
+    /// Widens the list of an existing node. What lets this run do so lets the next one too, so a random login will do.
     async fn unlock(&mut self, session: &mut Session, path: &str) -> anyhow::Result<()> {
         session.queue(opcode::GET_ACL, |out| out.bytes(path));
         let acl = session.expect(path).await?.fields().acl()?;
-        let mut grants = acl.grants().to_vec();
-        grants.iter_mut().filter(|grant| is_admin(grant)).for_each(|grant| grant.permissions = ALL_PERMISSIONS);
-        check_code(path, set_acl(session, path, &grants.into()).await?)?;
-        self.pending.entry(path.into()).or_insert(acl);
+        if !self.has_login && !self.has_random_login {
+            session.add_random_digest(OWN_NAME).await?;
+            self.has_random_login = true;
+        }
+        check_code(path, set_acl(session, path, &widen(&acl)).await?)?;
+        self.widened.entry(path.into()).or_insert(acl);
         Ok(())
     }
 }
 
-/// The lists to try first for a node below which the importer must write. None lets another client read the node.
-fn interim_lists(node: &Znode) -> Vec<Acl> {
-    let everybody_may = |permission| node.acl.allows(&Credentials::default(), permission);
-    let is_leaf = node.children == 0 && node.created == 0;
-    if is_leaf || (everybody_may(Permission::Create) && everybody_may(Permission::Delete)) {
-        return Vec::new();
-    }
-    let with = |grant: Grant| Acl::from([node.acl.grants(), &[grant]].concat());
-    // It stands for the importer's logins, and is invalid without any.
-    let identity = Identity { scheme: "auth".into(), id: String::new() };
-    let mut lists = vec![with(Grant { permissions: ALL_PERMISSIONS, identity })];
-    let may_unlock = everybody_may(Permission::Admin)
-        || node.acl.grants().iter().any(|grant| is_admin(grant) && grant.identity.scheme == Identity::IP);
-    if !may_unlock && everybody_may(Permission::Read) {
-        lists.push(with(Grant::everybody(ALL_PERMISSIONS)));
-    }
-    lists
+/// A warning for a node whose list an unfinished run has widened.
+pub fn leftover(path: &str, acl: &Acl) -> Option<String> {
+    let warning = || format!("an unfinished -copy-back has left a grant in the access list of {path:?}. Repeat it");
+    acl.grants().contains(&marker()).then(warning)
 }
 
-fn is_admin(grant: &Grant) -> bool {
-    grant.permissions & Permission::Admin as i32 != 0
+/// Shows that a list is widened. It permits nothing.
+fn marker() -> Grant {
+    Grant { permissions: 0, identity: Identity { scheme: Identity::IP.into(), id: "0.0.0.0".into() } }
+}
+
+fn widen(acl: &Acl) -> Acl {
+    // It stands for the logins of the session.
+    let logins =
+        Grant { permissions: ALL_PERMISSIONS, identity: Identity { scheme: "auth".into(), id: String::new() } };
+    Acl::from(Vec::from_iter(acl.grants().iter().cloned().chain([logins, marker()])))
+}
+
+/// Whether the importer must write below a node, and its list may forbid that.
+fn may_forbid_children(node: &Znode) -> bool {
+    let everybody_may = |permission| node.acl.allows(&Credentials::default(), permission);
+    let is_leaf = node.children == 0 && node.created == 0;
+    let is_open = everybody_may(Permission::Create) && everybody_may(Permission::Delete);
+    !is_leaf && !is_open
 }
 
 async fn set_acl(session: &mut Session, path: &str, acl: &Acl) -> anyhow::Result<i32> {
     session.call(opcode::SET_ACL, |out| out.bytes(path).acl(acl).int(ANY_VERSION)).await
 }
 
-fn create_ephemeral<'a>(out: &'a mut Writer, path: &str) -> &'a mut Writer {
-    out.bytes(path).data(None).acl(&Acl::default()).int(EPHEMERAL)
+/// The operations of a `multi`, so nobody ever sees the node.
+fn create_and_delete<'a>(out: &'a mut Writer, path: &str) -> &'a mut Writer {
+    out.int(opcode::CREATE).flag(false).int(-1).bytes(path).data(None).acl(&Acl::default()).int(PERSISTENT);
+    out.int(opcode::DELETE).flag(false).int(-1).bytes(path).int(ANY_VERSION);
+    out.int(-1).flag(true).int(-1)
 }
