@@ -71,7 +71,7 @@ impl Source for ZooKeeperSource {
             ephemerals: BTreeSet::new(),
             cursor: String::new(),
             unswept: 0,
-            write_back: WriteBack::default(),
+            write_back: WriteBack::new(endpoint),
         })
     }
 
@@ -311,6 +311,7 @@ fn warnings(scope: &Scope, records: &Records) -> Vec<String> {
     for (name, record) in records {
         let Record::Node(Znode { acl, .. }) = record else { continue };
         let path = name.to_string();
+        warnings.extend(write_back::leftover(&path, acl));
         if path::parent(&path) == Some(path::QUOTA) {
             warnings
                 .insert(format!("the quotas below {} are left out. Only the whole cluster has one here", path::QUOTA));
