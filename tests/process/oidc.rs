@@ -189,6 +189,10 @@ fn a_wrong_login_gets_its_cause_and_no_token() {
     for cause in ["/user: 400 Bad Request", "no binding rule matches its claims", "issued no access token"] {
         assert!(agent.log().contains(cause), "{cause}: {}", agent.log());
     }
+    assert_eq!(
+        agent.log().matches("sender=\"127.0.0.1 at agent ").count(),
+        agent.log().matches("a login has failed").count()
+    );
     assert!(!agent.log().contains(&valid) && !agent.log().contains("s:cret"));
 }
 

@@ -11,7 +11,7 @@ pub use crate::config::recipients::{RecipientError, Recipients};
 pub use crate::config::rules::datacenter_name;
 pub use crate::config::secrets::has_met_others;
 pub use crate::forward::cache::AnswerCacheExt;
-pub use crate::login::failure::log_failed_login;
+pub use crate::login::attempt::LoginAttempt;
 pub use crate::login::unbound::why_unbound;
 pub use crate::tokens::ext::TokensExt;
 pub use crate::wan::found::find_instances;

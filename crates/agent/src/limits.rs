@@ -69,8 +69,13 @@ pub(crate) const LOG_REOPEN: Duration = Duration::from_secs(1);
 pub const AUDIT_BYTES: u64 = 25_165_824;
 /// Old files of the audit log that are kept. The configuration can change it. Consul's default.
 pub const AUDIT_FILES: usize = 15;
-/// The same message of a library is logged only once in this time.
+/// The same message of a library is logged only once in this time. So is a failed login of a sender that has used up its
+/// burst.
 pub const LIBRARY_LOG_PAUSE: Duration = Duration::from_secs(10);
+/// Failed logins of one sender that are logged without a pause. A person who tries out an auth method stays below that.
+pub(crate) const LOG_SENDER_BURST: u32 = 30;
+/// Senders and messages of libraries whose lines are counted separately. Further senders share one count.
+pub(crate) const LOG_SENDERS: usize = 1024;
 /// Clients that can follow an agent's log at once (`quorate monitor`). Further clients are refused. The limit is low
 /// because the readers are people, not programs.
 pub const LOG_READERS: usize = 8;

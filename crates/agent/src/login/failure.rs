@@ -26,14 +26,14 @@ impl LoginError {
     }
 
     /// Logs the failure, reports an outage, and returns the message for the client.
-    pub fn record(self, world: &World, method: &str) -> String {
+    pub fn record(self, world: &World, sender: &str, method: &str) -> String {
         let cause = match self.message.split_once(": ") {
             _ if self.detail.is_empty() => self.message.clone(),
             // The cure of such a message is to read the log.
             Some((what, _)) => format!("{what}: {}", self.detail),
             None => format!("{}: {}", self.message, self.detail),
         };
-        log_failed_login(method, &cause);
+        log_failed_login(sender, method, &cause);
         if self.is_outage {
             world.problems().report(ProblemKind::LoginsFail, method, cause);
         }
@@ -53,11 +53,13 @@ impl From<&str> for LoginError {
     }
 }
 
-/// Writes the line that each failed login has in the log. A stranger can choose parts of both texts.
-pub fn log_failed_login(method: &str, cause: &str) {
+/// Writes the line that each failed login has in the log. A stranger can choose parts of the method and the cause.
+///
+/// The field `sender` makes the logger bound these lines.
+pub(super) fn log_failed_login(sender: &str, method: &str, cause: &str) {
     let line = |text: &str| {
         String::from_iter(text.chars().take(limits::LOGIN_CAUSE).map(|c| if c.is_control() { ' ' } else { c }))
     };
     let (method, cause) = (line(method), line(cause));
-    tracing::warn!(method, cause, "a login has failed");
+    tracing::warn!(method, cause, sender, "a login has failed");
 }

@@ -4,9 +4,10 @@
 //! rights (`binding.rs`). This module never writes to the state. It logs each credential that it refuses
 //! (`failure.rs`). Start with [`Verifiers::authenticate`].
 
+pub(crate) mod attempt;
 pub mod binding;
 mod claims;
-pub(crate) mod failure;
+mod failure;
 mod identity;
 mod issuer;
 mod jwt;
@@ -30,10 +31,12 @@ use crate::limits;
 use crate::state::Acl;
 use crate::state::acl::{AuthMethod, Identity, Indexed};
 use crate::sync::{Mutex, MutexExt};
-use crate::world::{ProblemKind, World};
+use crate::world::World;
+use attempt::LoginAttempt;
 use failure::LoginError;
 
-const NOT_OIDC: &str = "the auth method is not of the type oidc: log in with a bearer token";
+/// For the callers of [`Verifiers`], which name none.
+const UNKNOWN_SENDER: &str = "unknown";
 
 /// What a credential proves.
 #[non_exhaustive]
@@ -147,14 +150,7 @@ impl Verifiers {
         method: &Indexed<AuthMethod>,
         credential: &str,
     ) -> Result<Verified, String> {
-        let verification = async {
-            match &*self.of(method)? {
-                Verifier::Jwt(verifier) => verifier.verify(world, credential).await,
-                Verifier::Kubernetes(verifier) => verifier.verify(world, credential).await,
-                Verifier::Oidc(_) => Err("an auth method of the type oidc takes no bearer token: leave it out".into()),
-            }
-        };
-        conclude(world, method, Box::pin(verification).await)
+        LoginAttempt::new(self, world, UNKNOWN_SENDER).authenticate(method, credential).await
     }
 
     /// Begins a login in a browser, and returns the provider's URL for it.
@@ -167,13 +163,7 @@ impl Verifiers {
         method: &Indexed<AuthMethod>,
         request: &OidcAuthUrlRequest,
     ) -> Result<String, String> {
-        let url = async {
-            match &*self.of(method)? {
-                Verifier::Oidc(verifier) => verifier.auth_url(world, request).await,
-                _ => Err(NOT_OIDC.into()),
-            }
-        };
-        url.await.map_err(|error: LoginError| error.record(world, &method.value.name))
+        LoginAttempt::new(self, world, UNKNOWN_SENDER).oidc_auth_url(method, request).await
     }
 
     /// Finishes a login that any server has begun. Also returns the `Meta` of the first request.
@@ -186,13 +176,7 @@ impl Verifiers {
         method: &Indexed<AuthMethod>,
         request: &OidcCallbackRequest,
     ) -> Result<(Verified, BTreeMap<String, String>), String> {
-        let exchange = async {
-            match &*self.of(method)? {
-                Verifier::Oidc(verifier) => verifier.exchange(world, request).await,
-                _ => Err(NOT_OIDC.into()),
-            }
-        };
-        conclude(world, method, Box::pin(exchange).await)
+        LoginAttempt::new(self, world, UNKNOWN_SENDER).oidc_callback(method, request).await
     }
 
     fn of(&self, method: &Indexed<AuthMethod>) -> Result<Arc<Verifier>, LoginError> {
@@ -213,11 +197,4 @@ impl Verifiers {
         known.insert(key, (method.value.clone(), verifier.clone()));
         Ok(verifier)
     }
-}
-
-/// Ends a verification. Only a whole one shows that the method works again.
-fn conclude<T>(world: &World, method: &Indexed<AuthMethod>, outcome: Result<T, LoginError>) -> Result<T, String> {
-    let verified = outcome.map_err(|error| error.record(world, &method.value.name))?;
-    world.problems().resolve(ProblemKind::LoginsFail, &method.value.name);
-    Ok(verified)
 }

@@ -3,7 +3,8 @@
 //! A line such as `2006-01-02T15:04:05.000Z [INFO]  agent.raft: elected: term=3` works with tools that read Consul's
 //! logs. The level can change while the node runs. Libraries can repeat a message hundreds of times in a second, for
 //! example about a dead server. So each of their messages is written only once in [`limits::LIBRARY_LOG_PAUSE`], with
-//! the number of the omitted ones. This module never logs by itself.
+//! the number of the omitted ones. Our own lines that a stranger can cause have a field `sender`, and get the same pause
+//! for each sender after a burst. This module never logs by itself.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -97,8 +98,15 @@ pub(super) fn targets(level: Level) -> Targets {
 pub(super) struct Lines {
     json: bool,
     clock: Arc<dyn Clock>,
-    /// For each place in a library that logs: when its message was last written, and how many were omitted since then.
-    repeated: Mutex<BTreeMap<&'static str, (Instant, u64)>>,
+    /// By the place that logs, and the sender. That is empty for a library, and for the senders that do not fit.
+    repeated: Mutex<BTreeMap<(&'static str, String), Repeats>>,
+}
+
+/// A leaky bucket of lines.
+struct Repeats {
+    empty_at: Instant,
+    /// The lines that were omitted since the last written one.
+    left_out: u64,
 }
 
 impl Lines {
@@ -106,11 +114,12 @@ impl Lines {
         Lines { json, clock, repeated: Mutex::default() }
     }
 
-    /// Writes the line of an event. Writes nothing if a library repeats it too often.
+    /// Writes the line of an event. Writes nothing if a library or a sender repeats it too often.
     pub(super) fn event(&self, out: &mut dyn fmt::Write, event: &Event<'_>) -> fmt::Result {
-        let Some(left_out) = self.left_out(event.metadata()) else { return Ok(()) };
         let mut fields = Fields::default();
         event.record(&mut fields);
+        let sender = fields.others.iter().find(|(name, _)| *name == "sender").and_then(|(_, value)| value.as_str());
+        let Some(left_out) = self.left_out(event.metadata(), sender) else { return Ok(()) };
         if left_out > 0 {
             fields.others.push(("left_out", left_out.into()));
         }
@@ -151,23 +160,37 @@ impl Lines {
     }
 
     /// The number of omitted messages of this kind before this one. `None` if this one must be omitted, too.
-    fn left_out(&self, meta: &'static Metadata<'static>) -> Option<u64> {
-        // Libraries log debug lines only at the level `trace`, and then the user wants all of them.
-        if meta.target().starts_with(OWN) || *meta.level() >= Level::DEBUG {
-            return Some(0);
-        }
+    fn left_out(&self, meta: &'static Metadata<'static>, sender: Option<&str>) -> Option<u64> {
+        let (sender, burst) = match (meta.target().starts_with(OWN), sender) {
+            // Whoever turns on debug lines wants all of them.
+            _ if *meta.level() >= Level::DEBUG => return Some(0),
+            (true, None) => return Some(0),
+            (true, Some(sender)) => (sender, limits::LOG_SENDER_BURST),
+            (false, _) => ("", 1),
+        };
         let now = self.clock.now();
         let mut repeated = self.repeated.locked();
-        let Some((written, left_out)) = repeated.get_mut(meta.name()) else {
-            repeated.insert(meta.name(), (now, 0));
-            return Some(0);
-        };
-        if now.since(*written) < limits::LIBRARY_LOG_PAUSE {
-            *left_out += 1;
+        let mut key = (meta.name(), sender.to_owned());
+        // The next line reports the counts of the senders that are forgotten.
+        let mut inherited = 0;
+        if repeated.len() >= limits::LOG_SENDERS && !repeated.contains_key(&key) {
+            repeated.retain(|(place, _), repeats| {
+                let is_idle = *place == meta.name() && repeats.empty_at <= now;
+                inherited += if is_idle { repeats.left_out } else { 0 };
+                !is_idle
+            });
+            if repeated.len() >= limits::LOG_SENDERS {
+                key.1.clear();
+            }
+        }
+        let repeats = repeated.entry(key).or_insert(Repeats { empty_at: now, left_out: 0 });
+        repeats.left_out += inherited;
+        if repeats.empty_at.since(now) > limits::LIBRARY_LOG_PAUSE * (burst - 1) {
+            repeats.left_out += 1;
             return None;
         }
-        *written = now;
-        Some(std::mem::take(left_out))
+        repeats.empty_at = repeats.empty_at.max(now) + limits::LIBRARY_LOG_PAUSE;
+        Some(std::mem::take(&mut repeats.left_out))
     }
 }
 
@@ -348,6 +371,38 @@ pub(super) mod tests {
             ["no answer: second=0", "no answer: second=10 left_out=2", "no answer: second=25 left_out=1"]
         );
         assert_eq!(lines.len() - library.len(), 6);
+    }
+
+    fn fail(sender: &str) {
+        tracing::warn!(target: "quorate::login", sender, "failed");
+    }
+
+    #[test]
+    fn a_sender_that_floods_the_log_is_counted_and_hides_no_other() {
+        let clock = Arc::<Still>::default();
+        let lines = written_at(Level::INFO, false, clock.clone(), |_| {
+            (0..limits::LOG_SENDER_BURST + 7).for_each(|_| fail("a"));
+            fail("b");
+            clock.0.store(limits::LIBRARY_LOG_PAUSE.as_nanos() as u64, Ordering::Relaxed);
+            fail("a");
+            fail("a");
+        });
+        let lines = Vec::from_iter(lines.lines().map(|line| line.split_once("sender=").unwrap().1));
+        let (burst, rest) = lines.split_at(limits::LOG_SENDER_BURST as usize);
+        assert!(burst.iter().all(|line| *line == "a"));
+        assert_eq!(rest, ["b", "a left_out=7"]);
+    }
+
+    #[test]
+    fn too_many_senders_share_one_count_until_others_are_idle() {
+        let (clock, separate) = (Arc::<Still>::default(), limits::LOG_SENDERS + limits::LOG_SENDER_BURST as usize);
+        let lines = written_at(Level::INFO, false, clock.clone(), |_| {
+            (0..separate + 7).for_each(|sender| fail(&sender.to_string()));
+            clock.0.store(Duration::from_secs(3600).as_nanos() as u64, Ordering::Relaxed);
+            fail("late");
+        });
+        assert_eq!(lines.lines().count(), separate + 1);
+        assert!(lines.ends_with("sender=late left_out=7\n"));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::body::Body;
 use futures_util::future::try_join_all;
 use http::{Method, StatusCode};
-use quorate_agent::internal::{log_failed_login, why_unbound};
+use quorate_agent::internal::{LoginAttempt, why_unbound};
 use quorate_cluster::internal::StoreExt;
 use uuid::Uuid;
 
@@ -114,30 +114,37 @@ async fn login(call: ServerCall, body: Body) -> Outcome {
     let api::Login { auth_method: name, bearer_token, meta } = read(&call, body).await?;
     for _ in 0..limits::LOGIN_ATTEMPTS {
         let row = usable_method(&call, &name).await?;
-        let verified = call.edge.verifiers.authenticate(&call.edge.world, &row, &bearer_token).await;
+        let verified = attempt(&call).authenticate(&row, &bearer_token).await;
         if let Some(response) = issue_token(&call, &row, verified.map_err(Failure::internal)?, &meta).await? {
             return Ok(response);
         }
     }
-    Err(method_changed(&name))
+    Err(method_changed(&call, &name))
+}
+
+/// The sender includes the agent, because each host has its own loopback address.
+pub(super) fn attempt(call: &ServerCall) -> LoginAttempt<'_> {
+    let agent = call.caller.agent();
+    let sender = call.caller.address().map_or_else(|| format!("agent {agent}"), |ip| format!("{ip} at agent {agent}"));
+    LoginAttempt::new(&call.edge.verifiers, &call.edge.world, sender)
 }
 
 /// Logs why a login has failed. The verifiers log their own refusals, because they know more than the response says.
-fn logged(method: &str, failure: Failure) -> Failure {
-    log_failed_login(method, &failure.to_string());
+fn logged(call: &ServerCall, method: &str, failure: Failure) -> Failure {
+    attempt(call).log_failure(method, &failure.to_string());
     failure
 }
 
-pub(super) fn method_changed(method: &str) -> Failure {
-    logged(method, Failure::internal("The auth method has just changed: log in again"))
+pub(super) fn method_changed(call: &ServerCall, method: &str) -> Failure {
+    logged(call, method, Failure::internal("The auth method has just changed: log in again"))
 }
 
 /// The method of a login, if this datacenter can store its tokens.
 pub(super) async fn usable_method(call: &ServerCall, name: &str) -> Result<Arc<Indexed<AuthMethod>>, Failure> {
     let unknown = || Failure::new(StatusCode::FORBIDDEN, format!("ACL not found: auth method {name:?} not found"));
     let row = stored(call, |acl| acl.auth_method(name).cloned()).await.map_err(Failure::from);
-    let row = row.and_then(|row| row.ok_or_else(unknown)).map_err(|failure| logged(name, failure))?;
-    check_locality(call, &row.value).and_then(|()| check_copy(call)).map_err(|failure| logged(name, failure))?;
+    let row = row.and_then(|row| row.ok_or_else(unknown)).map_err(|failure| logged(call, name, failure))?;
+    check_locality(call, &row.value).and_then(|()| check_copy(call)).map_err(|failure| logged(call, name, failure))?;
     Ok(row)
 }
 
@@ -149,11 +156,11 @@ pub(super) async fn issue_token(
     meta: &BTreeMap<String, String>,
 ) -> Result<Option<Response>, Failure> {
     let (method, subject) = (&row.value.name, verified.identity.name.clone());
-    match try_issue_token(call, row, verified, meta).await.map_err(|failure| logged(method, failure))? {
+    match try_issue_token(call, row, verified, meta).await.map_err(|failure| logged(call, method, failure))? {
         Issued::Token(response) => Ok(Some(response)),
         Issued::MethodChanged => Ok(None),
         Issued::Unbound(why) => {
-            log_failed_login(method, &format!("the login of {subject:?} gets no permissions: {why}"));
+            attempt(call).log_failure(method, &format!("the login of {subject:?} gets no permissions: {why}"));
             Err(Failure::new(StatusCode::FORBIDDEN, "Permission denied"))
         }
     }

@@ -4,7 +4,7 @@ use axum::body::Body;
 use http::Method;
 use serde_json::json;
 
-use super::login::{issue_token, method_changed, usable_method};
+use super::login::{attempt, issue_token, method_changed, usable_method};
 use super::{answer, is_on, read, read_route, stored};
 use crate::api::login::{OidcAuthUrlRequest, OidcAuthUrlResponse, OidcCallbackRequest};
 use crate::http::routes::{By, Content, Handler, Route, boxed};
@@ -46,7 +46,7 @@ async fn auth_url(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
     let request: OidcAuthUrlRequest = read(&call, body).await?;
     let method = usable_method(&call, &request.auth_method).await?;
-    let auth_url = call.edge.verifiers.oidc_auth_url(&call.edge.world, &method, &request).await;
+    let auth_url = attempt(&call).oidc_auth_url(&method, &request).await;
     answer(&call, &OidcAuthUrlResponse { auth_url: auth_url.map_err(Failure::internal)? })
 }
 
@@ -54,10 +54,10 @@ async fn callback(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
     let request: OidcCallbackRequest = read(&call, body).await?;
     let method = usable_method(&call, &request.auth_method).await?;
-    let exchanged = call.edge.verifiers.oidc_callback(&call.edge.world, &method, &request).await;
+    let exchanged = attempt(&call).oidc_callback(&method, &request).await;
     let (verified, meta) = exchanged.map_err(Failure::internal)?;
     // The provider accepts a code only once, so this login cannot be verified again.
-    issue_token(&call, &method, verified, &meta).await?.ok_or_else(|| method_changed(&request.auth_method))
+    issue_token(&call, &method, verified, &meta).await?.ok_or_else(|| method_changed(&call, &request.auth_method))
 }
 
 async fn methods(call: ServerCall) -> Outcome {
