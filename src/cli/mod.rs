@@ -14,6 +14,7 @@ mod completion;
 mod config;
 mod connect;
 mod context;
+mod contexts;
 mod debug;
 mod doctor;
 mod etcd;
@@ -46,6 +47,7 @@ mod services;
 mod session;
 mod slip;
 mod snapshot;
+mod status;
 mod table;
 mod tls;
 mod txn;
@@ -98,6 +100,9 @@ enum Command {
     /// Runs a service mesh proxy, and manages the mesh's certificate authority (CA)
     #[command(subcommand)]
     Connect(Box<connect::Connect>),
+    /// Saves the address, CA and token of a cluster under a name
+    #[command(subcommand)]
+    Context(Box<contexts::Contexts>),
     /// Records an agent's settings, metrics and log in an archive for a bug report
     Debug(Box<debug::Debug>),
     /// Lists the problems and unsafe settings of all agents, and how to fix them
@@ -163,6 +168,8 @@ enum Command {
     /// Saves, inspects and restores backups
     #[command(subcommand)]
     Snapshot(snapshot::Snapshot),
+    /// Shows on one screen whether the cluster is well
+    Status(status::Status),
     /// Creates a certificate authority (CA) and TLS certificates
     #[command(subcommand)]
     Tls(tls::Tls),
@@ -288,6 +295,7 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::Completion(completion) => completion::run(cx, &completion),
         Command::Config(config) => config::run(cx, *config).await,
         Command::Connect(connect) => Box::pin(connect::run(cx, *connect)).await,
+        Command::Context(command) => Box::pin(contexts::run(cx, *command)).await,
         Command::Intention(intention) => intention::run(cx, *intention).await,
         Command::Zookeeper(zookeeper) => Box::pin(zookeeper::run(cx, *zookeeper)).await,
         Command::Etcd(etcd) => Box::pin(etcd::run(cx, *etcd)).await,
@@ -313,6 +321,7 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::Services(services) => services::run(cx, services).await,
         Command::Session(session) => session::run(cx, session).await,
         Command::Snapshot(snapshot) => snapshot::run(cx, snapshot).await,
+        Command::Status(status) => Box::pin(status::run(cx, status)).await,
         Command::Tls(tls) => tls::run(cx, tls).await,
         Command::Txn(txn) => txn::run(cx, txn).await,
         Command::Validate(validate) => validate::run(cx, validate).await,
