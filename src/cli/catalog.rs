@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use serde_json::{Value, json};
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
@@ -91,7 +92,7 @@ pub async fn run(cx: &mut Context, catalog: Catalog) -> anyhow::Result<ExitCode>
     match catalog {
         Catalog::Datacenters(list) => {
             let names = list.http.client(cx).await?.catalog_datacenters(&list.http.read_options()).await?;
-            names.iter().try_for_each(|name| writeln!(cx.out, "{name}"))?;
+            cx.print(&names, |out| names.iter().try_for_each(|name| writeln!(out, "{name}")))?;
         }
         Catalog::Nodes(list) => nodes(cx, list).await?,
         Catalog::Services(list) => services(cx, list).await?,
@@ -109,6 +110,9 @@ async fn nodes(cx: &mut Context, list: Nodes) -> anyhow::Result<()> {
     };
     // A node can have several instances.
     nodes.dedup_by(|a, b| a.node == b.node);
+    if cx.is_json() {
+        cx.print_json(&Vec::from_iter(nodes.iter().map(without_indexes)))?;
+    }
     if nodes.is_empty() {
         writeln!(cx.err, "No matching nodes")?;
         return Ok(());
@@ -119,7 +123,7 @@ async fn nodes(cx: &mut Context, list: Nodes) -> anyhow::Result<()> {
     }
     let rows = nodes.iter().map(|node| cells(node, list.detailed));
     let head = head.into_iter().map(String::from).collect();
-    write!(cx.out, "{}", columns(&std::iter::once(head).chain(rows).collect::<Vec<_>>()))?;
+    write!(cx.text_out(), "{}", columns(&std::iter::once(head).chain(rows).collect::<Vec<_>>()))?;
     Ok(())
 }
 
@@ -130,6 +134,15 @@ fn on_nodes(meta: &[(String, String)]) -> Filter {
 fn node_of(instance: CatalogService) -> Node {
     let CatalogService { id, node, address, datacenter, tagged_addresses, node_meta: meta, .. } = instance;
     Node { id, node, address, datacenter, tagged_addresses, meta, ..Node::default() }
+}
+
+/// An instance does not tell the indexes of its node.
+fn without_indexes(node: &Node) -> Value {
+    let mut fields = json!(node);
+    if let Some(fields) = fields.as_object_mut() {
+        fields.retain(|name, _| name != "CreateIndex" && name != "ModifyIndex");
+    }
+    fields
 }
 
 fn cells(node: &Node, detailed: bool) -> Vec<String> {
@@ -160,13 +173,14 @@ async fn services(cx: &mut Context, list: Services) -> anyhow::Result<()> {
             services.extend(all.into_iter().map(|(name, tags)| (name, tags.into_iter().collect())));
         }
     }
+    cx.print_json(&services)?;
     if services.is_empty() {
         writeln!(cx.err, "No matching services")?;
     }
     let width = services.keys().map(|name| name.chars().count()).max().unwrap_or(0) + BEFORE_TAGS;
     for (name, tags) in services {
         let tags = if list.tags { tags.into_iter().collect::<Vec<_>>().join(",") } else { String::new() };
-        writeln!(cx.out, "{}", format!("{name:width$}{tags}").trim_end())?;
+        writeln!(cx.text_out(), "{}", format!("{name:width$}{tags}").trim_end())?;
     }
     Ok(())
 }

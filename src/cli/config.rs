@@ -4,12 +4,12 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::{Args, Subcommand};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
+use super::output::API_INDENT;
 use crate::api::config_entry::ConfigEntry;
-use crate::api::json::{Style, to_vec};
 use crate::hcl;
 
 /// Manages config entries, the cluster-wide settings of the service mesh
@@ -118,10 +118,6 @@ async fn entry_in(cx: &mut Context, file: &str) -> anyhow::Result<ConfigEntry> {
     ConfigEntry::read(document(cx, file).await?).with_context(|| file.to_owned())
 }
 
-pub(super) fn print(cx: &mut Context, value: &impl serde::Serialize) -> anyhow::Result<()> {
-    Ok(writeln!(cx.out, "{}", String::from_utf8_lossy(&to_vec(value, Style::Pretty)).trim_end())?)
-}
-
 pub async fn run(cx: &mut Context, config: Config) -> anyhow::Result<ExitCode> {
     match config {
         Config::Write(write) => {
@@ -129,11 +125,12 @@ pub async fn run(cx: &mut Context, config: Config) -> anyhow::Result<ExitCode> {
             if !client.set_config_entry(&entry.shown((0, 0)), write.cas.index()).await? {
                 bail!("Config entry not updated: {}/{} has another ModifyIndex", entry.kind, entry.name);
             }
-            writeln!(cx.out, "Config entry written: {}/{}", entry.kind, entry.name)?;
+            let written = json!({ "Kind": entry.kind, "Name": entry.name });
+            cx.print(&written, |out| writeln!(out, "Config entry written: {}/{}", entry.kind, entry.name))?;
         }
         Config::Read(read) => {
             let entry = read.http.client(cx).await?.config_entry(&read.kind, &read.name).await?;
-            print(cx, &entry)?;
+            cx.write_json(API_INDENT, &entry)?;
         }
         Config::List(list) => {
             let client = list.http.client(cx).await?;
@@ -141,9 +138,10 @@ pub async fn run(cx: &mut Context, config: Config) -> anyhow::Result<ExitCode> {
                 Some(filter) => client.config_entries_matching(&list.kind, filter).await?,
                 None => client.config_entries(&list.kind).await?,
             };
+            cx.print_json(&entries)?;
             for entry in entries {
                 // The one entry of the kind `mesh` shows no name.
-                writeln!(cx.out, "{}", entry["Name"].as_str().unwrap_or(&list.kind))?;
+                writeln!(cx.text_out(), "{}", entry["Name"].as_str().unwrap_or(&list.kind))?;
             }
         }
         Config::Delete(delete) => {
@@ -154,7 +152,8 @@ pub async fn run(cx: &mut Context, config: Config) -> anyhow::Result<ExitCode> {
             if !delete.http.client(cx).await?.delete_config_entry(&kind, &name, delete.cas.index()).await? {
                 bail!("Config entry not deleted: {kind}/{name} has another ModifyIndex");
             }
-            writeln!(cx.out, "Config entry deleted: {kind}/{name}")?;
+            let deleted = json!({ "Kind": kind, "Name": name });
+            cx.print(&deleted, |out| writeln!(out, "Config entry deleted: {kind}/{name}"))?;
         }
     }
     Ok(ExitCode::SUCCESS)

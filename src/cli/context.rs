@@ -11,13 +11,14 @@ use quorate_api::text;
 use quorate_client::hidden::HiddenResults;
 
 use super::agent::JOIN_TOKEN;
+use super::output::JsonOutput;
 use crate::limits;
 use crate::world::World;
 use crate::world::real::Signals;
 
 pub struct Context {
     pub world: World,
-    /// Standard output, for results.
+    /// Standard output, for text. With `-format=json` it is standard error, so print results with `print`.
     pub out: Box<dyn Write + Send>,
     /// Standard error, for everything else.
     pub err: Box<dyn Write + Send>,
@@ -32,6 +33,8 @@ pub struct Context {
     pub ended: Ended,
     /// Shared with all clients of the command. `None` once the user has been warned.
     pub(super) hidden: Option<Arc<HiddenResults>>,
+    /// `None` without `-format=json`.
+    pub(super) json: Option<JsonOutput>,
 }
 
 type Ended = Box<dyn Fn() -> BoxFuture<'static, ()> + Send>;
@@ -50,6 +53,7 @@ impl Context {
             colours: io::stdout().is_terminal() && io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none(),
             var: Box::new(|name| std::env::var(name).ok().filter(|value| !value.is_empty() || name == JOIN_TOKEN)),
             hidden: Some(Arc::default()),
+            json: None,
             ended: Box::new(|| {
                 Box::pin(async {
                     // Without our own handlers, signals end the process.

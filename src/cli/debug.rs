@@ -11,6 +11,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use hyper::{Method, StatusCode};
 use indicatif::ProgressBar;
+use serde_json::json;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
@@ -112,7 +113,8 @@ pub async fn run(cx: &mut Context, debug: Debug) -> anyhow::Result<ExitCode> {
     let archive = packed(&name, &files, world.clock.wall().0 / 1000)?;
     small::replace(&world, &path, |_| archive).await.with_context(|| format!("cannot write {}", path.display()))?;
     missing.iter().try_for_each(|why| writeln!(cx.err, "Warning: the archive lacks {why}"))?;
-    writeln!(cx.out, "Saved debug archive: {}", path.display())?;
+    let file = path.display().to_string();
+    cx.print(&json!({ "File": file, "Missing": missing }), |out| writeln!(out, "Saved debug archive: {file}"))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use clap::Args;
 use clap::builder::PossibleValuesParser;
-use clap::{Args, ValueEnum};
 use hyper::{Method, StatusCode};
 
 use super::context::Context;
@@ -37,17 +37,8 @@ pub struct Doctor {
     #[arg(long, value_name = "KIND", hide_possible_values = true)]
     #[arg(value_parser = PossibleValuesParser::new(ProblemKind::ALL.iter().map(|kind| kind.name())))]
     ignore: Vec<String>,
-    /// The output format
-    #[arg(long, value_enum, default_value = "pretty")]
-    format: Format,
     #[command(flatten)]
     http: HttpFlags,
-}
-
-#[derive(Clone, Copy, ValueEnum)]
-enum Format {
-    Pretty,
-    Json,
 }
 
 pub async fn run(cx: &mut Context, doctor: Doctor) -> anyhow::Result<ExitCode> {
@@ -56,10 +47,7 @@ pub async fn run(cx: &mut Context, doctor: Doctor) -> anyhow::Result<ExitCode> {
     diagnosis.problems.sort_by_cached_key(|problem| {
         (problem.transient, problem.severity != Severity::Error.name(), problem.kind.clone())
     });
-    match doctor.format {
-        Format::Pretty => print(&mut cx.out, &diagnosis)?,
-        Format::Json => writeln!(cx.out, "{}", serde_json::to_string_pretty(&diagnosis)?)?,
-    }
+    cx.print(&diagnosis, |out| print(out, &diagnosis))?;
     Ok(if count_lasting(&diagnosis) == 0 { ExitCode::SUCCESS } else { UNHEALTHY.into() })
 }
 

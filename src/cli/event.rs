@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use serde_json::json;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
@@ -40,6 +41,6 @@ pub async fn run(cx: &mut Context, event: Event) -> anyhow::Result<ExitCode> {
     let client = event.http.client(cx).await?;
     let filters = [("node", &*event.node), ("service", &*event.service), ("tag", &*event.tag)];
     let id = client.fire(&event.name, filters, event.payload.into()).await?;
-    writeln!(cx.out, "Event ID: {id}")?;
+    cx.print(&json!({ "ID": id, "Name": event.name }), |out| writeln!(out, "Event ID: {id}"))?;
     Ok(ExitCode::SUCCESS)
 }

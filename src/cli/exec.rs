@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use serde_json::json;
 
 use super::argv::go_bool;
 use super::context::Context;
@@ -154,7 +155,9 @@ impl Watch<'_> {
             let left = patience.saturating_sub(clock.now().since(last));
             if left.is_zero() {
                 let all = self.hosts.len();
-                writeln!(cx.out, "{} / {all} node(s) completed / acknowledged", all - running)?;
+                let completed = all - running;
+                let totals = json!({ "Completed": completed, "Acknowledged": all });
+                cx.print_line(&totals, |out| writeln!(out, "{completed} / {all} node(s) completed / acknowledged"))?;
                 if all == 0 {
                     writeln!(
                         cx.err,
@@ -180,7 +183,6 @@ impl Watch<'_> {
                 last = clock.now();
                 self.hear(cx, word, node, &key).await?;
             }
-            cx.out.flush()?;
         }
     }
 
@@ -204,10 +206,11 @@ impl Watch<'_> {
             }
             Word::Ended => {
                 host.line.take().map_or(Ok(()), |line| print(cx, &node, &line))?;
-                let code = str::from_utf8(&said).ok().and_then(|code| code.parse().ok());
+                let code: Option<i64> = str::from_utf8(&said).ok().and_then(|code| code.parse().ok());
                 let code = code.with_context(|| format!("{node} has ended with no exit code: {said:?}"))?;
                 host.code = Some(code);
-                writeln!(cx.out, "==> {node}: finished with exit code {code}")?;
+                let end = json!({ "Node": node, "ExitCode": code });
+                cx.print_line(&end, |out| writeln!(out, "==> {node}: finished with exit code {code}"))?;
             }
             Word::Begins | Word::Prints => {}
         }
@@ -217,7 +220,9 @@ impl Watch<'_> {
 
 /// Prints a line of output with the name of its host.
 fn print(cx: &mut Context, node: &str, line: &[u8]) -> std::io::Result<()> {
-    write!(cx.out, "    {node}: ")?;
-    cx.out.write_all(line)?;
-    writeln!(cx.out)
+    cx.print_line(&json!({ "Node": node, "Output": String::from_utf8_lossy(line) }), |out| {
+        write!(out, "    {node}: ")?;
+        out.write_all(line)?;
+        writeln!(out)
+    })
 }

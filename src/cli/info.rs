@@ -19,10 +19,11 @@ pub struct Info {
 
 pub async fn run(cx: &mut Context, command: Info) -> anyhow::Result<ExitCode> {
     let stats = command.http.agent_client(cx).await?.stats().await?;
+    cx.print_json(&stats)?;
     for (section, figures) in stats {
-        writeln!(cx.out, "{section}:")?;
+        writeln!(cx.text_out(), "{section}:")?;
         for (name, value) in figures {
-            writeln!(cx.out, "\t{name} = {value}")?;
+            writeln!(cx.text_out(), "\t{name} = {value}")?;
         }
     }
     Ok(ExitCode::SUCCESS)

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::{Args, Subcommand};
+use serde_json::{Value, json};
 
 use super::config::document;
 use super::context::Context;
@@ -119,33 +120,39 @@ pub async fn run(cx: &mut Context, intentions: Intentions) -> anyhow::Result<Exi
     match intentions {
         Intentions::Create(create) => {
             let client = create.http.client(cx).await?;
-            for new in create.intentions(cx).await? {
+            let intentions = create.intentions(cx).await?;
+            for new in &intentions {
                 let old = || client.intention(&new.source_name, &new.destination_name);
                 if create.replace && !old().await.is_err_and(|error| error.http_status() == Some(404)) {
-                    client.set_intention(&new).await?;
+                    client.set_intention(new).await?;
                     continue;
                 }
-                client.create_intention(&new).await.with_context(|| format!("cannot create {new}"))?;
-                writeln!(cx.out, "Created: {new}")?;
+                client.create_intention(new).await.with_context(|| format!("cannot create {new}"))?;
+                writeln!(cx.text_out(), "Created: {new}")?;
             }
+            cx.print_json(&Vec::from_iter(intentions.iter().map(sent)))?;
         }
         Intentions::Check(check) => {
             let asked =
                 async { anyhow::Ok(check.http.client(cx).await?.is_allowed(&check.source, &check.destination).await?) };
             return match asked.await {
-                Ok(true) => Ok(writeln!(cx.out, "Allowed").map(|()| ExitCode::SUCCESS)?),
-                Ok(false) => Ok(writeln!(cx.out, "Denied").map(|()| ExitCode::FAILURE)?),
+                Ok(allowed) => {
+                    let (text, code) =
+                        if allowed { ("Allowed", ExitCode::SUCCESS) } else { ("Denied", ExitCode::FAILURE) };
+                    cx.print(&json!({ "Allowed": allowed }), |out| writeln!(out, "{text}")).map(|()| code)
+                }
                 Err(error) => Ok(writeln!(cx.err, "Error! {error:#}").map(|()| ExitCode::from(2))?),
             };
         }
         Intentions::Get(one) => {
             let own = one.find(&one.http.client(cx).await?).await?;
+            cx.print_json(&own)?;
             let known = [("Source", own.source_name), ("Destination", own.destination_name), ("Action", own.action)];
             let more = [("ID", own.id), ("Description", own.description), ("Created At", own.created_at)];
             let fields = known.into_iter().chain(more).filter(|(_, value)| !value.is_empty());
             let meta = own.meta.into_iter().map(|(key, value)| vec![format!("Meta[{key}]:"), value]);
             let rows = fields.map(|(name, value)| vec![format!("{name}:"), value]).chain(meta);
-            write!(cx.out, "{}", columns(&Vec::from_iter(rows)))?;
+            write!(cx.text_out(), "{}", columns(&Vec::from_iter(rows)))?;
         }
         Intentions::Delete(one) => {
             let client = one.http.client(cx).await?;
@@ -154,24 +161,32 @@ pub async fn run(cx: &mut Context, intentions: Intentions) -> anyhow::Result<Exi
                 None => one.find(&client).await.map(|own| (own.source_name, own.destination_name))?,
             };
             client.delete_intention(&source, &destination).await?;
-            writeln!(cx.out, "Intention deleted.")?;
+            let deleted = json!({ "SourceName": source, "DestinationName": destination });
+            cx.print(&deleted, |out| writeln!(out, "Intention deleted."))?;
         }
         Intentions::Match(matching) => {
             let by = if matching.source { "source" } else { "destination" };
-            for own in matching.http.client(cx).await?.matching_intentions(by, &matching.service).await? {
-                writeln!(cx.out, "{own}")?;
-            }
+            let intentions = matching.http.client(cx).await?.matching_intentions(by, &matching.service).await?;
+            cx.print(&intentions, |out| intentions.iter().try_for_each(|own| writeln!(out, "{own}")))?;
         }
         Intentions::List(list) => {
             let row = |own: Intention| {
                 vec![own.id, own.source_name, own.action, own.destination_name, own.precedence.to_string()]
             };
             let head = ["ID", "Source", "Action", "Destination", "Precedence"].map(String::from).to_vec();
-            let rows = list.http.client(cx).await?.intentions().await?.into_iter().map(row);
-            write!(cx.out, "{}", columns(&Vec::from_iter([head].into_iter().chain(rows))))?;
+            let intentions = list.http.client(cx).await?.intentions().await?;
+            cx.print_json(&intentions)?;
+            let rows = intentions.into_iter().map(row);
+            write!(cx.text_out(), "{}", columns(&Vec::from_iter([head].into_iter().chain(rows))))?;
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Without the fields that only the server knows.
+fn sent(intention: &Intention) -> Value {
+    let Intention { source_name, destination_name, action, .. } = intention;
+    json!({ "SourceName": source_name, "DestinationName": destination_name, "Action": action })
 }
 
 impl Create {

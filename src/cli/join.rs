@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use serde_json::json;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
@@ -29,17 +30,18 @@ pub struct Join {
 
 pub async fn join(cx: &mut Context, join: Join) -> anyhow::Result<ExitCode> {
     let client = join.http.agent_client(cx).await?;
-    let mut joined = 0;
+    let mut joined = Vec::new();
     for address in &join.addresses {
         match client.join(address, join.wan).await {
-            Ok(()) => joined += 1,
+            Ok(()) => joined.push(address),
             Err(error) => writeln!(cx.err, "Error! cannot join {address}: {error}")?,
         }
     }
-    if joined > 0 {
-        writeln!(cx.out, "Successfully joined cluster by contacting {joined} nodes.")?;
+    if !joined.is_empty() {
+        writeln!(cx.text_out(), "Successfully joined cluster by contacting {} nodes.", joined.len())?;
     }
-    Ok(if joined == join.addresses.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    cx.print_json(&json!({ "Joined": joined }))?;
+    Ok(if joined.len() == join.addresses.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Makes an agent leave the datacenter and stop
@@ -57,7 +59,7 @@ pub struct Leave {
 
 pub async fn leave(cx: &mut Context, leave: Leave) -> anyhow::Result<ExitCode> {
     leave.http.agent_client(cx).await?.leave().await?;
-    writeln!(cx.out, "Graceful leave complete")?;
+    cx.print(&json!({ "Left": true }), |out| writeln!(out, "Graceful leave complete"))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -88,5 +90,6 @@ pub async fn force_leave(cx: &mut Context, command: ForceLeave) -> anyhow::Resul
         true => client.force_leave_wan(&command.node, command.prune).await?,
         false => client.force_leave(&command.node, command.prune).await?,
     }
+    cx.print_json(&json!({ "Node": command.node, "Prune": command.prune }))?;
     Ok(ExitCode::SUCCESS)
 }

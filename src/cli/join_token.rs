@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
@@ -84,9 +85,12 @@ pub struct Revoke {
     http: HttpFlags,
 }
 
+/// A result as JSON, and as text.
+type Output = (Value, String);
+
 pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCode> {
     let role = |server| if server { "server" } else { "client" }.to_owned();
-    let output = match command {
+    let (data, text) = match command {
         JoinToken::Create(Create { server, ttl, uses, address, mut http }) => {
             // That datacenter may not exist yet, so the request cannot go there.
             let path = match http.datacenter.take_if(|name| server && !name.is_empty()) {
@@ -95,7 +99,7 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
             };
             let body = serde_json::to_vec(&CreateJoinTokenRequest { server, ttl, uses, addresses: address })?;
             let created: JoinTokenInfo = send(cx, &http, Method::PUT, &path, body).await?;
-            created.token.unwrap_or_default() + "\n"
+            (json!(created), created.token.unwrap_or_default() + "\n")
         }
         JoinToken::Enable(http) => change_enrollment(cx, &http, false).await?,
         JoinToken::Enforce(http) => change_enrollment(cx, &http, true).await?,
@@ -103,51 +107,58 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
         JoinToken::List(http) => {
             let tokens: Vec<JoinTokenInfo> = send(cx, &http, Method::GET, "join-tokens", Vec::new()).await?;
             let uses = |left: Option<u32>| left.map_or("unlimited".into(), |left| left.to_string());
+            let data = json!(tokens);
             let rows = tokens.into_iter().map(|it| [it.id, role(it.server), it.expiration_time, uses(it.uses_left)]);
-            table(["ID", "Role", "Expires", "Uses left"], rows)
+            (data, table(["ID", "Role", "Expires", "Uses left"], rows))
         }
         JoinToken::Hosts(http) => {
             let hosts: Vec<EnrolledHost> = send(cx, &http, Method::GET, "hosts", Vec::new()).await?;
+            let data = json!(hosts);
             let rows = hosts.into_iter().map(|it| [it.node, role(it.server), it.join_time, it.accessor_id.to_string()]);
             // Older servers lack this endpoint, and cannot be moving.
             let status = send::<EnrollmentStatus>(cx, &http, Method::GET, "enrollment", Vec::new()).await.ok();
             let advice = status.filter(|it| it.enabled && !it.enforced).map(|it| format!("\n{}", next_step(&it)));
-            table(["Node", "Role", "Joined", "AccessorID"], rows) + &advice.unwrap_or_default()
+            if cx.is_json() {
+                advice.iter().try_for_each(|advice| write!(cx.err, "{}", advice.trim_start()))?;
+            }
+            (data, table(["Node", "Role", "Joined", "AccessorID"], rows) + &advice.unwrap_or_default())
         }
         JoinToken::Revoke(Revoke { whole_datacenter: Some(name), http, .. }) => {
             let path = format!("datacenter/{}", utf8_percent_encode(&name, NON_ALPHANUMERIC));
             send::<bool>(cx, &http, Method::DELETE, &path, Vec::new()).await?;
-            format!("Revoked {name}\n")
+            (json!({ "Datacenter": name }), format!("Revoked {name}\n"))
         }
         JoinToken::Revoke(Revoke { host: Some(name), http, .. }) => revoke_host(cx, &http, &name).await?,
         JoinToken::Revoke(Revoke { id, http, .. }) => {
             let id = public_id(id.unwrap_or_default())?;
             send::<bool>(cx, &http, Method::DELETE, &format!("join-token/{id}"), Vec::new()).await?;
-            format!("Revoked {id}\n")
+            (json!({ "ID": id }), format!("Revoked {id}\n"))
         }
     };
-    write!(cx.out, "{output}")?;
+    cx.print(&data, |out| write!(out, "{text}"))?;
     Ok(ExitCode::SUCCESS)
 }
 
-async fn revoke_host(cx: &mut Context, flags: &HttpFlags, name: &str) -> anyhow::Result<String> {
+async fn revoke_host(cx: &mut Context, flags: &HttpFlags, name: &str) -> anyhow::Result<Output> {
     let client = flags.client(cx).await?;
     let path = format!("/v1/operator/host/{}", utf8_percent_encode(name, NON_ALPHANUMERIC));
     let reply = client.send(Request::new(Method::DELETE, path)).await?;
     if !reply.status.is_success() {
         return Err(reply.error(client.address()).into());
     }
-    if reply.headers.contains_key("x-quorate-revocation-pending") {
+    let is_pending = reply.headers.contains_key("x-quorate-revocation-pending");
+    if is_pending {
         let until = "all servers are upgraded, and any move to join tokens is finished";
         writeln!(cx.err, "Warning: {name} can still connect until {until}. Stop that host.")?;
     }
-    Ok(format!("Revoked {name}\n"))
+    Ok((json!({ "Node": name, "Pending": is_pending }), format!("Revoked {name}\n")))
 }
 
-async fn change_enrollment(cx: &Context, flags: &HttpFlags, enforce: bool) -> anyhow::Result<String> {
+async fn change_enrollment(cx: &Context, flags: &HttpFlags, enforce: bool) -> anyhow::Result<Output> {
     let mut request = EnrollmentRequest::default();
     request.enforce = enforce;
-    Ok(next_step(&send(cx, flags, Method::PUT, "enrollment", serde_json::to_vec(&request)?).await?))
+    let status: EnrollmentStatus = send(cx, flags, Method::PUT, "enrollment", serde_json::to_vec(&request)?).await?;
+    Ok((json!(status), next_step(&status)))
 }
 
 fn next_step(status: &EnrollmentStatus) -> String {

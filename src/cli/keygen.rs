@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
+use serde_json::json;
 
 use super::context::Context;
 
@@ -25,6 +26,7 @@ pub struct Keygen {
 pub fn run(cx: &mut Context, _: &Keygen) -> anyhow::Result<ExitCode> {
     let mut key = [0; 32];
     cx.world.entropy.fill(&mut key);
-    writeln!(cx.out, "{}", STANDARD.encode(key))?;
+    let key = STANDARD.encode(key);
+    cx.print(&json!({ "Key": key }), |out| writeln!(out, "{key}"))?;
     Ok(ExitCode::SUCCESS)
 }

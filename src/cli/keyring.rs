@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use clap::Args;
 use hyper::Method;
+use serde_json::json;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
@@ -49,9 +50,9 @@ pub struct Keyring {
 pub async fn run(cx: &mut Context, keyring: Keyring) -> anyhow::Result<ExitCode> {
     let lists = [keyring.list, keyring.list_primary];
     let changes = [
-        (&keyring.install, Method::POST, "Installing new gossip encryption key..."),
-        (&keyring.use_key, Method::PUT, "Changing primary gossip encryption key..."),
-        (&keyring.remove, Method::DELETE, "Removing gossip encryption key..."),
+        (&keyring.install, "install", Method::POST, "Installing new gossip encryption key..."),
+        (&keyring.use_key, "use", Method::PUT, "Changing primary gossip encryption key..."),
+        (&keyring.remove, "remove", Method::DELETE, "Removing gossip encryption key..."),
     ];
     let asked = lists.iter().filter(|list| **list).count() + changes.iter().filter(|(key, ..)| key.is_some()).count();
     if asked != 1 {
@@ -61,21 +62,30 @@ pub async fn run(cx: &mut Context, keyring: Keyring) -> anyhow::Result<ExitCode>
         bail!("-local-only is only for -list and -list-primary: a change of the keys affects all agents");
     }
     let client = keyring.http.client(cx).await?;
-    for (key, method, saying) in changes {
+    for (key, operation, method, saying) in changes {
         if let Some(key) = key {
-            writeln!(cx.out, "==> {saying}")?;
+            writeln!(cx.text_out(), "==> {saying}")?;
             client.change_keyring(method, key).await?;
+            cx.print_json(&json!({ "Operation": operation }))?;
             return Ok(ExitCode::SUCCESS);
         }
     }
     let which = if keyring.list_primary { "primary encryption" } else { "encryption" };
-    writeln!(cx.out, "==> Gathering installed {which} keys...")?;
-    for ring in client.keyring(keyring.local_only).await? {
+    writeln!(cx.text_out(), "==> Gathering installed {which} keys...")?;
+    let mut rings = client.keyring(keyring.local_only).await?;
+    if keyring.list_primary {
+        // The other keys are secrets that nobody has asked for.
+        for ring in &mut rings {
+            ring.keys.retain(|key, _| ring.primary_keys.contains_key(key));
+        }
+    }
+    cx.print_json(&rings)?;
+    for ring in rings {
         let pool = if ring.wan { "WAN".into() } else { format!("{} (LAN)", ring.datacenter) };
-        writeln!(cx.out, "\n{pool}:")?;
+        writeln!(cx.text_out(), "\n{pool}:")?;
         let keys = if keyring.list_primary { &ring.primary_keys } else { &ring.keys };
         for (key, nodes) in keys {
-            writeln!(cx.out, "  {key} [{nodes}/{}]", ring.num_nodes)?;
+            writeln!(cx.text_out(), "  {key} [{nodes}/{}]", ring.num_nodes)?;
         }
     }
     Ok(ExitCode::SUCCESS)

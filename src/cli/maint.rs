@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::Args;
+use serde_json::json;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
@@ -49,20 +50,24 @@ pub async fn run(cx: &mut Context, maint: Maint) -> anyhow::Result<ExitCode> {
     }
     let client = maint.http.agent_client(cx).await?;
     if !maint.enable && !maint.disable {
+        let mut all = Vec::new();
         for (service, node, reason) in client.maintained().await? {
+            all.push(json!({ "Node": node, "ServiceID": service, "Reason": reason }));
             match service {
-                Some(id) => writeln!(cx.out, "Service:\n  ID:     {id}\n  Reason: {reason}\n")?,
-                None => writeln!(cx.out, "Node:\n  Name:   {node}\n  Reason: {reason}\n")?,
+                Some(id) => writeln!(cx.text_out(), "Service:\n  ID:     {id}\n  Reason: {reason}\n")?,
+                None => writeln!(cx.text_out(), "Node:\n  Name:   {node}\n  Reason: {reason}\n")?,
             }
         }
+        cx.print_json(&all)?;
         return Ok(ExitCode::SUCCESS);
     }
     let service = maint.service.as_deref();
     client.maintain(service, maint.enable.then(|| maint.reason.unwrap_or_default()).as_deref()).await?;
     let now = if maint.enable { "enabled" } else { "disabled" };
     match service {
-        Some(id) => writeln!(cx.out, "Service maintenance is now {now} for {id:?}")?,
-        None => writeln!(cx.out, "Node maintenance is now {now}")?,
+        Some(id) => writeln!(cx.text_out(), "Service maintenance is now {now} for {id:?}")?,
+        None => writeln!(cx.text_out(), "Node maintenance is now {now}")?,
     }
+    cx.print_json(&json!({ "ServiceID": service, "Enabled": maint.enable }))?;
     Ok(ExitCode::SUCCESS)
 }

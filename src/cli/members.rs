@@ -51,11 +51,12 @@ pub async fn run(cx: &mut Context, command: Members) -> anyhow::Result<ExitCode>
     members.retain(|member| command.status.as_ref().is_none_or(|wanted| wanted.is_match(status(member))));
     // Servers come first.
     members.sort_by(|a, b| (segment(a), &a.name).cmp(&(segment(b), &b.name)));
+    cx.print_json(&members)?;
     if members.is_empty() {
         return Ok(ExitCode::from(NONE_FOUND));
     }
     let rows = if command.detailed { detailed(&members) } else { standard(&members) };
-    write!(cx.out, "{}", columns(&rows))?;
+    write!(cx.text_out(), "{}", columns(&rows))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -1,7 +1,8 @@
 //! The command line: parses arguments, calls the agent, and prints the answer.
 //!
 //! Each command has its own file. Flags take one dash or two and end at the first argument, as in Consul (`argv`).
-//! Errors go to standard error, with exit code 1. All commands but `agent` are clients of an agent's HTTP API.
+//! Errors go to standard error, with exit code 1. All commands but `agent` are clients of an agent's HTTP API. `output`
+//! gives them the flag `-format`, and prints their results.
 //!
 //! Start with `Command`.
 
@@ -40,6 +41,7 @@ mod members;
 mod migration;
 mod monitor;
 mod operator;
+mod output;
 mod reload;
 mod rotate;
 mod rtt;
@@ -72,7 +74,7 @@ use context::Context;
 
 /// A strongly consistent key-value store for configuration, service discovery, locks and leader election.
 #[derive(Parser)]
-#[command(name = "quorate", version)]
+#[command(name = "quorate", version, mut_subcommands = output::add_flag)]
 #[command(after_help = "Flags have one dash or two, and come before arguments: quorate kv get -recurse web/\n\
     Try it:  quorate agent -dev    then    quorate kv put greeting hello")]
 struct Cli {
@@ -230,7 +232,7 @@ async fn run(cx: &mut Context, args: Vec<OsString>) -> ExitCode {
             out.write_all(text.as_bytes()).map(|()| code).map_err(Into::into)
         }
     };
-    let outcome = outcome.and_then(|code| Ok(cx.out.flush().map(|()| code)?));
+    let outcome = outcome.and_then(|code| cx.finish_output(code));
     cx.warn_of_hidden_results();
     match outcome {
         Ok(code) => code,
@@ -273,7 +275,10 @@ fn parse(cx: &mut Context, mut args: Vec<OsString>) -> anyhow::Result<Result<Cli
     let root = Cli::command();
     let line = argv::normalize(&root, args);
     let warnings = slip::check(&line)?;
-    let parsed = root.try_get_matches_from(line.translated).and_then(|matches| Cli::from_arg_matches(&matches));
+    let parsed = root.try_get_matches_from(line.translated).and_then(|matches| {
+        cx.choose_format(&matches);
+        Cli::from_arg_matches(&matches)
+    });
     for warning in warnings.iter().filter(|_| parsed.is_ok()) {
         // A closed standard error does not fail the command.
         let _ = writeln!(cx.err, "Warning: {warning}");

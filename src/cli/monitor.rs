@@ -21,7 +21,7 @@ pub struct Monitor {
     /// The lowest level to show: trace, debug, info, warn or error
     #[arg(long, value_name = "LEVEL", default_value = "info")]
     log_level: String,
-    /// Print each line as JSON
+    /// Print each line as JSON, as -format=json does
     #[arg(long)]
     log_json: bool,
     #[command(flatten)]
@@ -29,10 +29,11 @@ pub struct Monitor {
 }
 
 pub async fn run(cx: &mut Context, monitor: Monitor) -> anyhow::Result<ExitCode> {
-    let mut log = monitor.http.agent_client(cx).await?.log(&monitor.log_level, monitor.log_json).await?;
+    let is_json = monitor.log_json || cx.is_json();
+    let mut log = monitor.http.agent_client(cx).await?.log(&monitor.log_level, is_json).await?;
     while let Some(lines) = log.next().await? {
-        cx.out.write_all(&lines)?;
-        cx.out.flush()?;
+        cx.stream().write_all(&lines)?;
+        cx.stream().flush()?;
     }
     writeln!(cx.err, "The agent has ended")?;
     Ok(ExitCode::FAILURE)

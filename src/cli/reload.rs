@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use serde_json::json;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
@@ -23,6 +24,6 @@ pub struct Reload {
 
 pub async fn run(cx: &mut Context, reload: Reload) -> anyhow::Result<ExitCode> {
     reload.http.agent_client(cx).await?.reload().await?;
-    writeln!(cx.out, "Configuration reload triggered")?;
+    cx.print(&json!({ "Reloaded": true }), |out| writeln!(out, "Configuration reload triggered"))?;
     Ok(ExitCode::SUCCESS)
 }

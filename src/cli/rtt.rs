@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use serde_json::json;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
@@ -69,6 +70,9 @@ pub async fn run(cx: &mut Context, rtt: Rtt) -> anyhow::Result<ExitCode> {
     };
     let took = place(&one)?.round_trip(&place(&other)?) * 1000.0;
     let network = if rtt.wan { "WAN" } else { "LAN" };
-    writeln!(cx.out, "Estimated {one} <-> {other} rtt: {took:.3} ms (using {network} coordinates)")?;
+    let estimate = json!({ "Nodes": [one, other], "Milliseconds": took, "WAN": rtt.wan });
+    cx.print(&estimate, |out| {
+        writeln!(out, "Estimated {one} <-> {other} rtt: {took:.3} ms (using {network} coordinates)")
+    })?;
     Ok(ExitCode::SUCCESS)
 }

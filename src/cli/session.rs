@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
+use serde_json::json;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
@@ -86,24 +87,25 @@ pub async fn run(cx: &mut Context, command: Sessions) -> anyhow::Result<ExitCode
         Sessions::Create(create) => {
             let client = create.http.client(cx).await?;
             let (id, _) = client.session_create(&create.options()).await?;
-            writeln!(cx.out, "{id}")?;
+            cx.print(&json!({ "ID": id }), |out| writeln!(out, "{id}"))?;
         }
         Sessions::Destroy(one) => {
             one.http.client(cx).await?.session_destroy(&one.id).await?;
-            writeln!(cx.out, "Success! Destroyed session: {}", one.id)?;
+            cx.print(&json!({ "ID": one.id }), |out| writeln!(out, "Success! Destroyed session: {}", one.id))?;
         }
         Sessions::Info(one) => match one.http.client(cx).await?.session_info(&one.id).await? {
-            Some(session) => write!(cx.out, "{}", details(&session))?,
+            Some(session) => cx.print(&session, |out| write!(out, "{}", details(&session)))?,
             None => bail!("No session exists with the id {}", one.id),
         },
         Sessions::List(list) => {
             let sessions = list.http.client(cx).await?.sessions(list.node.as_deref()).await?;
+            cx.print_json(&sessions)?;
             if !sessions.is_empty() {
-                write!(cx.out, "{}", table(&sessions))?;
+                write!(cx.text_out(), "{}", table(&sessions))?;
             }
         }
         Sessions::Renew(one) => match one.http.client(cx).await?.session_renew(&one.id).await? {
-            Some(_) => writeln!(cx.out, "Success! Renewed session: {}", one.id)?,
+            Some((session, _)) => cx.print(&session, |out| writeln!(out, "Success! Renewed session: {}", one.id))?,
             None => bail!("No session exists with the id {}", one.id),
         },
     }

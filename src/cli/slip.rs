@@ -119,18 +119,8 @@ mod tests {
     use clap::{Arg, CommandFactory as _};
 
     use super::*;
+    use crate::cli::tests::commands;
     use crate::cli::{Cli, argv};
-
-    /// All commands that are no groups, each with its words.
-    fn commands(root: &Command) -> Vec<(String, Command)> {
-        let mut all = Vec::new();
-        for command in root.get_subcommands() {
-            let name = command.get_name();
-            all.extend(commands(command).into_iter().map(|(path, inner)| (format!("{name} {path}"), inner)));
-            all.extend((!command.has_subcommands()).then(|| (name.to_owned(), command.clone())));
-        }
-        all
-    }
 
     fn flags_with_values(command: &Command) -> impl Iterator<Item = &str> {
         command.get_arguments().filter(|arg| arg.get_action().takes_values()).filter_map(Arg::get_long)

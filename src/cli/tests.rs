@@ -13,7 +13,7 @@ use crate::cli::fake::{Fake, Fault, block_on};
 use crate::world::{OpenMode, World};
 
 #[derive(Clone, Default)]
-struct Page(Arc<Mutex<Vec<u8>>>);
+pub(super) struct Page(Arc<Mutex<Vec<u8>>>);
 
 impl Write for Page {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
@@ -26,9 +26,20 @@ impl Write for Page {
 }
 
 impl Page {
-    fn text(&self) -> String {
+    pub(super) fn text(&self) -> String {
         String::from_utf8_lossy(&self.0.lock().unwrap()).into_owned()
     }
+}
+
+/// All commands that are no groups, each with its words.
+pub(super) fn commands(root: &clap::Command) -> Vec<(String, clap::Command)> {
+    let mut all = Vec::new();
+    for command in root.get_subcommands() {
+        let name = command.get_name();
+        all.extend(commands(command).into_iter().map(|(path, inner)| (format!("{name} {path}"), inner)));
+        all.extend((!command.has_subcommands()).then(|| (name.to_owned(), command.clone())));
+    }
+    all
 }
 
 /// Runs command lines.
@@ -62,6 +73,7 @@ impl Terminal {
             watched: false,
             colours: false,
             hidden: Some(Default::default()),
+            json: None,
             var: Box::new(move |name| vars.iter().find(|(n, _)| n == name).map(|(_, value)| value.clone())),
             ended: Box::new(|| Box::pin(std::future::pending())),
         };
@@ -278,6 +290,23 @@ fn a_backup_is_asked_for_as_the_flags_say_and_kept_only_if_it_is_one() {
     assert_eq!(code, ExitCode::FAILURE);
     assert!(err.contains("backup.snap: this is not a whole backup of quorate"), "{err}");
     assert!(terminal.fake.requests().is_empty(), "nothing is sent that is not right here");
+}
+
+#[test]
+fn json_has_binary_values_in_base64_and_an_empty_list_for_no_result() {
+    let mut terminal = Terminal::new();
+    let mut printed = |typed: &str| {
+        let (out, err, code) = terminal.run(&Vec::from_iter(typed.split(' ')));
+        assert_eq!((err.as_str(), code), ("", ExitCode::SUCCESS), "{typed}");
+        serde_json::from_str::<serde_json::Value>(&out).unwrap()
+    };
+    assert_eq!(printed("kv get -format=json -recurse web/"), serde_json::json!([]));
+    assert_eq!(printed("kv put -format=json -base64 web/logo /wA=")["Key"], "web/logo");
+    assert_eq!(printed("kv get -format=json web/logo")["Value"], "/wA=");
+    assert_eq!(printed("kv get -format=json -keys web/"), serde_json::json!(["web/logo"]));
+    assert_eq!(terminal.run(&["kv", "export", "-format=json"]), terminal.run(&["kv", "export"]));
+    let (out, err, code) = terminal.run(&["kv", "get", "-format=json", "missing"]);
+    assert_eq!((out.as_str(), err.as_str(), code), ("", "Error! No key exists at: missing\n", ExitCode::FAILURE));
 }
 
 #[test]

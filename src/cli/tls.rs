@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use serde_json::json;
 
 use super::context::Context;
 use crate::tls::issue::{self, Issued, Wanted};
@@ -168,7 +169,7 @@ async fn create_cert(cx: &mut Context, create: CreateCert) -> anyhow::Result<Exi
             "Whoever has this certificate can act as a server and read everything: leave it on that server alone."
         )?;
     }
-    writeln!(cx.out, "==> Using {} and {}", ca.display(), ca_key.display())?;
+    writeln!(cx.text_out(), "==> Using {} and {}", ca.display(), ca_key.display())?;
 
     let name = format!("{kind}.{dc}.{domain}");
     let mut names: Vec<String> = node.iter().map(|node| format!("{node}.{name}")).collect();
@@ -190,7 +191,7 @@ async fn create_cert(cx: &mut Context, create: CreateCert) -> anyhow::Result<Exi
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes both files, readable only for their owner. Writes nothing if one of them exists.
+/// Writes both files, readable only for their owner, and prints their names. Writes nothing if one of them exists.
 async fn save(cx: &mut Context, made: &Issued, certificate: &Path, key: &Path) -> anyhow::Result<bool> {
     if !write(cx, certificate, &made.certificate).await? {
         return Ok(false);
@@ -200,8 +201,9 @@ async fn save(cx: &mut Context, made: &Issued, certificate: &Path, key: &Path) -
         return Ok(false);
     }
     for file in [certificate, key] {
-        writeln!(cx.out, "==> Saved {}", file.display())?;
+        writeln!(cx.text_out(), "==> Saved {}", file.display())?;
     }
+    cx.print_json(&json!({ "CertFile": certificate.display().to_string(), "KeyFile": key.display().to_string() }))?;
     Ok(true)
 }
 

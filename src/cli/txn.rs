@@ -4,11 +4,10 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::Args;
-use serde::Serialize;
-use serde_json::ser::{PrettyFormatter, Serializer};
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
+use super::output::API_INDENT;
 
 /// Executes several operations as one atomic transaction
 ///
@@ -38,11 +37,7 @@ pub async fn run(cx: &mut Context, txn: Txn) -> anyhow::Result<ExitCode> {
     }
     let failed = answer.errors.unwrap_or_default();
     if failed.is_empty() {
-        let mut text = Vec::new();
-        let mut json = Serializer::with_formatter(&mut text, PrettyFormatter::with_indent(b"    "));
-        answer.results.unwrap_or_default().serialize(&mut json)?;
-        cx.out.write_all(&text)?;
-        writeln!(cx.out)?;
+        cx.write_json(API_INDENT, &answer.results.unwrap_or_default())?;
         return Ok(ExitCode::SUCCESS);
     }
     writeln!(cx.err, "Error! Nothing was done:")?;

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use serde_json::json;
 
 use super::agent::flags::format;
 use super::context::Context;
@@ -46,14 +47,15 @@ pub async fn run(cx: &mut Context, validate: Validate) -> anyhow::Result<ExitCod
     let flags = Flags { paths: validate.paths, format: validate.config_format, scalars, ..Flags::default() };
     let config = Config::load(&cx.world, &flags).await.context("Config validation failed")?;
     node::check(&config).context("Config validation failed")?;
-    if !validate.quiet {
-        for warning in &config.warnings {
-            writeln!(cx.err, "Warning: {warning}")?;
-        }
-        for error in node::preflight(&cx.world, &config).await {
-            writeln!(cx.err, "Warning: an agent would not start on this host: {error}")?;
-        }
-        writeln!(cx.out, "Configuration is valid!")?;
+    if validate.quiet && !cx.is_json() {
+        return Ok(ExitCode::SUCCESS);
     }
+    let errors = node::preflight(&cx.world, &config).await;
+    let mut warnings = config.warnings.clone();
+    warnings.extend(errors.iter().map(|error| format!("an agent would not start on this host: {error}")));
+    if !validate.quiet {
+        warnings.iter().try_for_each(|warning| writeln!(cx.err, "Warning: {warning}"))?;
+    }
+    cx.print(&json!({ "Valid": true, "Warnings": warnings }), |out| writeln!(out, "Configuration is valid!"))?;
     Ok(ExitCode::SUCCESS)
 }

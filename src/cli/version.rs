@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 use serde_json::json;
 
 use super::context::Context;
@@ -10,29 +10,19 @@ use super::context::Context;
 /// Prints the version
 #[derive(Args)]
 #[command(after_help = "Examples:\n  quorate version\n  quorate version -format=json")]
-pub struct Version {
-    /// The output format
-    #[arg(long, value_enum, default_value_t = Format::Pretty)]
-    format: Format,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Format {
-    Pretty,
-    Json,
-}
+pub struct Version {}
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The oldest and the newest protocol between nodes that this program supports.
 const PROTOCOL: (u32, u32) = (1, 1);
 
-pub fn run(cx: &mut Context, version: &Version) -> anyhow::Result<ExitCode> {
+pub fn run(cx: &mut Context, _: &Version) -> anyhow::Result<ExitCode> {
     // Only release builds set these variables.
     let revision = option_env!("QUORATE_REVISION").unwrap_or("");
     let date = option_env!("QUORATE_BUILD_DATE");
     let (least, most) = PROTOCOL;
-    if version.format == Format::Json {
+    if cx.is_json() {
         let document = json!({
             "Version": VERSION,
             "Revision": revision,
@@ -41,7 +31,7 @@ pub fn run(cx: &mut Context, version: &Version) -> anyhow::Result<ExitCode> {
             "BuildDate": date.unwrap_or("1970-01-01T00:00:00Z"),
             "RPC": { "Default": most, "Min": least, "Max": most },
         });
-        writeln!(cx.out, "{}", serde_json::to_string_pretty(&document)?)?;
+        cx.print_json(&document)?;
         return Ok(ExitCode::SUCCESS);
     }
     writeln!(cx.out, "quorate v{VERSION}")?;

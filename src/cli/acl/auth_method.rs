@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::page::{Output, Page};
 use crate::api::duration::GoDuration;
@@ -111,7 +111,7 @@ pub async fn run(cx: &mut Context, command: AuthMethods) -> anyhow::Result<()> {
         }
         AuthMethods::Delete { name, http } => {
             http.acl(cx).await?.delete::<AuthMethod>(&name).await?;
-            Ok(writeln!(cx.out, "Auth method {name:?} deleted successfully")?)
+            cx.print(&json!({ "Name": name }), |out| writeln!(out, "Auth method {name:?} deleted successfully"))
         }
         AuthMethods::List { output, http } => {
             let methods = http.acl(cx).await?.list::<AuthMethod>().await?;

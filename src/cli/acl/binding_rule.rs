@@ -2,6 +2,7 @@
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
+use serde_json::json;
 
 use super::links;
 use super::page::{Output, Page};
@@ -103,7 +104,7 @@ pub async fn run(cx: &mut Context, command: BindingRules) -> anyhow::Result<()> 
             let acl = http.acl(cx).await?;
             let id = acl.whole_id::<BindingRule>(&id).await?;
             acl.delete::<BindingRule>(&id).await?;
-            Ok(writeln!(cx.out, "Binding rule {id:?} deleted successfully")?)
+            cx.print(&json!({ "ID": id }), |out| writeln!(out, "Binding rule {id:?} deleted successfully"))
         }
         BindingRules::List { method, output, http } => {
             let mut rules = http.acl(cx).await?.list::<BindingRule>().await?;

@@ -18,6 +18,7 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
+use serde_json::json;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
@@ -140,7 +141,7 @@ pub async fn run(cx: &mut Context, acl: Acl) -> anyhow::Result<ExitCode> {
             let (secret, (name, path)) = (cx.text(&set.secret).await?, set.purpose.names());
             set.http.agent_client(cx).await?;
             set.http.acl(cx).await?.set_agent_token(&path, secret.trim()).await?;
-            writeln!(cx.out, "ACL token {name:?} set successfully")?;
+            cx.print(&json!({ "Type": name }), |out| writeln!(out, "ACL token {name:?} set successfully"))?;
         }
         Acl::Token(command) => token::run(cx, command).await?,
     }

@@ -1,25 +1,16 @@
 //! Prints policies, roles and tokens: as text, in the layout of Consul's commands, or as JSON.
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 use serde::Serialize;
 
-use crate::api::json::{Style, to_vec};
 use crate::cli::context::Context;
+use crate::cli::output::API_INDENT;
 
 #[derive(Args)]
 pub struct Output {
-    /// The output format
-    #[arg(long, value_enum, default_value_t = Format::Pretty)]
-    format: Format,
     /// Also show the content hash, and the indexes of the creation and the last change
     #[arg(long)]
     meta: bool,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Format {
-    Pretty,
-    Json,
 }
 
 impl Output {
@@ -30,11 +21,10 @@ impl Output {
         json: &impl Serialize,
         page: impl FnOnce(bool) -> String,
     ) -> anyhow::Result<()> {
-        let text = match self.format {
-            Format::Json => to_vec(json, Style::Pretty),
-            Format::Pretty => page(self.meta).into_bytes(),
-        };
-        Ok(cx.out.write_all(&text)?)
+        match cx.is_json() {
+            true => cx.write_json(API_INDENT, json),
+            false => Ok(cx.out.write_all(page(self.meta).as_bytes())?),
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! `quorate acl policy …`
 
 use clap::{Args, Subcommand};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::page::{Output, Page};
 use super::{Renamed, Which};
@@ -124,7 +124,7 @@ pub async fn run(cx: &mut Context, command: Policies) -> anyhow::Result<()> {
             let acl = http.acl(cx).await?;
             let Policy { id, .. } = which.find(&acl).await?;
             acl.delete::<Policy>(&id).await?;
-            Ok(writeln!(cx.out, "Policy {id:?} deleted successfully")?)
+            cx.print(&json!({ "ID": id }), |out| writeln!(out, "Policy {id:?} deleted successfully"))
         }
         Policies::List(List { output, http }) => {
             let policies = http.acl(cx).await?.list::<Policy>().await?;
@@ -165,8 +165,8 @@ impl Content {
 
 /// The policy as JSON. Consul's command always prints `Datacenters`, unlike Consul's API.
 pub fn document(policy: &Policy) -> Value {
-    let mut document = serde_json::json!(policy);
-    document["Datacenters"] = serde_json::json!(policy.datacenters);
+    let mut document = json!(policy);
+    document["Datacenters"] = json!(policy.datacenters);
     document
 }
 

@@ -2,6 +2,7 @@
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
+use serde_json::json;
 
 use super::links::{self, Linked};
 use super::page::{Output, Page};
@@ -137,7 +138,7 @@ pub async fn run(cx: &mut Context, command: Roles) -> anyhow::Result<()> {
             let acl = http.acl(cx).await?;
             let id = which.find::<Role>(&acl).await?.base.id;
             acl.delete::<Role>(&id).await?;
-            Ok(writeln!(cx.out, "Role {id:?} deleted successfully")?)
+            cx.print(&json!({ "ID": id }), |out| writeln!(out, "Role {id:?} deleted successfully"))
         }
         Roles::List(List { output, http }) => {
             let roles = http.acl(cx).await?.list::<Role>().await?;

@@ -223,7 +223,7 @@ pub async fn run(cx: &mut Context, command: Tokens) -> anyhow::Result<()> {
             let acl = http.acl(cx).await?;
             let accessor = which.accessor(&acl).await?;
             acl.delete::<Token>(&accessor).await?;
-            Ok(writeln!(cx.out, "Token {accessor:?} deleted successfully")?)
+            cx.print(&json!({ "AccessorID": accessor }), |out| writeln!(out, "Token {accessor:?} deleted successfully"))
         }
         Tokens::List(List { output, http }) => {
             let tokens = http.acl(cx).await?.list::<Extended<Token>>().await?;

@@ -15,7 +15,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use clap::{Args, ValueEnum};
+use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::context::Context;
@@ -51,9 +51,6 @@ pub struct Bench {
     /// Stop after this time [default: 10s]
     #[arg(long, value_name = "DURATION")]
     duration: Option<GoDuration>,
-    /// The output format
-    #[arg(long, value_enum, default_value_t = Format::Table)]
-    format: Format,
     /// Keep the keys after the run
     #[arg(long)]
     keep: bool,
@@ -77,12 +74,6 @@ pub struct Bench {
     value_size: usize,
     #[command(flatten)]
     http: HttpFlags,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Format {
-    Table,
-    Json,
 }
 
 /// The checked options.
@@ -130,7 +121,7 @@ pub async fn run(cx: &mut Context, bench: Bench) -> anyhow::Result<ExitCode> {
         true => {
             let verdict = check::run(&plan, &bar).await?;
             bar.finish_and_clear();
-            report::verdict(&mut cx.out, &plan, &verdict, bench.format)?;
+            report::verdict(cx, &plan, &verdict)?;
             let fine = verdict.lost.is_empty();
             // After a loss, the keys stay for an investigation.
             (bench.keep || !fine, fine)
@@ -138,7 +129,7 @@ pub async fn run(cx: &mut Context, bench: Bench) -> anyhow::Result<ExitCode> {
         false => {
             let (tally, spent) = load::run(&plan, &bench.pid, &bar).await?;
             bar.finish_and_clear();
-            report::measured(&mut cx.out, &plan, &tally, &spent, bench.format)?;
+            report::measured(cx, &plan, &tally, &spent)?;
             (bench.keep, tally.operations() > 0)
         }
     };

@@ -1,6 +1,5 @@
 //! Prints the results of a run.
 
-use std::io::{self, Write};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
@@ -8,7 +7,8 @@ use serde_json::{Map, Value, json};
 
 use super::check::Verdict;
 use super::load::{Tally, short};
-use super::{Format, Plan, Spent};
+use super::{Plan, Spent};
+use crate::cli::context::Context;
 
 /// More lost keys would not help.
 const SHOWN: usize = 10;
@@ -17,12 +17,12 @@ const SHOWN: usize = 10;
 const QUANTILES: [(f64, &str, &str); 4] =
     [(0.5, "p50", "p50_us"), (0.99, "p99", "p99_us"), (0.999, "p99.9", "p999_us"), (1.0, "max", "max_us")];
 
-pub fn measured(out: &mut dyn Write, plan: &Plan, tally: &Tally, spent: &Spent, format: Format) -> io::Result<()> {
+pub fn measured(cx: &mut Context, plan: &Plan, tally: &Tally, spent: &Spent) -> anyhow::Result<()> {
     let seconds = spent.wall.as_secs_f64();
     let kinds = [("write", &tally.writes), ("read", &tally.reads)];
     let used = kinds.into_iter().filter(|(_, histogram)| !histogram.is_empty());
     let per_operation = |cpu: Duration| cpu.as_secs_f64() * 1e6 / tally.operations().max(1) as f64;
-    if format == Format::Json {
+    if cx.is_json() {
         let mut document = json!({
             "address": plan.address.to_string(),
             "clients": plan.clients,
@@ -39,8 +39,9 @@ pub fn measured(out: &mut dyn Write, plan: &Plan, tally: &Tally, spent: &Spent, 
             "bench": per_operation(spent.own_cpu),
             "servers": spent.server_cpu.iter().map(|cpu| per_operation(*cpu)).collect::<Vec<_>>(),
         });
-        return writeln!(out, "{}", serde_json::to_string_pretty(&document)?);
+        return cx.print_json(&document);
     }
+    let out = cx.text_out();
     let (clients, keys, size) = (plan.clients, plan.keys, plan.value_size);
     writeln!(out, "{}: {clients} clients, {keys} keys, {size}-byte values, {seconds:.1} s\n", plan.address)?;
     writeln!(out, "{:8}{:>12}{:>12}{:>12}{:>12}{:>12}", "", "rate/s", "p50", "p99", "p99.9", "max")?;
@@ -57,10 +58,10 @@ pub fn measured(out: &mut dyn Write, plan: &Plan, tally: &Tally, spent: &Spent, 
     }
     writeln!(out)?;
     if tally.errors.is_empty() {
-        return writeln!(out, "Errors: none");
+        return Ok(writeln!(out, "Errors: none")?);
     }
     writeln!(out, "Errors:")?;
-    tally.errors.iter().try_for_each(|(kind, count)| writeln!(out, "{count:>12}  {kind}"))
+    Ok(tally.errors.iter().try_for_each(|(kind, count)| writeln!(out, "{count:>12}  {kind}"))?)
 }
 
 fn figures(histogram: &Histogram<u64>, seconds: f64) -> Value {
@@ -73,9 +74,9 @@ fn figures(histogram: &Histogram<u64>, seconds: f64) -> Value {
     figures.into()
 }
 
-pub fn verdict(out: &mut dyn Write, plan: &Plan, verdict: &Verdict, format: Format) -> io::Result<()> {
+pub fn verdict(cx: &mut Context, plan: &Plan, verdict: &Verdict) -> anyhow::Result<()> {
     let Verdict { acknowledged, unknown, keys, lost } = verdict;
-    if format == Format::Json {
+    if cx.is_json() {
         let document = json!({
             "address": plan.address.to_string(),
             "seed": plan.seed,
@@ -85,10 +86,14 @@ pub fn verdict(out: &mut dyn Write, plan: &Plan, verdict: &Verdict, format: Form
             "lost": lost.len(),
             "examples": lost.iter().take(SHOWN).collect::<Vec<_>>(),
         });
-        return writeln!(out, "{}", serde_json::to_string_pretty(&document)?);
+        return cx.print_json(&document);
     }
+    let out = cx.text_out();
     writeln!(out, "{}: acknowledged {acknowledged}, lost {}", plan.address, lost.len())?;
     writeln!(out, "{keys} keys read back, {unknown} writes of unknown outcome, which may be there or not")?;
     lost.iter().take(SHOWN).try_for_each(|sentence| writeln!(out, "  {sentence}"))?;
-    if lost.len() > SHOWN { writeln!(out, "  and {} more", lost.len() - SHOWN) } else { Ok(()) }
+    if lost.len() > SHOWN {
+        writeln!(out, "  and {} more", lost.len() - SHOWN)?;
+    }
+    Ok(())
 }

@@ -6,10 +6,12 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use serde_json::json;
 
-use super::config::{document, print};
+use super::config::document;
 use super::context::Context;
 use super::http_flags::HttpFlags;
+use super::output::API_INDENT;
 use crate::api::ca::Configuration;
 use crate::api::decode::{self, Unknown};
 
@@ -89,18 +91,19 @@ pub async fn run(cx: &mut Context, connect: Connect) -> anyhow::Result<ExitCode>
     match authority {
         Authority::GetConfig { http } => {
             let configuration = http.client(cx).await?.ca_configuration().await?;
-            print(cx, &configuration)?;
+            cx.write_json(API_INDENT, &configuration)?;
         }
         Authority::SetConfig(set) => {
             let read = decode::from_value(document(cx, &set.config_file).await?, Unknown::Refused);
             let mut configuration: Configuration = read.with_context(|| set.config_file.clone())?;
             configuration.force_without_cross_signing |= set.force_without_cross_signing;
             set.http.client(cx).await?.set_ca_configuration(&configuration).await?;
-            writeln!(cx.out, "Configuration updated!")?;
+            // The rest can have a private key.
+            cx.print(&json!({ "Provider": configuration.provider }), |out| writeln!(out, "Configuration updated!"))?;
         }
         Authority::Rotate(rotate) => {
             let id = rotate.http.client(cx).await?.rotate_root(rotate.revoke).await?;
-            writeln!(cx.out, "The active root is now {id}")?;
+            cx.print(&json!({ "ActiveRootID": id }), |out| writeln!(out, "The active root is now {id}"))?;
         }
     }
     Ok(ExitCode::SUCCESS)

@@ -7,7 +7,9 @@ use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
 use quorate_agent::internal::InitFile;
 use quorate_cluster::storage::small;
+use serde_json::json;
 
+use super::Output;
 use crate::api::duration::GoDuration;
 use crate::api::time::date;
 use crate::cli::context::Context;
@@ -38,8 +40,10 @@ pub struct Prepare {
     dir: PathBuf,
 }
 
-/// Returns the output.
-pub async fn run(cx: &mut Context, Prepare { address, datacenter, ttl, dir }: Prepare) -> anyhow::Result<String> {
+pub(super) async fn run(
+    cx: &mut Context,
+    Prepare { address, datacenter, ttl, dir }: Prepare,
+) -> anyhow::Result<Output> {
     let new = InitFile::new(&cx.world, &datacenter, &address, ttl)?;
     let line = |text: Option<String>| text.map(|text| text + "\n").context("name fewer addresses");
     let (text, _) = (line(new.encode())?, line(new.for_servers.encode())?);
@@ -71,9 +75,12 @@ pub async fn run(cx: &mut Context, Prepare { address, datacenter, ttl, dir }: Pr
         small::replace(&cx.world, &path, |_| text.into()).await.with_context(|| unwritten(&path))?;
         saved.push(path);
     }
-    let saved = String::from_iter(saved.iter().map(|path| format!("==> Saved {}\n", path.display())));
+    let saved = Vec::from_iter(saved.iter().map(|path| path.display().to_string()));
     let [window, expires] = [file.window().end, file.expires].map(|millis| date(millis / 1000));
-    Ok(format!("{saved}The first server can create the cluster until {window}, and hosts can join until {expires}.\n"))
+    let data = json!({ "Saved": saved, "InitExpirationTime": window, "ExpirationTime": expires });
+    let saved = String::from_iter(saved.iter().map(|path| format!("==> Saved {path}\n")));
+    let times = format!("The first server can create the cluster until {window}, and hosts can join until {expires}.");
+    Ok((data, format!("{saved}{times}\n")))
 }
 
 /// The file of an earlier run. Hosts may have its tokens, so it is never replaced.

@@ -5,9 +5,10 @@ use std::io::{self, Write};
 
 use clap::Args;
 use quorate_cluster::validation::decode_text;
+use serde::Serialize;
 use similar::{ChangeTag, TextDiff};
 
-use super::printable;
+use super::{Base64, printable};
 use crate::api::folder::{Content, Entry, ExtendedRule, Push, Set, applying};
 use crate::api::rollout::EXECUTABLE_FLAGS;
 use crate::client::http::Http;
@@ -64,6 +65,39 @@ struct Difference<'a> {
     new: Option<&'a Value>,
 }
 
+impl Difference<'_> {
+    fn is_secret(&self, secrets: &Secrets) -> bool {
+        self.old.iter().chain(&self.new).any(|value| value.secret) || secrets.covers(&self.key)
+    }
+}
+
+/// A difference as JSON.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Change<'a> {
+    key: &'a str,
+    secret: bool,
+    /// `None` for an added key.
+    before: Option<Side<'a>>,
+    /// `None` for a deleted key.
+    after: Option<Side<'a>>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Side<'a> {
+    flags: u64,
+    /// Left out where the text leaves it out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<Base64<'a>>,
+}
+
+impl<'a> Side<'a> {
+    fn new(value: &'a Value, is_shown: bool) -> Side<'a> {
+        Side { flags: value.flags, value: is_shown.then_some(Base64(&value.bytes)) }
+    }
+}
+
 pub struct Changes<'a>(Vec<Difference<'a>>);
 
 impl<'a> Changes<'a> {
@@ -98,11 +132,23 @@ impl<'a> Changes<'a> {
         change
     }
 
+    /// What [`Changes::print`] shows, for `-format=json`.
+    pub fn listed(&self, detail: &Detail, secrets: &Secrets) -> Vec<Change<'_>> {
+        Vec::from_iter(self.0.iter().map(|difference| {
+            let secret = difference.is_secret(secrets);
+            let is_shown = !detail.brief && (detail.show_secrets || !secret);
+            let before = difference.old.map(|value| Side::new(value, is_shown));
+            let after = difference.new.map(|value| Side::new(value, is_shown));
+            Change { key: &difference.key, secret, before, after }
+        }))
+    }
+
     /// Prints a unified diff, and a line with the totals.
     pub fn print(&self, out: &mut dyn Write, detail: &Detail, secrets: &Secrets) -> io::Result<()> {
         let mut out = io::BufWriter::new(out);
         let (mut added, mut changed, mut deleted) = (0, 0, 0);
-        for Difference { key, old, new } in &self.0 {
+        for difference in &self.0 {
+            let Difference { key, old, new } = difference;
             let (verb, count) = match (old, new) {
                 (None, _) => ("added", &mut added),
                 (_, None) => ("deleted", &mut deleted),
@@ -119,8 +165,7 @@ impl<'a> Changes<'a> {
                     |flags: u64| if flags == EXECUTABLE_FLAGS { "executable".into() } else { flags.to_string() };
                 writeln!(out, "  flags: {} -> {}", named(flags(old)), named(flags(new)))?;
             }
-            let secret = old.iter().chain(new).any(|value| value.secret) || secrets.covers(key);
-            if secret && !detail.show_secrets {
+            if difference.is_secret(secrets) && !detail.show_secrets {
                 writeln!(out, "  (secret; -show-secrets prints it)")?;
             } else {
                 lines(

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::Args;
+use serde_json::json;
 
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
@@ -51,8 +52,9 @@ pub async fn run(cx: &mut Context, delete: Delete) -> anyhow::Result<ExitCode> {
     let done = client.kv_delete(key, &what, under.as_ref(), delete.http.datacenter.as_deref()).await?;
     match what {
         _ if !done => bail!("Did not delete key {key}: CAS failed"),
-        kv::Delete::Prefix => writeln!(cx.out, "Success! Deleted keys with prefix: {key}")?,
-        _ => writeln!(cx.out, "Success! Deleted key: {key}")?,
+        kv::Delete::Prefix => writeln!(cx.text_out(), "Success! Deleted keys with prefix: {key}")?,
+        _ => writeln!(cx.text_out(), "Success! Deleted key: {key}")?,
     }
+    cx.print_json(&json!({ "Key": key, "Recurse": delete.recurse }))?;
     Ok(ExitCode::SUCCESS)
 }

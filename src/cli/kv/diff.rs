@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::{ArgGroup, Args};
+use serde_json::json;
 
 use super::changes::{Changes, Detail, Secrets, is_marker, leave_out_locks, values};
 use super::review::Review;
@@ -68,16 +69,22 @@ pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
     let has_other_side = diff.from.is_some() || diff.to_prefix.is_some() || diff.to_datacenter.is_some();
     if let Some(draft) = diff.draft.as_ref().filter(|_| !has_other_side) {
         let review = Review::read(&client, &prefix, draft, &options).await?;
-        writeln!(cx.out, "Draft {draft:?} has revision {}.", review.preview.draft_revision)?;
-        review.print(&mut cx.out, &diff.detail)?;
+        writeln!(cx.text_out(), "Draft {draft:?} has revision {}.", review.preview.draft_revision)?;
+        review.print(cx.text_out(), &diff.detail)?;
         if !review.preview.merge.is_empty() {
-            writeln!(cx.out, "To approve exactly this result, add to -revision: -merge={}", review.preview.merge)?;
+            writeln!(
+                cx.text_out(),
+                "To approve exactly this result, add to -revision: -merge={}",
+                review.preview.merge
+            )?;
         }
+        cx.print_json(&review.json(&diff.detail))?;
         return Ok(exit_code(diff.exit_code, &review.changes()));
     }
     let base =
         client.folder_content(&prefix, &Selection { at: diff.from, ..Selection::default() }, &options).await?.data;
     let mut old = values(&prefix, &base);
+    let mut data = json!({ "Prefix": prefix });
     let new = match &diff.dir {
         Some(dir) => {
             old.retain(|name, value| !is_marker(name, &value.bytes));
@@ -92,7 +99,8 @@ pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
             let options = ReadOptions { datacenter, ..options.clone() };
             let content = client.folder_content(&other, &selection, &options).await?.data;
             if let Some(draft) = &diff.draft {
-                writeln!(cx.out, "Draft {draft:?} has revision {}.", content.draft_revision)?;
+                writeln!(cx.text_out(), "Draft {draft:?} has revision {}.", content.draft_revision)?;
+                data["DraftRevision"] = content.draft_revision.into();
             }
             values(&other, &content)
         }
@@ -104,7 +112,8 @@ pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
     }
     let changes = Changes::between(&prefix, &old, &new);
     let secrets = Secrets::read(&client, &base, &options).await?;
-    changes.print(&mut cx.out, &diff.detail, &secrets)?;
+    data["Changes"] = json!(changes.listed(&diff.detail, &secrets));
+    cx.print(&data, |out| changes.print(out, &diff.detail, &secrets))?;
     Ok(exit_code(diff.exit_code, &changes))
 }
 

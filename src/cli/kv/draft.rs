@@ -4,10 +4,11 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use serde_json::json;
 
 use super::changes::Detail;
 use super::review::Review;
-use super::rollout::{Target, Wait};
+use super::rollout::{Target, Wait, Waited};
 use super::{folder, printable};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
@@ -90,7 +91,8 @@ async fn discard(cx: &mut Context, discard: Discard) -> anyhow::Result<ExitCode>
     let found = drafts.iter().find(|draft| draft.prefix == prefix && draft.name == name);
     found.with_context(|| format!("{prefix:?} has no draft {name:?}: see kv draft list"))?;
     client.folder_discard(&prefix, &name).await?;
-    writeln!(cx.out, "Success! Discarded the draft {name:?} of {prefix}")?;
+    let discarded = json!({ "Prefix": prefix, "Name": name });
+    cx.print(&discarded, |out| writeln!(out, "Success! Discarded the draft {name:?} of {prefix}"))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -98,13 +100,15 @@ async fn list(cx: &mut Context, list: List) -> anyhow::Result<ExitCode> {
     let client = list.http.client(cx).await?;
     let head = ["Prefix", "Name", "Revision", "Base", "Keys", "Time", "Author", "Canary", "Message"];
     let mut rows = vec![head.map(String::from).to_vec()];
-    for draft in client.folder_drafts(&folder(&list.prefix), &list.http.read_options()).await?.data {
+    let drafts = client.folder_drafts(&folder(&list.prefix), &list.http.read_options()).await?.data;
+    cx.print_json(&drafts)?;
+    for draft in drafts {
         let [revision, base, keys] = [draft.revision, draft.base, draft.keys].map(|number| number.to_string());
         let author = super::author(&draft.author, &draft.accessor);
         let cells = [draft.prefix, draft.name, revision, base, keys, draft.time, author, draft.canary, draft.message];
         rows.push(cells.map(|cell| if cell.is_empty() { "-".into() } else { printable(&cell) }).to_vec());
     }
-    write!(cx.out, "{}", table::columns(&rows))?;
+    write!(cx.text_out(), "{}", table::columns(&rows))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -119,10 +123,14 @@ async fn publish(cx: &mut Context, publish: Publish) -> anyhow::Result<ExitCode>
     if publish.revision.is_some() && publish.merge.unwrap_or_default() != review.preview.merge {
         bail!("the draft now merges into another result: review it again with kv diff -draft, which prints its -merge");
     }
-    review.print(&mut cx.out, &publish.detail)?;
+    review.print(cx.text_out(), &publish.detail)?;
     let changes = review.changes();
     let request = client.folder_publish_merged(&prefix, &name, &review.preview, publish.force);
     let revision = super::busy(cx, "publishing", request).await?;
-    writeln!(cx.out, "Success! Published revision {revision} of {prefix}")?;
-    publish.wait.run(cx, &client, &prefix, &Target { revision, change: changes.request() }).await
+    writeln!(cx.text_out(), "Success! Published revision {revision} of {prefix}")?;
+    let target = Target { revision, change: changes.request() };
+    let waited = publish.wait.run(cx, &client, &prefix, &target).await.unwrap_or_else(Waited::aborted);
+    let mut data = review.json(&publish.detail);
+    data["Revision"] = revision.into();
+    waited.finish(cx, data)
 }

@@ -47,12 +47,13 @@ pub async fn run(cx: &mut Context, erase: Erase) -> anyhow::Result<ExitCode> {
     }
     let client = erase.http.client(cx).await?;
     let outcome = client.folder_erase(key, erase.recurse, Bytes::copy_from_slice(leaked)).await?;
+    cx.print_json(&outcome)?;
     for draft in &outcome.discarded {
-        writeln!(cx.out, "Discarded the draft {draft:?}, which had the text: push it again without it")?;
+        writeln!(cx.text_out(), "Discarded the draft {draft:?}, which had the text: push it again without it")?;
     }
     match outcome.erased {
-        0 => writeln!(cx.out, "Nothing to erase: no old value matches")?,
-        erased => writeln!(cx.out, "Success! Old values erased: {erased}")?,
+        0 => writeln!(cx.text_out(), "Nothing to erase: no old value matches")?,
+        erased => writeln!(cx.text_out(), "Success! Old values erased: {erased}")?,
     }
     Ok(ExitCode::SUCCESS)
 }

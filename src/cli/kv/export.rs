@@ -43,8 +43,6 @@ pub async fn run(cx: &mut Context, export: Export) -> anyhow::Result<ExitCode> {
     let entries =
         pairs.into_iter().map(|p| Entry { key: p.key, flags: p.flags, value: Some(STANDARD.encode(&p.value)) });
     let entries: Vec<Entry> = entries.collect();
-    let tabs = serde_json::ser::PrettyFormatter::with_indent(b"\t");
-    entries.serialize(&mut serde_json::Serializer::with_formatter(&mut cx.out, tabs)).map_err(std::io::Error::from)?;
-    writeln!(cx.out)?;
+    cx.write_json("\t", &entries)?;
     Ok(ExitCode::SUCCESS)
 }

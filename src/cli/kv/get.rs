@@ -7,7 +7,9 @@ use anyhow::bail;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
+use serde::Serialize;
 
+use super::Base64;
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::kv::Pair;
@@ -43,6 +45,35 @@ pub struct Get {
     http: HttpFlags,
 }
 
+/// A key as the HTTP API has it.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Entry<'a> {
+    lock_index: u64,
+    key: &'a str,
+    flags: u64,
+    value: Base64<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    session: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fence: Option<u64>,
+    create_index: u64,
+    modify_index: u64,
+}
+
+fn entry(pair: &Pair) -> Entry<'_> {
+    Entry {
+        lock_index: pair.lock_index,
+        key: &pair.key,
+        flags: pair.flags,
+        value: Base64(&pair.value),
+        session: pair.session.as_deref(),
+        fence: pair.fence,
+        create_index: pair.create_index,
+        modify_index: pair.modify_index,
+    }
+}
+
 pub async fn run(cx: &mut Context, get: Get) -> anyhow::Result<ExitCode> {
     let key = super::key(&get.key);
     if key.is_empty() && !get.recurse && !get.keys {
@@ -50,30 +81,32 @@ pub async fn run(cx: &mut Context, get: Get) -> anyhow::Result<ExitCode> {
     }
     let (client, options) = (get.http.client(cx).await?, get.http.read_options());
     if get.keys {
-        for name in client.kv_keys(key, &get.separator, &options).await?.data {
-            writeln!(cx.out, "{name}")?;
-        }
-        return Ok(ExitCode::SUCCESS);
-    }
-    if get.recurse {
+        let names = client.kv_keys(key, &get.separator, &options).await?.data;
+        cx.print(&names, |out| names.iter().try_for_each(|name| writeln!(out, "{name}")))?;
+    } else if get.recurse {
         let pairs = client.kv_list(key, &options).await?.data;
-        for (i, pair) in pairs.iter().enumerate() {
-            if get.detailed {
-                cx.out.write_all(if i == 0 { b"" } else { b"\n" })?;
-                detailed(&mut cx.out, pair, get.base64)?;
-            } else {
-                write!(cx.out, "{}:", pair.key)?;
-                value(&mut cx.out, pair, get.base64)?;
-            }
-        }
-        return Ok(ExitCode::SUCCESS);
-    }
-    match client.kv_get(key, &options).await?.data {
-        None => bail!("No key exists at: {key}"),
-        Some(pair) if get.detailed => detailed(&mut cx.out, &pair, get.base64)?,
-        Some(pair) => value(&mut cx.out, &pair, get.base64)?,
+        cx.print(&Vec::from_iter(pairs.iter().map(entry)), |out| list(out, &pairs, &get))?;
+    } else {
+        let Some(pair) = client.kv_get(key, &options).await?.data else { bail!("No key exists at: {key}") };
+        cx.print(&entry(&pair), |out| match get.detailed {
+            true => detailed(out, &pair, get.base64),
+            false => value(out, &pair, get.base64),
+        })?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn list(out: &mut dyn Write, pairs: &[Pair], get: &Get) -> io::Result<()> {
+    for (i, pair) in pairs.iter().enumerate() {
+        if get.detailed {
+            out.write_all(if i == 0 { b"" } else { b"\n" })?;
+            detailed(out, pair, get.base64)?;
+        } else {
+            write!(out, "{}:", pair.key)?;
+            value(out, pair, get.base64)?;
+        }
+    }
+    Ok(())
 }
 
 fn value(out: &mut dyn Write, pair: &Pair, base64: bool) -> io::Result<()> {

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use indicatif::ProgressBar;
+use serde_json::json;
 
 use super::export::Entry;
 use crate::api::folder::{Push, Set};
@@ -79,7 +80,8 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
             super::busy(cx, "importing", client.folder_push("", &push)).await.context("Failed writing data")?;
         }
         if is_atomic {
-            rows.iter().try_for_each(|row| writeln!(cx.out, "Imported: {}", row.key))?;
+            rows.iter().try_for_each(|row| writeln!(cx.text_out(), "Imported: {}", row.key))?;
+            cx.print_json(&json!({ "Keys": Vec::from_iter(rows.iter().map(|row| &row.key)), "Atomic": true }))?;
             return Ok(ExitCode::SUCCESS);
         }
         writeln!(cx.err, "Warning: all keys are valid, but are written one by one, because the import {cause}")?;
@@ -88,6 +90,7 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
         true => ProgressBar::new(rows.len() as u64),
         false => ProgressBar::hidden(),
     };
+    let mut keys = Vec::new();
     for Set { key, value, flags } in rows {
         let datacenter = import.http.datacenter.clone();
         let options = PutOptions { flags, under: under.clone(), datacenter, ..PutOptions::default() };
@@ -95,10 +98,12 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
         if !done.with_context(|| format!("Failed writing data for key {key}"))? {
             bail!("Failed writing data for key {key}");
         }
-        writeln!(cx.out, "Imported: {key}")?;
+        writeln!(cx.text_out(), "Imported: {key}")?;
+        keys.push(key);
         bar.inc(1);
     }
     bar.finish_and_clear();
+    cx.print_json(&json!({ "Keys": keys, "Atomic": false }))?;
     Ok(ExitCode::SUCCESS)
 }
 

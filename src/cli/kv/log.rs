@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use serde_json::{Value, json};
 
 use super::changes::{Changes, Detail, Secrets, values};
 use super::printable;
@@ -46,21 +47,26 @@ pub async fn run(cx: &mut Context, log: Log) -> anyhow::Result<ExitCode> {
     let (client, options) = (log.http.client(cx).await?, log.http.read_options());
     let prefix = super::key(&log.prefix);
     let (mut left, mut before) = (log.limit, log.before);
+    let mut listed = Vec::new();
     // The server bounds a page.
     while left > 0 {
         let entries = client.folder_extended_log(prefix, left, before, &options).await?.data;
         let Some(last) = entries.last() else { break };
         before = Some(last.entry.revision);
         left = left.saturating_sub(entries.len() as u64);
-        for ExtendedLogEntry { entry, rule, .. } in &entries {
+        for extended in &entries {
+            let ExtendedLogEntry { entry, rule, .. } = extended;
+            let mut data = json!(extended);
             head(cx, entry)?;
             rule.iter().try_for_each(|change| rule_change(cx, change))?;
-            if !(log.patch && rule.is_none() && patch(cx, &client, &log, entry.revision).await?) {
+            if !(log.patch && rule.is_none() && patch(cx, &client, &log, entry.revision, &mut data).await?) {
                 keys(cx, entry)?;
             }
-            writeln!(cx.out)?;
+            writeln!(cx.text_out())?;
+            listed.extend(cx.is_json().then_some(data));
         }
     }
+    cx.print_json(&listed)?;
     if before.is_none() {
         writeln!(cx.err, "No versions under {prefix:?}. A rule keeps them: quorate kv rule set PREFIX")?;
     }
@@ -69,8 +75,12 @@ pub async fn run(cx: &mut Context, log: Log) -> anyhow::Result<ExitCode> {
 
 fn head(cx: &mut Context, entry: &LogEntry) -> std::io::Result<()> {
     let author = super::author(&entry.author, &entry.accessor);
-    writeln!(cx.out, "{}", format!("revision {}  {}  {author}", entry.revision, printable(&entry.time)).trim_end())?;
-    entry.message.lines().try_for_each(|line| writeln!(cx.out, "    {}", printable(line)))
+    writeln!(
+        cx.text_out(),
+        "{}",
+        format!("revision {}  {}  {author}", entry.revision, printable(&entry.time)).trim_end()
+    )?;
+    entry.message.lines().try_for_each(|line| writeln!(cx.text_out(), "    {}", printable(line)))
 }
 
 fn rule_change(cx: &mut Context, RuleChange { prefix, before, after, .. }: &RuleChange) -> std::io::Result<()> {
@@ -79,25 +89,25 @@ fn rule_change(cx: &mut Context, RuleChange { prefix, before, after, .. }: &Rule
         (before, after) if after.is_empty() => format!("deleted the rule of {prefix:?}: {before}"),
         (before, after) => format!("changed the rule of {prefix:?}: {before} -> {after}"),
     };
-    writeln!(cx.out, "{}", printable(&line))
+    writeln!(cx.text_out(), "{}", printable(&line))
 }
 
 fn keys(cx: &mut Context, entry: &LogEntry) -> std::io::Result<()> {
     for key in &entry.keys {
         let verb = if key.deleted { "deleted" } else { "wrote" };
-        writeln!(cx.out, "{verb} {}{}", printable(&key.key), if key.erased { " (erased)" } else { "" })?;
+        writeln!(cx.text_out(), "{verb} {}{}", printable(&key.key), if key.erased { " (erased)" } else { "" })?;
     }
     Ok(())
 }
 
-/// Returns whether there was a difference to print.
-async fn patch(cx: &mut Context, client: &Http, log: &Log, revision: u64) -> anyhow::Result<bool> {
+/// Returns whether there was a difference to print. It also adds the difference to `data`.
+async fn patch(cx: &mut Context, client: &Http, log: &Log, revision: u64, data: &mut Value) -> anyhow::Result<bool> {
     let (prefix, options) = (super::key(&log.prefix), log.http.read_options());
     let mut sides = Vec::new();
     for at in [revision.saturating_sub(1), revision] {
         match client.folder_content(prefix, &Selection { at: Some(at), ..Selection::default() }, &options).await {
             Err(error) if error.http_status() == Some(GONE) => {
-                writeln!(cx.out, "(no patch, because the values at revision {at} are gone)")?;
+                writeln!(cx.text_out(), "(no patch, because the values at revision {at} are gone)")?;
                 return Ok(false);
             }
             content => sides.push(content?.data),
@@ -107,7 +117,8 @@ async fn patch(cx: &mut Context, client: &Http, log: &Log, revision: u64) -> any
     let changes = Changes::between(prefix, &old, &new);
     if !changes.is_empty() {
         let secrets = Secrets::read(client, &sides[1], &options).await?;
-        changes.print(&mut cx.out, &log.detail, &secrets)?;
+        changes.print(cx.text_out(), &log.detail, &secrets)?;
+        data["Changes"] = json!(changes.listed(&log.detail, &secrets));
     }
     Ok(!changes.is_empty())
 }

@@ -23,8 +23,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use indicatif::ProgressBar;
+use serde::{Serialize, Serializer};
 
 use super::context::Context;
 use crate::client::kv;
@@ -118,6 +121,15 @@ fn printable(text: &str) -> String {
         }
     }
     printed
+}
+
+/// A value as the HTTP API has it in JSON: in base64, or null if it is empty.
+struct Base64<'a>(&'a [u8]);
+
+impl Serialize for Base64<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (!self.0.is_empty()).then(|| STANDARD.encode(self.0)).serialize(serializer)
+    }
 }
 
 /// Descriptions of tokens can be equal, so the accessor is part of it.

@@ -7,7 +7,7 @@ use clap::Args;
 
 use super::changes::{Changes, Secrets, Value, is_marker, leave_out_locks, values};
 use super::folder;
-use super::push::{Submit, check_collisions};
+use super::push::{Submit, check_collisions, unwritten};
 use crate::api::glob;
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
@@ -95,7 +95,7 @@ pub async fn run(cx: &mut Context, promote: Promote) -> anyhow::Result<ExitCode>
         writeln!(cx.err, "Keys that {source} lacks stay: {kept}. -prune deletes them.")?;
     }
     if changes.is_empty() {
-        writeln!(cx.out, "No differences, so no draft was stored.")?;
+        cx.print(&unwritten(&target, now.revision), |out| writeln!(out, "No differences, so no draft was stored."))?;
         return Ok(ExitCode::SUCCESS);
     }
     submit.run(cx, &client, &http, &target, &now, (&new, &changes)).await

@@ -7,9 +7,10 @@ use std::process::ExitCode;
 use anyhow::{bail, ensure};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use serde_json::{Value, json};
 
 use super::changes::{Changes, Detail, Secrets, Values, is_marker, leave_out_locks, values};
-use super::rollout::{Target, Wait};
+use super::rollout::{Target, Wait, Waited};
 use super::sync::collides;
 use super::{directory, folder};
 use crate::api::folder::{self as api, Content};
@@ -192,14 +193,15 @@ impl Submit {
         (new, changes): (&Values, &Changes<'_>),
     ) -> anyhow::Result<ExitCode> {
         let secrets = Secrets::read(client, now, &http.read_options()).await?;
-        changes.print(&mut cx.out, &self.detail, &secrets)?;
+        changes.print(cx.text_out(), &self.detail, &secrets)?;
         if changes.is_empty() {
             if let Some(draft) = self.draft.filter(|_| !self.dry_run) {
                 bail!("the draft {draft:?} would change nothing, so it was not stored");
             }
             // A job that is repeated still learns whether the hosts have the folder.
             let change = Changes::between(prefix, &Values::new(), new).request();
-            return self.wait.watch.run(cx, client, prefix, &Target { revision: now.revision, change }).await;
+            let waited = self.wait.watch.run(cx, client, prefix, &Target { revision: now.revision, change }).await?;
+            return waited.finish(cx, unwritten(prefix, now.revision));
         }
         let mut change = api::Push {
             base: Some(now.revision),
@@ -213,11 +215,26 @@ impl Submit {
         let is_guarded = !change.draft.is_empty() && !self.replace;
         let cas = if is_guarded { super::review::replaceable(cx, client, prefix, now, &change).await? } else { None };
         let revision = super::busy(cx, "writing", client.folder_push_cas(prefix, &change, cas)).await?;
+        let out = cx.text_out();
         match (change.dry_run, &change.draft) {
-            (true, _) => writeln!(cx.out, "Valid, and not written. The folder has revision {}.", now.revision)?,
-            (_, draft) if draft.is_empty() => writeln!(cx.out, "Success! Published revision {revision} of {prefix}")?,
-            (_, draft) => writeln!(cx.out, "Success! Stored the draft {draft:?} of {prefix} as revision {revision}")?,
+            (true, _) => writeln!(out, "Valid, and not written. The folder has revision {}.", now.revision)?,
+            (_, draft) if draft.is_empty() => writeln!(out, "Success! Published revision {revision} of {prefix}")?,
+            (_, draft) => writeln!(out, "Success! Stored the draft {draft:?} of {prefix} as revision {revision}")?,
         }
-        self.wait.run(cx, client, prefix, &Target { revision, change }).await
+        let target = Target { revision, change };
+        let waited = self.wait.run(cx, client, prefix, &target).await.unwrap_or_else(Waited::aborted);
+        let mut data = unwritten(prefix, now.revision);
+        data["Changes"] = json!(changes.listed(&self.detail, &secrets));
+        if !self.dry_run {
+            data["Written"] = true.into();
+            data["Revision"] = revision.into();
+            data["Draft"] = target.change.draft.into();
+        }
+        waited.finish(cx, data)
     }
+}
+
+/// The JSON of a command that has left a folder at this revision.
+pub fn unwritten(prefix: &str, revision: u64) -> Value {
+    json!({ "Prefix": prefix, "Written": false, "Revision": revision, "Draft": "", "Changes": [] })
 }

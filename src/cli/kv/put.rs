@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use serde_json::json;
 
 use crate::api::duration::GoDuration;
 use crate::cli::context::Context;
@@ -80,19 +81,20 @@ pub async fn run(cx: &mut Context, put: Put) -> anyhow::Result<ExitCode> {
     // With -acquire and -release, the lock is the key itself.
     let under = if put.acquire || put.release { None } else { put.under.named(cx)? };
     let options = PutOptions { flags: put.flags, when, under, datacenter: put.http.datacenter.clone() };
-    let (done, _) =
+    let (done, fence) =
         client.kv_put_annotated(key, value, &options, &Annotations { message: put.message, expire }).await?;
-    match (options.when, done) {
-        (When::Acquire(_), true) => writeln!(cx.out, "Success! Lock acquired on: {key}")?,
-        (When::Release(..), true) => writeln!(cx.out, "Success! Lock released on: {key}")?,
-        (_, true) => writeln!(cx.out, "Success! Data written to: {key}")?,
+    let action = match (options.when, done) {
+        (When::Acquire(_), true) => "Lock acquired on",
+        (When::Release(..), true) => "Lock released on",
+        (_, true) => "Data written to",
         (When::Acquire(_), false) => bail!("Did not acquire lock"),
         (When::Release(..), false) => bail!("Did not release lock"),
         (When::Unchanged(0), false) => {
             bail!("Did not write to {key}: CAS performed with index=0 and key already exists.")
         }
         (_, false) => bail!("Did not write to {key}: CAS failed"),
-    }
+    };
+    cx.print(&json!({ "Key": key, "Fence": fence }), |out| writeln!(out, "Success! {action}: {key}"))?;
     Ok(ExitCode::SUCCESS)
 }
 

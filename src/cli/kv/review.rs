@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 
 use anyhow::{bail, ensure};
+use serde_json::{Value, json};
 
 use super::changes::{Changes, Detail, Secrets, Values, values};
 use super::printable;
@@ -61,6 +62,23 @@ impl<'a> Review<'a> {
             }
         }
         Ok(())
+    }
+
+    /// What [`Review::print`] shows, for `-format=json`. The preview itself has the values of secrets.
+    pub fn json(&self, detail: &Detail) -> Value {
+        let Preview { draft_revision, merge, keys, .. } = &self.preview;
+        let merged = Vec::from_iter(keys.iter().filter(|key| key.merged).map(|key| &key.key));
+        let conflicts = keys.iter().filter(|key| !key.conflict.is_empty());
+        let conflicts = Vec::from_iter(conflicts.map(|key| json!({ "Key": key.key, "Conflict": key.conflict })));
+        let changes = self.changes();
+        json!({
+            "Prefix": self.prefix,
+            "Changes": changes.listed(detail, &self.secrets),
+            "DraftRevision": draft_revision,
+            "Merge": merge,
+            "Merged": merged,
+            "Conflicts": conflicts,
+        })
     }
 }
 

@@ -4,12 +4,14 @@ use std::process::ExitCode;
 
 use anyhow::{bail, ensure};
 use clap::{Args, Subcommand};
+use serde_json::json;
 
 use super::printable;
 use crate::api::folder::{ExtendedRule, FORMATS, FileRule, Rule, applying};
 use crate::api::glob;
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
+use crate::cli::output::INDENT;
 use crate::cli::table;
 
 const DEFAULT_VERSIONS: u32 = 50;
@@ -42,9 +44,9 @@ pub struct Delete {
 }
 
 #[derive(Args)]
-#[command(after_help = "Examples:\n  quorate kv rule list\n  quorate kv rule list -json    with the schemas")]
+#[command(after_help = "Examples:\n  quorate kv rule list\n  quorate kv rule list -format=json    with the schemas")]
 pub struct List {
-    /// Print JSON
+    /// The same as -format=json
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -106,13 +108,13 @@ async fn delete(cx: &mut Context, delete: Delete) -> anyhow::Result<()> {
         bail!("no rule has the prefix {prefix:?}: see kv rule list");
     }
     client.folder_delete_rule(prefix).await?;
-    Ok(writeln!(cx.out, "Success! Deleted the rule of: {prefix}")?)
+    cx.print(&json!({ "Prefix": prefix }), |out| writeln!(out, "Success! Deleted the rule of: {prefix}"))
 }
 
 async fn list(cx: &mut Context, list: List) -> anyhow::Result<()> {
     let rules = list.http.client(cx).await?.folder_extended_rules(&list.http.read_options()).await?.data;
-    if list.json {
-        return Ok(writeln!(cx.out, "{}", serde_json::to_string_pretty(&rules)?)?);
+    if list.json || cx.is_json() {
+        return cx.write_json(INDENT, &rules);
     }
     let mut rows = vec![
         ["Prefix", "Versions", "Format", "Schema", "Secret", "Review", "Inherit", "Publisher", "Files"]

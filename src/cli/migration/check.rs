@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use quorate_state::state::migration::{Action, Protocol, Record, Scope};
+use serde_json::json;
 
 use super::source::{Records, Snapshot, Source};
 use super::{Job, fatal};
@@ -48,13 +49,10 @@ impl<S: Source> Job<'_, S> {
         }
         let records = plan.snapshot.records;
         let bytes = footprint(&records);
-        writeln!(
-            self.cx.out,
-            "{} {} can be imported. They take {bytes} bytes of the quota",
-            records.len(),
-            S::RECORDS
-        )?;
-        Ok(())
+        let count = records.len();
+        self.cx.print(&json!({ "Records": count, "Bytes": bytes }), |out| {
+            writeln!(out, "{count} {} can be imported. They take {bytes} bytes of the quota", S::RECORDS)
+        })
     }
 
     /// Reads and checks both sides. `begun` is the scope of the migration, if there is one.

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail, ensure};
 use quorate_state::state::migration::{Action, Migration, Protocol, Record};
+use serde_json::{Value, json};
 
 use super::Job;
 use super::source::{Records, Source};
+use super::verify::Comparison;
 use crate::limits;
 use crate::world::Instant;
 
@@ -19,7 +21,10 @@ impl<S: Source> Job<'_, S> {
         self.wait_for_quiet_period(quiet_since).await?;
         if self.flags.verify {
             // A write meanwhile refuses the cutover below, and the end of a lease does no harm.
-            let lasting = self.compare(&before.scope).await?.lasting;
+            let Comparison { lasting, json, .. } = self.compare(&before.scope).await?;
+            if lasting > 0 {
+                self.cx.print_json(&json)?;
+            }
             ensure!(lasting == 0, "no cutover: {lasting} differences. Restart -follow, or -cancel the import");
         }
         // As late as possible, so that it also finds a change within the quiet period.
@@ -39,8 +44,8 @@ impl<S: Source> Job<'_, S> {
         if let Some(name) = outdated {
             bail!("no cutover: the follower has not yet found a change of {name:?}. Let it run, and try again");
         }
-        let positions = self.finish(&migration).await?;
-        Ok(writeln!(self.cx.out, "The copy is writable, as of {positions}")?)
+        let (data, positions) = self.finish(&migration).await?;
+        self.cx.print(&data, |out| writeln!(out, "The copy is writable, as of {positions}"))
     }
 
     /// The import without a flag: copies, and cuts over.
@@ -49,15 +54,16 @@ impl<S: Source> Job<'_, S> {
         let (mut migration, plan) = self.acquire(current, self.cx.world.entropy.uuid()).await?;
         self.complete(&mut migration, plan).await?;
         self.wait_for_quiet_period(self.cx.world.clock.now()).await?;
-        let imported = self.summary(&migration).await?;
+        let (records, imported) = self.summary(&migration).await?;
         if let Some(name) = self.catch_up(&mut migration).await? {
             bail!(
                 "{name:?} has changed meanwhile, so the copy stays read-only. Stop the clients of the source and import \
                  again, or delete the copy with -cancel"
             );
         }
-        let positions = self.finish(&migration).await?;
-        writeln!(self.cx.out, "Imported {imported} of {positions}")?;
+        let (mut data, positions) = self.finish(&migration).await?;
+        data["Records"] = records.into();
+        self.cx.print(&data, |out| writeln!(out, "Imported {imported} of {positions}"))?;
         if let count @ 1.. = migration.progress.ephemerals {
             writeln!(self.cx.err, "{count} ephemeral nodes are left out. The source still has clients")?;
         }
@@ -102,20 +108,25 @@ impl<S: Source> Job<'_, S> {
         self.source.head().await.map(drop)
     }
 
-    /// Returns the positions of both sides, in words.
-    async fn finish(&self, migration: &Migration) -> anyhow::Result<String> {
+    /// Returns the positions of both sides, as JSON and in words.
+    async fn finish(&self, migration: &Migration) -> anyhow::Result<(Value, String)> {
         self.target.change(migration.importer, Action::Cutover { writes: migration.progress.writes }).await?;
-        let source = S::show(migration.progress.position.unwrap_or_default());
-        let own = S::show(self.target.status().await.context("the cutover is done, but then")?.position);
-        Ok(format!("{0} {source}. The {0} is now {own}", S::POSITION))
+        let source = migration.progress.position.unwrap_or_default();
+        let own = self.target.status().await.context("the cutover is done, but then")?.position;
+        let text = format!("{0} {1}. The {0} is now {2}", S::POSITION, S::show(source), S::show(own));
+        Ok((json!({ "SourcePosition": source, "Position": own }), text))
     }
 
-    async fn summary(&mut self, migration: &Migration) -> anyhow::Result<String> {
+    /// Returns the number of records of the copy, and its content in words.
+    async fn summary(&mut self, migration: &Migration) -> anyhow::Result<(usize, String)> {
         let copy = self.read_copy(&migration.scope).await?;
         let leases = BTreeSet::from_iter(copy.values().filter_map(Record::lease)).len();
         Ok(match migration.scope.protocol {
-            Protocol::Etcd => format!("{} keys and {leases} leases", copy.len()),
-            Protocol::ZooKeeper => format!("{} nodes", copy.keys().filter(|path| path.as_bytes() != b"/").count()),
+            Protocol::Etcd => (copy.len(), format!("{} keys and {leases} leases", copy.len())),
+            Protocol::ZooKeeper => {
+                let nodes = copy.keys().filter(|path| path.as_bytes() != b"/").count();
+                (nodes, format!("{nodes} nodes"))
+            }
         })
     }
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use quorate_state::state::migration::{Record, Scope, Transaction};
+use serde_json::{Value, json};
 
 use super::source::Records;
 use crate::state::Key;
@@ -13,6 +14,17 @@ pub struct Difference<'a> {
     pub copy: Option<&'a Record>,
     /// If both sides have the name.
     fields: Vec<&'static str>,
+}
+
+impl Difference<'_> {
+    pub fn json(&self) -> Value {
+        json!({
+            "Name": self.name.to_string(),
+            "InSource": self.source.is_some(),
+            "InCopy": self.copy.is_some(),
+            "Fields": self.fields,
+        })
+    }
 }
 
 impl fmt::Display for Difference<'_> {

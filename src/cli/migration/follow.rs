@@ -1,6 +1,7 @@
 //! `-follow`: keeps the copy current. After any failure it starts again from the cluster's record of the migration.
 
 use anyhow::ensure;
+use serde_json::json;
 use uuid::Uuid;
 
 use super::source::Source;
@@ -31,7 +32,8 @@ impl<S: Source> Job<'_, S> {
                 && let Ok(status) = self.target.status().await
             {
                 if status.cutovers.iter().any(|importer| attempts.owns(*importer)) {
-                    return Ok(writeln!(self.cx.out, "The cutover is done")?);
+                    let done = json!({ "Cutover": true });
+                    return Ok(self.cx.print_line(&done, |out| writeln!(out, "The cutover is done"))?);
                 }
                 ensure!(
                     status.imports.iter().any(|migration| migration.scope.root == self.endpoint.scope.root),
@@ -85,7 +87,7 @@ impl<S: Source> Job<'_, S> {
 
     async fn report(&mut self, position: u64) -> anyhow::Result<()> {
         let lag = self.source.head().await?.saturating_sub(position);
-        writeln!(self.cx.out, "Following at {0} {1}, lag {lag} {0}s", S::POSITION, S::show(position))?;
-        Ok(self.cx.out.flush()?)
+        let text = format!("Following at {0} {1}, lag {lag} {0}s", S::POSITION, S::show(position));
+        Ok(self.cx.print_line(&json!({ "SourcePosition": position, "Lag": lag }), |out| writeln!(out, "{text}"))?)
     }
 }

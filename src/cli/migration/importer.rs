@@ -3,6 +3,7 @@
 use anyhow::Context as _;
 use quorate_state::limits::{MIGRATION_BATCH, MIGRATION_BATCH_BYTES};
 use quorate_state::state::migration::{Action, Migration, Progress, Record, Transaction};
+use serde_json::json;
 use uuid::Uuid;
 
 use super::check::Plan;
@@ -127,7 +128,7 @@ pub async fn cancel(cx: &mut Context, target: &Target) -> anyhow::Result<()> {
         apply(target, &mut migration, batch).await?;
     }
     target.change(migration.importer, Action::Cancel).await?;
-    Ok(writeln!(cx.out, "The import is cancelled, and its copy is deleted")?)
+    cx.print(&json!({ "Cancelled": true }), |out| writeln!(out, "The import is cancelled, and its copy is deleted"))
 }
 
 async fn apply(target: &Target, migration: &mut Migration, transactions: Vec<Transaction>) -> anyhow::Result<()> {

@@ -4,28 +4,32 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, ensure};
 use quorate_state::state::migration::{Record, Scope};
+use serde_json::{Value, json};
 
 use super::source::{Records, Source};
 use super::{Job, diff};
 use crate::state::Key;
 use crate::state::zookeeper::Kind;
 
-/// Numbers of differences.
 pub struct Comparison {
+    /// The number of differences.
     all: usize,
-    /// Without the names that the source has changed during the comparison.
+    /// The same without the names that the source has changed during the comparison.
     pub lasting: usize,
+    /// For `-format=json`.
+    pub json: Value,
 }
 
 impl<S: Source> Job<'_, S> {
     pub(super) async fn verify(&mut self) -> anyhow::Result<()> {
         let scope = self.migration().await?.map_or_else(|| self.endpoint.scope.clone(), |migration| migration.scope);
-        let Comparison { all, lasting } = self.compare(&scope).await?;
+        let Comparison { all, lasting, json } = self.compare(&scope).await?;
+        self.cx.print_json(&json)?;
         ensure!(all == 0, "{all} differences, of which {} come from changes during the comparison", all - lasting);
         Ok(())
     }
 
-    /// Prints each difference.
+    /// Prints each difference as text.
     pub(super) async fn compare(&mut self, scope: &Scope) -> anyhow::Result<Comparison> {
         let snapshot = self.read_source().await?;
         for warning in &snapshot.warnings {
@@ -45,17 +49,28 @@ impl<S: Source> Job<'_, S> {
         );
         let differences = diff::compare(scope, &snapshot.records, &copy);
         if differences.is_empty() {
-            writeln!(self.cx.out, "No difference in {} {}", copy.len(), S::RECORDS)?;
-            return Ok(Comparison { all: 0, lasting: 0 });
+            writeln!(self.cx.text_out(), "No difference in {} {}", copy.len(), S::RECORDS)?;
+            return Ok(Comparison { all: 0, lasting: 0, json: json!({ "Records": copy.len(), "Differences": [] }) });
         }
         let changed = self.changed_since(snapshot.position).await?;
+        let mut listed = Vec::new();
         for difference in &differences {
-            let note = if changed.contains(difference.name) { " (changed during the comparison)" } else { "" };
-            writeln!(self.cx.out, "{difference}{note}")?;
+            let has_changed = changed.contains(difference.name);
+            if self.cx.is_json() {
+                let mut fields = difference.json();
+                fields["ChangedMeanwhile"] = has_changed.into();
+                listed.push(fields);
+            }
+            let note = if has_changed { " (changed during the comparison)" } else { "" };
+            writeln!(self.cx.text_out(), "{difference}{note}")?;
         }
-        self.cx.out.flush()?;
+        self.cx.text_out().flush()?;
         let lasting = differences.iter().filter(|difference| !changed.contains(difference.name)).count();
-        Ok(Comparison { all: differences.len(), lasting })
+        Ok(Comparison {
+            all: differences.len(),
+            lasting,
+            json: json!({ "Records": copy.len(), "Differences": listed }),
+        })
     }
 
     pub(super) async fn copy_back(&mut self) -> anyhow::Result<()> {
@@ -72,8 +87,15 @@ impl<S: Source> Job<'_, S> {
             scope.root
         );
         let differences = diff::compare(scope, &source, &copy);
-        differences.iter().try_for_each(|difference| writeln!(self.cx.out, "{difference}"))?;
-        self.cx.out.flush()?;
+        differences.iter().try_for_each(|difference| writeln!(self.cx.text_out(), "{difference}"))?;
+        self.cx.text_out().flush()?;
+        let document = |written: bool| {
+            let listed = Vec::from_iter(differences.iter().map(diff::Difference::json));
+            json!({ "Differences": listed, "Written": written })
+        };
+        if self.cx.is_json() && !self.flags.overwrite_source {
+            self.cx.print_json(&document(false))?;
+        }
         ensure!(
             self.flags.overwrite_source,
             "nothing was written. To give the source these data, add -overwrite-source"
@@ -91,7 +113,10 @@ impl<S: Source> Job<'_, S> {
             self.read_lasting(scope).await? == copy,
             "this cluster has changed meanwhile. Stop the clients that write, and repeat the command"
         );
-        Ok(writeln!(self.cx.out, "Copied {} {} back", differences.len(), S::RECORDS)?)
+        if self.cx.is_json() {
+            return self.cx.print_json(&document(true));
+        }
+        Ok(writeln!(self.cx.text_out(), "Copied {} {} back", differences.len(), S::RECORDS)?)
     }
 
     /// The copy without its ephemeral nodes.

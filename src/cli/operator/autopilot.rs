@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use anyhow::bail;
-use clap::{Args, Subcommand, ValueEnum};
+use anyhow::{Context as _, bail};
+use clap::{Args, Subcommand};
 
 use crate::api::autopilot::{Configuration, ServerState, State};
 use crate::api::duration::GoDuration;
@@ -66,20 +66,8 @@ pub struct SetConfig {
     quorate operator autopilot state\n  \
     quorate operator autopilot state -format=json")]
 pub struct Show {
-    /// The output format
-    #[arg(long, value_enum, default_value_t = Format::Pretty)]
-    format: Format,
     #[command(flatten)]
     http: HttpFlags,
-}
-
-/// The format of the output.
-#[derive(Debug, Clone, Copy, ValueEnum)]
-pub enum Format {
-    /// Text.
-    Pretty,
-    /// JSON.
-    Json,
 }
 
 pub(super) fn truth(text: &str) -> Result<bool, &'static str> {
@@ -90,7 +78,7 @@ pub async fn run(cx: &mut Context, autopilot: Autopilot) -> anyhow::Result<ExitC
     match autopilot {
         Autopilot::GetConfig(get) => {
             let config = get.http.client(cx).await?.autopilot().await?;
-            write!(cx.out, "{}", settings(&config))?;
+            cx.print(&config, |out| write!(out, "{}", settings(&config)))?;
         }
         Autopilot::SetConfig(set) => {
             let client = set.http.client(cx).await?;
@@ -109,14 +97,15 @@ pub async fn run(cx: &mut Context, autopilot: Autopilot) -> anyhow::Result<ExitC
                     "another client changed the settings at the same time: check them with get-config, and try again"
                 );
             }
-            writeln!(cx.out, "Configuration updated!")?;
+            writeln!(cx.text_out(), "Configuration updated!")?;
+            if cx.is_json() {
+                let config = client.autopilot().await.context("the settings are changed, but cannot be read")?;
+                cx.print_json(&config)?;
+            }
         }
         Autopilot::State(show) => {
             let state = show.http.client(cx).await?.autopilot_state().await?;
-            match show.format {
-                Format::Pretty => write!(cx.out, "{}", pretty(&state))?,
-                Format::Json => writeln!(cx.out, "{}", serde_json::to_string_pretty(&state)?)?,
-            }
+            cx.print(&state, |out| write!(out, "{}", pretty(&state)))?;
         }
     }
     Ok(ExitCode::SUCCESS)

@@ -64,24 +64,26 @@ pub struct Set {
 pub async fn run(cx: &mut Context, cluster: Cluster) -> anyhow::Result<ExitCode> {
     match cluster {
         Cluster::Status(Status { http }) => {
-            let WithAgreement { base: status, acl, setting_conflicts, await_restore, .. } =
-                http.client(cx).await?.cluster_agreement(http.stale).await?;
-            writeln!(cx.out, "Version = {}", status.version)?;
+            let agreement = http.client(cx).await?.cluster_agreement(http.stale).await?;
+            cx.print_json(&agreement)?;
+            let WithAgreement { base: status, acl, setting_conflicts, await_restore, .. } = agreement;
+            let out = cx.text_out();
+            writeln!(out, "Version = {}", status.version)?;
             if await_restore {
-                writeln!(cx.out, "AwaitRestore = true")?;
+                writeln!(out, "AwaitRestore = true")?;
             }
-            acl.iter().try_for_each(|acl| writeln!(cx.out, "ACL = {acl}"))?;
-            writeln!(cx.out, "EnforceAgentTokens = {}", status.enforce_agent_tokens)?;
-            writeln!(cx.out, "LockDelay = {}", status.lock_delay)?;
-            writeln!(cx.out, "StoredBytes = {}\nQuotaBytes = {}\n", status.stored_bytes, status.quota_bytes)?;
+            acl.iter().try_for_each(|acl| writeln!(out, "ACL = {acl}"))?;
+            writeln!(out, "EnforceAgentTokens = {}", status.enforce_agent_tokens)?;
+            writeln!(out, "LockDelay = {}", status.lock_delay)?;
+            writeln!(out, "StoredBytes = {}\nQuotaBytes = {}\n", status.stored_bytes, status.quota_bytes)?;
             let mut rows = vec![["Server", "ID", "Supports"].map(String::from).to_vec()];
             rows.extend(status.servers.into_iter().map(|server| {
                 let version = server.supported_version.map_or("no answer".into(), |version| version.to_string());
                 vec![server.node, server.id.to_string(), version]
             }));
-            write!(cx.out, "{}", columns(&rows))?;
+            write!(out, "{}", columns(&rows))?;
             for conflict in setting_conflicts {
-                writeln!(cx.out, "\nThe servers differ in {conflict}")?;
+                writeln!(out, "\nThe servers differ in {conflict}")?;
             }
         }
         Cluster::Set(Set { enforce_agent_tokens, lock_delay, quota_bytes, acl, await_restore, http }) => {
@@ -90,7 +92,7 @@ pub async fn run(cx: &mut Context, cluster: Cluster) -> anyhow::Result<ExitCode>
             (update.quota_bytes, update.acl) = (quota_bytes, acl);
             update.await_restore = await_restore;
             http.client(cx).await?.update_cluster(&update).await?;
-            writeln!(cx.out, "Settings updated")?;
+            cx.print(&update, |out| writeln!(out, "Settings updated"))?;
         }
     }
     Ok(ExitCode::SUCCESS)

@@ -8,6 +8,7 @@ mod usage;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use serde_json::json;
 
 use crate::api::operator::{RaftConfiguration, RaftServer};
 use crate::cli::context::Context;
@@ -91,25 +92,25 @@ pub async fn run(cx: &mut Context, operator: Operator) -> anyhow::Result<ExitCod
         Raft::ListPeers(list) => {
             let client = list.http.client(cx).await?;
             let configuration = client.raft_configuration(list.http.stale).await?;
-            write!(cx.out, "{}", table(&configuration))?;
+            cx.print(&configuration, |out| write!(out, "{}", table(&configuration)))?;
         }
         Raft::RemovePeer(remove) => {
             let client = remove.http.client(cx).await?;
-            let (peer, said) = match (remove.id, remove.address) {
-                (Some(id), _) => (Peer::Id(id.clone()), format!("id {id:?}")),
+            let (peer, data, said) = match (remove.id, remove.address) {
+                (Some(id), _) => (Peer::Id(id.clone()), json!({ "ID": id }), format!("id {id:?}")),
                 (None, address) => {
                     let address = address.unwrap_or_default();
-                    (Peer::Address(address.clone()), format!("address {address:?}"))
+                    (Peer::Address(address.clone()), json!({ "Address": address }), format!("address {address:?}"))
                 }
             };
             client.raft_remove_peer(&peer).await?;
-            writeln!(cx.out, "Removed peer with {said}")?;
+            cx.print(&data, |out| writeln!(out, "Removed peer with {said}"))?;
         }
         Raft::Recover(recover) => recover::run(cx, recover).await?,
         Raft::TransferLeader(transfer) => {
             let client = transfer.http.client(cx).await?;
             client.raft_transfer_leader(transfer.id.as_deref()).await?;
-            writeln!(cx.out, "Success")?;
+            cx.print(&json!({ "Success": true }), |out| writeln!(out, "Success"))?;
         }
     }
     Ok(ExitCode::SUCCESS)

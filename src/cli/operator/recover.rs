@@ -1,10 +1,11 @@
 //! `quorate operator raft recover`: shows what a stopped server has, and prepares it to continue without a majority.
 
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::bail;
 use clap::Args;
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::api::duration::GoDuration;
@@ -45,16 +46,16 @@ pub async fn run(cx: &mut Context, Recover { data_dir, keep }: Recover) -> anyho
     create_private_files();
     writeln!(cx.err, "Reading {} ...", data_dir.display())?;
     let offline = Offline::open(&cx.world, &data_dir).await?;
-    report(&mut cx.out, &offline)?;
+    report(cx.text_out(), &offline)?;
     if keep.is_empty() {
-        writeln!(cx.out, "Nothing was changed. To recover, add -keep with the servers that continue.")?;
-        return Ok(());
+        writeln!(cx.text_out(), "Nothing was changed. To recover, add -keep with the servers that continue.")?;
+        return cx.print_json(&document(&offline, None));
     }
     let servers = keep.iter().map(|text| resolve(&offline, text.trim())).collect::<anyhow::Result<_>>()?;
     let path = offline.write_peers(&cx.world, servers).await?;
     let next = if keep.len() == 1 { "Start this server" } else { "Do the same on each listed server, and start them" };
-    writeln!(cx.out, "Wrote {}. {next}. To cancel, remove the file before.", path.display())?;
-    Ok(())
+    writeln!(cx.text_out(), "Wrote {}. {next}. To cancel, remove the file before.", path.display())?;
+    cx.print_json(&document(&offline, Some(path.as_path())))
 }
 
 /// The id and the address of an element of `-keep`.
@@ -68,6 +69,31 @@ fn resolve(offline: &Offline, text: &str) -> anyhow::Result<(Uuid, String)> {
         ([], None) => bail!("this data knows no server {name:?}: use a name of the table, or ID=IP:PORT"),
         _ => bail!("several servers have the name {name:?}: use the id"),
     }
+}
+
+/// The facts of `report` as JSON.
+fn document(Offline { id, survivor, records, is_copy, .. }: &Offline, peers_file: Option<&Path>) -> Value {
+    let (state, last) = (survivor.state(), survivor.last());
+    let servers = Vec::from_iter(survivor.members().map(|(server, member)| {
+        let index = if server == *id { Some(last.index) } else { records.committed(server) };
+        json!({ "Node": member.name, "ID": server, "Address": member.address, "LastIndex": index })
+    }));
+    json!({
+        "ID": id,
+        "LastTerm": last.term,
+        "LastIndex": last.index,
+        "Index": state.revision(),
+        "Keys": state.kv().len(),
+        "Nodes": state.catalog().nodes().count(),
+        "ServiceInstances": state.catalog().all_services().count(),
+        "Sessions": state.sessions().len(),
+        "HeldLocks": state.kv().holds().count(),
+        "Servers": servers,
+        "StoppedBecause": records.refused,
+        "IsCopy": is_copy,
+        "LockDelay": GoDuration::from(state.recovery_delay()),
+        "PeersFile": peers_file.map(|path| path.display().to_string()),
+    })
 }
 
 fn report(out: &mut dyn Write, Offline { id, survivor, records, is_copy, .. }: &Offline) -> io::Result<()> {

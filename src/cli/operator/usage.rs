@@ -50,14 +50,15 @@ pub async fn run(cx: &mut Context, usage: Usage) -> anyhow::Result<ExitCode> {
             }
         }
     }
+    cx.print_json(&found)?;
     if !asked.connect {
-        write!(cx.out, "{}", billable(&found))?;
+        write!(cx.text_out(), "{}", billable(&found))?;
     }
     if !asked.connect && !asked.billable {
-        write!(cx.out, "\n\n")?;
+        write!(cx.text_out(), "\n\n")?;
     }
     if !asked.billable {
-        write!(cx.out, "{}", connect(&found))?;
+        write!(cx.text_out(), "{}", connect(&found))?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::Args;
 use hyper::Method;
+use serde_json::json;
 use uuid::Uuid;
 
 use super::send;
@@ -42,11 +43,13 @@ pub(super) async fn rotate(
         Some((path, text)) => {
             let written = small::replace(&cx.world, &path, |_| with_token(&text, &new.secret_id).into_bytes()).await;
             written.with_context(|| format!("cannot write {}, so the old token stays valid", path.display()))?;
+            let stored = json!({ "AccessorID": new.accessor_id, "EnvFile": path.display().to_string() });
+            cx.print_line(&stored, |_| Ok(()))?;
             format!("Load {} again, and renew your copies of that file", path.display())
         }
         None => {
-            write!(cx.out, "{}", with_token("", &new.secret_id))?;
-            cx.out.flush()?;
+            let token = json!({ "AccessorID": new.accessor_id, "SecretID": new.secret_id });
+            cx.print_line(&token, |out| write!(out, "{}", with_token("", &new.secret_id)))?;
             "Put it into your copies of admin.env".into()
         }
     };

@@ -2,6 +2,8 @@
 //!
 //! The leader drives a rotation, so the command only begins it and shows its progress. It stores nothing but the
 //! administrator's token, and a second run continues the first. `admin.rs` replaces that token.
+//!
+//! The JSON is a stream, because a new secret must be printed before the old one ends.
 
 mod admin;
 mod report;
@@ -16,6 +18,7 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use hyper::Method;
 use serde::de::DeserializeOwned;
+use serde_json::json;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
@@ -143,6 +146,7 @@ pub async fn run(cx: &mut Context, command: Rotate) -> anyhow::Result<ExitCode> 
         if status.leaked && compromised {
             bail!("a host was revoked during the rotation, and may have the new secrets: run the command again");
         }
+        cx.print_line(&json!(status), |_| Ok(()))?;
         report::summary(cx, &status)?;
     }
     if compromised && !is_gossip_only {
@@ -203,8 +207,7 @@ async fn rotate_keyring(cx: &mut Context, client: &Http, compromised: bool) -> a
     let mut new = [0; 32];
     cx.world.entropy.fill(&mut new);
     let new = STANDARD.encode(new);
-    writeln!(cx.out, "{new}")?;
-    cx.out.flush()?;
+    cx.print_line(&json!({ "Key": new }), |out| writeln!(out, "{new}"))?;
     let steps = [(Method::POST, &new, "Installing the new key"), (Method::PUT, &new, "Using the new key")];
     for (method, key, doing) in
         steps.into_iter().chain(old.iter().map(|key| (Method::DELETE, key, "Removing an old key")))

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use hyper::Method;
 use quorate_api::api::join_token::EnrolledHost;
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::send;
@@ -73,6 +74,9 @@ pub(super) async fn remaining(
     let replaced = BTreeSet::from_iter(hosts.iter().map(|host| host.accessor_id).chain(new_admin));
     let mut tokens: Vec<Token> = send(client, Method::GET, "/v1/acl/tokens", Vec::new()).await?;
     tokens.retain(|it| it.secret_id != "anonymous" && !it.accessor_id.parse().is_ok_and(|id| replaced.contains(&id)));
+    let servers = Vec::from_iter(hosts.iter().filter(|host| host.server).map(|host| &*host.node));
+    let listed = Vec::from_iter(tokens.iter().map(without_secret));
+    cx.print_line(&json!({ "RemainingTokens": listed, "Servers": servers }), |_| Ok(()))?;
     if !tokens.is_empty() {
         writeln!(cx.out, "\nThese ACL tokens are still valid, and their owners must replace them:")?;
         let row = |token: Token| {
@@ -94,7 +98,10 @@ pub(super) async fn remaining(
     if !status.secrets.contains(&RotatedSecret::Hosts) {
         writeln!(cx.out, "  the other secrets of the cluster, with quorate rotate all -compromised")?;
     }
-    let servers = Vec::from_iter(hosts.iter().filter(|host| host.server).map(|host| &*host.node)).join(", ");
-    writeln!(cx.out, "\nThese servers have the new secrets: {servers}.")?;
+    writeln!(cx.out, "\nThese servers have the new secrets: {}.", servers.join(", "))?;
     Ok(writeln!(cx.out, "If a copy of one of them was stolen, revoke it, and then rotate again.")?)
+}
+
+fn without_secret(Token { accessor_id, description, policies, roles, .. }: &Token) -> Value {
+    json!({ "AccessorID": accessor_id, "Description": description, "Policies": policies, "Roles": roles })
 }

@@ -2,9 +2,8 @@
 
 use std::process::ExitCode;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 use serde::Serialize;
-use serde_json::ser::{PrettyFormatter, Serializer};
 use uuid::Uuid;
 
 use super::Source;
@@ -22,9 +21,6 @@ use crate::import::{Decoded, Report};
     quorate snapshot inspect -kvdetails -kvdepth=3 -kvfilter=web/ backup.snap\n  \
     quorate snapshot inspect -format=json backup.snap")]
 pub struct Inspect {
-    /// The output format
-    #[arg(long, value_enum, default_value = "pretty")]
-    format: Format,
     /// Show the size of the keys
     #[arg(long)]
     kvdetails: bool,
@@ -36,14 +32,6 @@ pub struct Inspect {
     kvfilter: String,
     #[command(flatten)]
     source: Source,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Format {
-    /// Human-readable text
-    Pretty,
-    /// JSON
-    Json,
 }
 
 /// The output, with Consul's names where they exist.
@@ -89,14 +77,10 @@ pub async fn run(cx: &mut Context, inspect: Inspect) -> anyhow::Result<ExitCode>
     let summary = inspect.kvdetails.then(|| Summary::with_keys(&inspect.kvfilter, inspect.kvdepth));
     let mut input = inspect.source.open(cx).await?;
     let shown = shown(input.check(cx, Purpose::Inspect(summary.unwrap_or_default()), |_| Ok(())).await?);
-    match inspect.format {
-        Format::Pretty => write!(cx.out, "{}", pretty(&shown))?,
-        Format::Json => {
-            let mut text = Vec::new();
-            shown.serialize(&mut Serializer::with_formatter(&mut text, PrettyFormatter::with_indent(b"   ")))?;
-            cx.out.write_all(&text)?;
-            writeln!(cx.out)?;
-        }
+    match cx.is_json() {
+        // Three spaces, as in Consul.
+        true => cx.write_json("   ", &shown)?,
+        false => write!(cx.out, "{}", pretty(&shown))?,
     }
     Ok(ExitCode::SUCCESS)
 }

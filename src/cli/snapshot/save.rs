@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueEnum};
 use quorate_agent::internal::{Encryption, Receipt, Recipients};
+use serde_json::json;
 
 use super::Input;
 use crate::archive::{Meta, Purpose};
@@ -63,7 +64,8 @@ pub async fn run(cx: &mut Context, save: Save) -> anyhow::Result<ExitCode> {
         let (size, most) = (meta.size, limits::MAX_ARCHIVE);
         writeln!(cx.err, "Warning: the data takes {size} bytes, and a restore accepts {most}. Delete data.")?;
     }
-    writeln!(cx.out, "Saved and verified snapshot to index {}", meta.index)?;
+    let saved = json!({ "File": path.display().to_string(), "ID": meta.id, "Index": meta.index, "Term": meta.term });
+    cx.print(&saved, |out| writeln!(out, "Saved and verified snapshot to index {}", meta.index))?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use clap::Args;
 use quorate_agent::backup::Decoder;
 use quorate_state::state::{Difference, Mismatch};
+use serde_json::json;
 
 use super::Source;
 use crate::archive::Purpose;
@@ -49,14 +50,19 @@ pub async fn run(cx: &mut Context, verify: Verify) -> anyhow::Result<ExitCode> {
     let cluster = decoder.finish().await?.archive.state;
     let mut differences = Vec::new();
     let compared = cluster.compare_with(&archive.state, &mut |difference| differences.push(difference));
+    let mut listed = Vec::new();
     for Difference { mismatch, kind, name, .. } in &differences {
         let verb = match mismatch {
             Mismatch::Missing => "missing",
             Mismatch::Changed => "changed",
             Mismatch::Added => "added",
         };
-        writeln!(cx.out, "{verb:7} {kind} {name}")?;
+        match cx.is_json() {
+            true => listed.push(json!({ "Change": verb, "Kind": kind, "Name": name })),
+            false => writeln!(cx.out, "{verb:7} {kind} {name}")?,
+        }
     }
-    writeln!(cx.out, "Rows compared: {compared}. Differences: {}", differences.len())?;
+    let data = json!({ "Compared": compared, "Differences": listed });
+    cx.print(&data, |out| writeln!(out, "Rows compared: {compared}. Differences: {}", differences.len()))?;
     Ok(if differences.is_empty() { ExitCode::SUCCESS } else { DIFFERENT.into() })
 }

@@ -30,10 +30,10 @@ pub async fn run(
         cx.warn_of_hidden_results();
         match (handler, &record.event) {
             (None, _) => {
-                cx.out.write_all(&record.line)?;
-                cx.out.write_all(b"\n")?;
+                cx.stream().write_all(&record.line)?;
+                cx.stream().write_all(b"\n")?;
                 // A program that reads our output must get each line at once.
-                cx.out.flush()?;
+                cx.stream().flush()?;
             }
             (Some(handler), Event::Changes { index, .. }) => handler.tell(*index, record.line).await?,
             (Some(_), Event::Bookmark { .. } | Event::Gone { .. } | Event::Epoch { .. }) => {}

@@ -71,6 +71,13 @@ pub async fn run(cx: &mut Context, watch: Watch) -> anyhow::Result<ExitCode> {
         bail!("-stale has no effect with -type=events: every server sends the whole stream");
     }
     let handler = watch.handler(cx)?;
+    if cx.is_json() && matches!(handler, Some(Handler::Script(_))) {
+        bail!("-format=json: standard output belongs to COMMAND, which gets JSON anyway: leave the flag out");
+    }
+    if handler.is_some() || matches!(plan, Plan::Events(_)) {
+        // It can end before its first line.
+        cx.stream();
+    }
     let http = match watch.kind {
         // An agent lists only the user events that it has received.
         Kind::Event => watch.http.agent_client(cx).await?,

@@ -2,12 +2,9 @@
 
 use std::process::ExitCode;
 
-use serde::Serialize;
-use serde_json::Value;
-use serde_json::ser::{PrettyFormatter, Serializer};
-
 use super::handler::Handler;
 use crate::cli::context::Context;
+use crate::cli::output::API_INDENT;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
 use quorate_agent::agent::watches::plan::Question;
@@ -28,7 +25,7 @@ pub async fn run(
         match (next, handler) {
             (Ok(news), Some(handler)) => handler.tell(news.index, news.json).await?,
             (Ok(news), None) => {
-                print(cx, &news.result)?;
+                cx.write_json(API_INDENT, &news.result)?;
                 return Ok(ExitCode::SUCCESS);
             }
             (Err(failed), _) if failed.hopeless => return Err(failed.error.into()),
@@ -38,11 +35,4 @@ pub async fn run(
             }
         }
     }
-}
-
-fn print(cx: &mut Context, result: &Value) -> anyhow::Result<()> {
-    let mut text = Vec::new();
-    result.serialize(&mut Serializer::with_formatter(&mut text, PrettyFormatter::with_indent(b"    ")))?;
-    cx.out.write_all(&text)?;
-    Ok(writeln!(cx.out)?)
 }

@@ -11,8 +11,9 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::Args;
+use serde_json::json;
 
-pub use wait::{Target, Wait};
+pub use wait::{Target, Wait, Waited};
 
 use super::{folder, printable};
 use crate::api::folder::Push;
@@ -64,20 +65,26 @@ pub async fn status(cx: &mut Context, status: Status) -> anyhow::Result<ExitCode
             client.folder_retire_host(&host.prefix, name).await?;
         }
     }
-    let Rollout { revision, hosts, .. } = rollout().await?.data;
+    let rollout = rollout().await?.data;
+    let data = json!(rollout);
+    let Rollout { revision, hosts, .. } = rollout;
     let mut target = Target::published(revision);
     target.change.draft = status.draft.clone();
     if status.watch.wait {
-        return status.watch.run(cx, &client, &prefix, &target).await;
+        let waited = status.watch.run(cx, &client, &prefix, &target).await?;
+        return waited.finish(cx, data);
     }
     if hosts.is_empty() {
         if status.draft.is_empty() && client.kv_keys(&prefix, "/", &options).await?.data.is_empty() {
             bail!("there is no key under {prefix:?}, and no host reports on it: check the name");
         }
-        writeln!(cx.out, "No host reports on {prefix}, which has revision {revision}. Hosts run kv sync.")?;
+        cx.print(&data, |out| {
+            writeln!(out, "No host reports on {prefix}, which has revision {revision}. Hosts run kv sync.")
+        })?;
         return Ok(ExitCode::SUCCESS);
     }
-    writeln!(cx.out, "{}\n", summary(&hosts, &target, 0))?;
+    cx.print_json(&data)?;
+    writeln!(cx.text_out(), "{}\n", summary(&hosts, &target, 0))?;
     let mut rows = vec![["Host", "Revision", "Draft", "State", "Reported", "Folder"].map(String::from).to_vec()];
     for host in &hosts {
         let state = if host.error.is_empty() || host.state == HostState::Lost { host.state } else { HostState::Failed };
@@ -85,9 +92,9 @@ pub async fn status(cx: &mut Context, status: Status) -> anyhow::Result<ExitCode
         let cells: [&str; 6] = [&host.host, &host.revision.to_string(), draft, state.name(), &host.time, &host.prefix];
         rows.push(cells.map(printable).to_vec());
     }
-    write!(cx.out, "{}", table::columns(&rows))?;
+    write!(cx.text_out(), "{}", table::columns(&rows))?;
     for host in hosts.iter().filter(|host| !host.error.is_empty() && host.state != HostState::Failed) {
-        writeln!(cx.out, "{}", failure(host))?;
+        writeln!(cx.text_out(), "{}", failure(host))?;
     }
     let shared = BTreeSet::from_iter(hosts.iter().filter_map(|host| shared_name(&host.host)));
     if !shared.is_empty() {

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
+use serde_json::{Value, json};
 
 use super::undo::Undo;
 use super::{FAILED, read, some, summary, with_state};
@@ -52,15 +53,46 @@ pub struct Target {
 }
 
 enum Outcome {
-    Applied,
-    Failed,
+    Ended(Waited),
     /// With what is missing.
     TimedOut(String),
 }
 
+/// How a wait has ended. The default is no wait.
+#[derive(Default)]
+pub struct Waited {
+    hosts: Option<Vec<RolloutHost>>,
+    has_failed: bool,
+    is_rolled_back: bool,
+    error: Option<anyhow::Error>,
+}
+
+impl Waited {
+    /// The change is written despite this error, so the JSON must still say so.
+    pub fn aborted(error: anyhow::Error) -> Waited {
+        Waited { error: Some(error), ..Waited::default() }
+    }
+
+    /// Prints the JSON of a command with the outcome of its wait, and returns the exit code.
+    pub fn finish(self, cx: &mut Context, mut data: Value) -> anyhow::Result<ExitCode> {
+        if let Some(hosts) = &self.hosts {
+            data["Hosts"] = json!(hosts);
+        }
+        if self.is_rolled_back {
+            data["RolledBack"] = true.into();
+        }
+        cx.print_json(&data)?;
+        match self.error {
+            Some(error) => Err(error),
+            None if self.has_failed => Ok(FAILED.into()),
+            None => Ok(ExitCode::SUCCESS),
+        }
+    }
+}
+
 impl Wait {
     /// For a change that this command has written. Without `-wait`, it only warns of canaries.
-    pub async fn run(&self, cx: &mut Context, http: &Http, prefix: &str, target: &Target) -> anyhow::Result<ExitCode> {
+    pub async fn run(&self, cx: &mut Context, http: &Http, prefix: &str, target: &Target) -> anyhow::Result<Waited> {
         if self.rollback_on_failure && target.edits().next().is_some() {
             return Box::pin(self.run_or_undo(cx, http, prefix, target)).await;
         }
@@ -80,21 +112,21 @@ impl Wait {
         http: &Http,
         prefix: &str,
         target: &Target,
-    ) -> anyhow::Result<ExitCode> {
+    ) -> anyhow::Result<Waited> {
         let stays = || format!("cannot roll back, so revision {} stays", target.revision);
         // Before the wait, which can outlast the history.
         let undo = Undo::prepare(http, prefix, target).await.with_context(stays)?;
         match self.watch.follow(cx, http, prefix, target).await? {
-            Outcome::Applied => Ok(ExitCode::SUCCESS),
-            Outcome::Failed => {
+            Outcome::Ended(waited) if !waited.has_failed => Ok(waited),
+            Outcome::Ended(waited) => {
                 if let Some(rollback) = undo.run(cx).await.with_context(stays)? {
                     self.watch.run(cx, http, prefix, &rollback).await?;
                 }
-                Ok(FAILED.into())
+                Ok(Waited { is_rolled_back: true, ..waited })
             }
             Outcome::TimedOut(missing) => {
                 undo.run(cx).await.with_context(|| format!("{missing}; {}", stays()))?;
-                bail!("{missing}")
+                Ok(Waited { is_rolled_back: true, ..Waited::aborted(anyhow!("{missing}")) })
             }
         }
     }
@@ -102,13 +134,12 @@ impl Wait {
 
 impl Watch {
     /// Never undoes anything. Returns at once without `-wait`.
-    pub async fn run(&self, cx: &mut Context, http: &Http, prefix: &str, target: &Target) -> anyhow::Result<ExitCode> {
+    pub async fn run(&self, cx: &mut Context, http: &Http, prefix: &str, target: &Target) -> anyhow::Result<Waited> {
         if !self.wait {
-            return Ok(ExitCode::SUCCESS);
+            return Ok(Waited::default());
         }
         match Box::pin(self.follow(cx, http, prefix, target)).await? {
-            Outcome::Applied => Ok(ExitCode::SUCCESS),
-            Outcome::Failed => Ok(FAILED.into()),
+            Outcome::Ended(waited) => Ok(waited),
             Outcome::TimedOut(missing) => bail!("revision {} stays, but {missing}", target.revision),
         }
     }
@@ -149,8 +180,8 @@ impl Watch {
                     let has_failed = with_state(&hosts, HostState::Failed).next().is_some();
                     if has_failed || (missing.is_empty() && with_state(&hosts, HostState::Applied).count() >= least) {
                         warn_of_canaries(cx, &hosts)?;
-                        writeln!(cx.out, "{summary}")?;
-                        return Ok(if has_failed { Outcome::Failed } else { Outcome::Applied });
+                        writeln!(cx.text_out(), "{summary}")?;
+                        return Ok(Outcome::Ended(Waited { hosts: Some(hosts), has_failed, ..Waited::default() }));
                     }
                     summary
                 }

@@ -17,6 +17,7 @@ use anyhow::{Context as _, bail};
 use clap::Args;
 use quorate_base::backoff::Backoff;
 use quorate_client::internal::Reporter;
+use serde_json::json;
 
 pub use names::{RESERVED, collides, parents};
 
@@ -119,6 +120,8 @@ pub async fn run(cx: &mut Context, sync: Sync) -> anyhow::Result<ExitCode> {
             () = ended => bail!("interrupted"),
         };
     }
+    // It can end before its first line.
+    cx.stream();
     tokio::select! {
         () = host.follow(cx) => {}
         () = ended => {}
@@ -149,6 +152,7 @@ impl Host {
         match (self.follower.next(Duration::ZERO).await, self.directory.revision().await?) {
             (Err(error), Some(revision)) if error.may_pass() => {
                 writeln!(cx.err, "Warning: {error}; the files of revision {revision} stay")?;
+                cx.print_json(&Report { revision, error: error.to_string(), ..self.follower.report() })?;
                 return Ok(STALE.into());
             }
             (outcome, _) => outcome?,
@@ -160,7 +164,7 @@ impl Host {
         if !report.error.is_empty() {
             bail!("{}", outcome(&report));
         }
-        writeln!(cx.out, "{}", outcome(&report))?;
+        cx.print(&report, |out| writeln!(out, "{}", outcome(&report)))?;
         Ok(ExitCode::SUCCESS)
     }
 
@@ -176,7 +180,7 @@ impl Host {
                 if self.follower.next(wait).await? || cx.world.clock.now() >= due {
                     let report = self.apply(cx).await;
                     if last.as_ref() != Some(&report) {
-                        let _ = writeln!(cx.out, "{}", outcome(&report)).and_then(|()| cx.out.flush());
+                        let _ = cx.print_line(&json!(report), |out| writeln!(out, "{}", outcome(&report)));
                     }
                     (due, last, reported) = (cx.world.clock.now() + limits::SYNC_INTERVAL, Some(report), false);
                 }
