@@ -205,7 +205,9 @@ impl Watch<'_> {
                 lines.into_iter().try_for_each(|line| print(cx, &node, line))?;
             }
             Word::Ended => {
-                host.line.take().map_or(Ok(()), |line| print(cx, &node, &line))?;
+                // The text has an empty line after a last line break.
+                let rest = host.line.take().filter(|line| !(line.is_empty() && cx.is_json()));
+                rest.map_or(Ok(()), |line| print(cx, &node, &line))?;
                 let code: Option<i64> = str::from_utf8(&said).ok().and_then(|code| code.parse().ok());
                 let code = code.with_context(|| format!("{node} has ended with no exit code: {said:?}"))?;
                 host.code = Some(code);
