@@ -16,6 +16,27 @@ This page has the text of `quorate COMMAND -help` for every command. Flags have 
 quorate kv get -recurse web/
 ```"""
 
+FORMATS = """## Output formats
+
+Commands print text for people. With `-format=json`, they print one JSON document for scripts:
+
+```sh
+quorate members -format=json | jq -r '.[].Name'
+quorate kv get -format=json web/port | jq -r '.Value | @base64d'
+```
+
+- Fields have the names of the [HTTP API](http-types.md) where it has them, and the values of keys are in base64. A command
+  that changes something prints an object that says what it has changed.
+- Standard output has only JSON. Errors, warnings, progress, and the output of the program that `kv sync` runs go to standard
+  error.
+- The exit code is the same in both formats, so check it even if there is a document. A list without elements is `[]`.
+- The JSON leaves out the secrets that the text hides. In a difference, a secret key has no `Value` without `-show-secrets`.
+- `exec`, `monitor`, `rotate`, `watch -type=events`, `kv sync` without `-once`, and an import with `-follow` print each result
+  as soon as they have it, with one document in each line.
+
+The commands `agent`, `completion`, `connect proxy`, `lock` and `man` have no `-format`. In `kv rule set`, `-format` is the
+format of the values."""
+
 
 def section(title: str, text: str) -> str:
     found = re.search(rf"^{title}:\n(?: .*\n)+", text, flags=re.M)
@@ -40,6 +61,7 @@ def page(program: Path) -> Iterator[str]:
     [(shared, _)] = Counter(filter(None, (section("HTTP options", text) for text in texts.values()))).most_common(1)
     yield INTRODUCTION
     yield table(["command", "description"], ([link(f"`{name}`"), text] for name, text in summaries.items() if " " not in name))
+    yield FORMATS
     yield f"## HTTP options\n\nThe commands that connect to an agent share these flags.\n\n```text\n{shared}```"
     for name, text in texts.items():
         yield f"{'###' if ' ' in name else '##'} `{name}`"
