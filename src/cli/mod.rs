@@ -1,7 +1,8 @@
 //! The command line: parses arguments, calls the agent, and prints the answer.
 //!
 //! Each command has its own file. Flags take one dash or two and end at the first argument, as in Consul (`argv`).
-//! Errors go to standard error, with exit code 1. All commands but `agent` are clients of an agent's HTTP API.
+//! Errors go to standard error, with exit code 1. All commands but `agent` are clients of an agent's HTTP API. `output`
+//! gives them the flag `-format`, and prints their results.
 //!
 //! Start with `Command`.
 
@@ -14,6 +15,7 @@ mod completion;
 mod config;
 mod connect;
 mod context;
+mod contexts;
 mod debug;
 mod doctor;
 mod etcd;
@@ -39,6 +41,7 @@ mod members;
 mod migration;
 mod monitor;
 mod operator;
+mod output;
 mod reload;
 mod rotate;
 mod rtt;
@@ -46,6 +49,7 @@ mod services;
 mod session;
 mod slip;
 mod snapshot;
+mod status;
 mod table;
 mod tls;
 mod txn;
@@ -70,7 +74,7 @@ use context::Context;
 
 /// A strongly consistent key-value store for configuration, service discovery, locks and leader election.
 #[derive(Parser)]
-#[command(name = "quorate", version)]
+#[command(name = "quorate", version, mut_subcommands = output::add_flag)]
 #[command(after_help = "Flags have one dash or two, and come before arguments: quorate kv get -recurse web/\n\
     Try it:  quorate agent -dev    then    quorate kv put greeting hello")]
 struct Cli {
@@ -98,6 +102,9 @@ enum Command {
     /// Runs a service mesh proxy, and manages the mesh's certificate authority (CA)
     #[command(subcommand)]
     Connect(Box<connect::Connect>),
+    /// Saves the address, CA and token of a cluster under a name
+    #[command(subcommand)]
+    Context(Box<contexts::Contexts>),
     /// Records an agent's settings, metrics and log in an archive for a bug report
     Debug(Box<debug::Debug>),
     /// Lists the problems and unsafe settings of all agents, and how to fix them
@@ -163,6 +170,8 @@ enum Command {
     /// Saves, inspects and restores backups
     #[command(subcommand)]
     Snapshot(snapshot::Snapshot),
+    /// Shows on one screen whether the cluster is well
+    Status(status::Status),
     /// Creates a certificate authority (CA) and TLS certificates
     #[command(subcommand)]
     Tls(tls::Tls),
@@ -223,7 +232,7 @@ async fn run(cx: &mut Context, args: Vec<OsString>) -> ExitCode {
             out.write_all(text.as_bytes()).map(|()| code).map_err(Into::into)
         }
     };
-    let outcome = outcome.and_then(|code| Ok(cx.out.flush().map(|()| code)?));
+    let outcome = outcome.and_then(|code| cx.finish_output(code));
     cx.warn_of_hidden_results();
     match outcome {
         Ok(code) => code,
@@ -266,7 +275,10 @@ fn parse(cx: &mut Context, mut args: Vec<OsString>) -> anyhow::Result<Result<Cli
     let root = Cli::command();
     let line = argv::normalize(&root, args);
     let warnings = slip::check(&line)?;
-    let parsed = root.try_get_matches_from(line.translated).and_then(|matches| Cli::from_arg_matches(&matches));
+    let parsed = root.try_get_matches_from(line.translated).and_then(|matches| {
+        cx.choose_format(&matches);
+        Cli::from_arg_matches(&matches)
+    });
     for warning in warnings.iter().filter(|_| parsed.is_ok()) {
         // A closed standard error does not fail the command.
         let _ = writeln!(cx.err, "Warning: {warning}");
@@ -288,6 +300,7 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::Completion(completion) => completion::run(cx, &completion),
         Command::Config(config) => config::run(cx, *config).await,
         Command::Connect(connect) => Box::pin(connect::run(cx, *connect)).await,
+        Command::Context(command) => Box::pin(contexts::run(cx, *command)).await,
         Command::Intention(intention) => intention::run(cx, *intention).await,
         Command::Zookeeper(zookeeper) => Box::pin(zookeeper::run(cx, *zookeeper)).await,
         Command::Etcd(etcd) => Box::pin(etcd::run(cx, *etcd)).await,
@@ -313,6 +326,7 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::Services(services) => services::run(cx, services).await,
         Command::Session(session) => session::run(cx, session).await,
         Command::Snapshot(snapshot) => snapshot::run(cx, snapshot).await,
+        Command::Status(status) => Box::pin(status::run(cx, status)).await,
         Command::Tls(tls) => tls::run(cx, tls).await,
         Command::Txn(txn) => txn::run(cx, txn).await,
         Command::Validate(validate) => validate::run(cx, validate).await,
