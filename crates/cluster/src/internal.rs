@@ -18,6 +18,14 @@ pub use crate::store::zookeeper::inspect::ZooKeeperStoreExt;
 pub use crate::store::zookeeper::session::ZooKeeperSessionExt;
 pub use crate::turns::{Turn, Turns};
 
+/// The certificates and the backups of the members.
+pub mod details {
+    pub use crate::gossip::diagnosis::{DetailSource, DiagnosisExt, local_details};
+
+    /// See `limits::DETAIL_BACKUPS`.
+    pub const DETAIL_BACKUPS: usize = crate::limits::DETAIL_BACKUPS;
+}
+
 /// Which peers are hosts of a cluster of `-init`.
 pub mod hosts {
     pub use crate::gossip::keyring::adopt_keys;

@@ -556,6 +556,11 @@ pub(crate) const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) const DIAGNOSIS_BYTES: usize = MIB;
 /// The problems of all members that are listed. Further ones are only counted.
 pub(crate) const DIAGNOSIS_PROBLEMS: usize = 20_000;
+/// The certificates and the backups that the details of one member list.
+pub(crate) const DETAIL_CERTIFICATES: usize = 8;
+pub(crate) const DETAIL_BACKUPS: usize = 10;
+/// Bytes of each text in these details. A longer path is cut.
+pub(crate) const DETAIL_TEXT: usize = 512;
 
 // --- etcd's API ------------------------------------------------------------------------------------------------------
 

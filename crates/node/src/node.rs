@@ -8,6 +8,7 @@
 mod certificate_files;
 mod consul;
 mod data;
+mod details;
 mod edges;
 mod enrollment;
 mod managed;

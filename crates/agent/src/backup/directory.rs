@@ -10,12 +10,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_cluster::internal::details::DETAIL_BACKUPS;
 use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
 use uuid::Uuid;
 
 use super::writing::Encryption;
 use super::{Decoder, Encoder, Reader};
+use crate::api::problem::BackupFile;
+use crate::api::time::date;
 use crate::archive::{self, Purpose};
 use crate::config::recipients::Recipients;
 use crate::error::{Error, Result};
@@ -113,6 +116,19 @@ impl Directory {
         }
         entries.sort();
         Ok(Listing { entries, interrupted: names.contains(&self.unverified()), unreadable })
+    }
+
+    /// Describes the last of these backups, the newest first. It leaves out those that cannot be opened.
+    pub async fn newest(&self, entries: &[Entry]) -> Vec<BackupFile> {
+        let mut files = Vec::new();
+        for entry in entries.iter().rev().take(DETAIL_BACKUPS) {
+            let Ok(opened) = self.world.disk.open(&self.path(*entry), OpenMode::Read).await else { continue };
+            let Ok(size) = opened.size().await else { continue };
+            let mut file = BackupFile::default();
+            (file.name, file.time, file.size) = (self.name(*entry), date(entry.time.0 / 1000), size);
+            files.push(file);
+        }
+        files
     }
 
     /// A recovery keeps the part of the id that is in the name, so the content decides. A damaged file goes by its name.

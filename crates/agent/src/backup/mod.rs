@@ -8,6 +8,7 @@
 //! do `writing.rs`, which encrypts, and `reading.rs`, which decrypts.
 
 mod buffer;
+pub(crate) mod details;
 mod directory;
 pub(crate) mod reading;
 mod steps;
@@ -24,6 +25,7 @@ use futures_util::future::BoxFuture;
 use tracing::{error, info, warn};
 use uuid::Uuid;
 
+use crate::api::problem::BackupFile;
 use crate::backoff::Backoff;
 use crate::config::BackupSchedule;
 use crate::error::{Error, Result};
@@ -53,6 +55,8 @@ struct Status {
     /// The size of the last backup, if this process has written it.
     bytes: Option<u64>,
     failures: u64,
+    /// The newest backups, so that no request waits for the disk.
+    files: Vec<BackupFile>,
 }
 
 /// Returns the source of the metrics, and the task that writes the backups.
@@ -119,7 +123,8 @@ impl Backups {
             }
         };
         // If this fails, the first backup fails too, and reports the cause.
-        let Some(Ok(listing)) = self.world.timeout(limits::BACKUP_TIME, self.directory(cluster).list()).await else {
+        let Some(Ok(listing)) = self.world.timeout(limits::BACKUP_TIME, self.survey(&self.directory(cluster))).await
+        else {
             return Duration::ZERO;
         };
         let (age, pause) = first_pause(&listing, self.world.clock.wall(), self.schedule.interval);
@@ -161,7 +166,17 @@ impl Backups {
             self.status().failures += 1;
             error!(%error, "cannot remove an old backup");
         }
+        // If the directory cannot be listed, the removal has reported that.
+        let _ = self.survey(&directory).await;
         Ok(())
+    }
+
+    /// Lists the directory, and remembers its newest backups.
+    async fn survey(&self, directory: &Directory) -> Result<Listing> {
+        let listing = directory.list().await?;
+        let files = directory.newest(&listing.entries).await;
+        self.status().files = files;
+        Ok(listing)
     }
 
     async fn read(&self, consistency: Consistency) -> Result<Box<Backup>> {

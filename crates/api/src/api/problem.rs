@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::duration::GoDuration;
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 #[non_exhaustive]
@@ -12,6 +14,9 @@ pub struct Diagnosis {
     pub problems: Vec<Problem>,
     /// The problems that did not fit into the list.
     pub omitted: usize,
+    /// Only with `details`: one element for each node that has responded. Nodes of earlier releases are missing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<NodeDetails>,
 }
 
 /// It carries its texts, so a reader need not know the kinds of a later release.
@@ -37,4 +42,59 @@ pub struct Problem {
     pub age_seconds: Option<u64>,
     /// Anybody could have caused it, and it has not lasted yet. The cluster still counts as healthy.
     pub transient: bool,
+}
+
+/// The certificates and the backups of a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct NodeDetails {
+    /// The name of the node.
+    pub node: String,
+    /// The certificates in use, in the order in which they expire. At most 8.
+    pub certificates: Vec<CertificateExpiry>,
+    /// Missing if the node has no scheduled backups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backups: Option<ScheduledBackups>,
+}
+
+/// When a certificate expires.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct CertificateExpiry {
+    /// `host certificate`, `CA`, `auto_encrypt certificate`, or the purpose and the path of a file.
+    pub name: String,
+    /// In RFC 3339. For a file with several certificates, it is the earliest time.
+    pub expiration_time: String,
+    /// Whether quorate renews it by itself.
+    pub renewed: bool,
+}
+
+/// The backups that a server writes by itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct ScheduledBackups {
+    /// The setting `backup.dir`.
+    pub directory: String,
+    /// The setting `backup.interval`.
+    pub interval: GoDuration,
+    /// Whether new backups are encrypted.
+    pub encrypted: bool,
+    /// The files that the server found at its start, or after its last backup. The newest is first. At most 10.
+    pub files: Vec<BackupFile>,
+}
+
+/// A scheduled backup.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct BackupFile {
+    /// The name of the file in its directory.
+    pub name: String,
+    /// When the backup began, in RFC 3339.
+    pub time: String,
+    /// In bytes.
+    pub size: u64,
 }

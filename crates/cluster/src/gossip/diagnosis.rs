@@ -1,18 +1,75 @@
 //! Collects the problems of the members. It uses their ports for gossip, so it needs neither a leader nor a server.
 
 use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
 
 use super::exchange::PROBLEMS;
 use super::{Gossip, Inner, Life, Member};
-use crate::api::problem::{Diagnosis, Problem};
+use crate::api::problem::{Diagnosis, NodeDetails, Problem};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::rpc::{Client, Peer};
 use crate::world::{Instant, ProblemKind, World};
+
+/// The body of a [`PROBLEMS`] call that also asks for the details. Earlier releases ignore the body.
+const DETAILS: &[u8] = b"details";
+
+/// Describes this node from what is in memory. It need not fill in the node's name, nor bound the lists.
+pub type DetailSource = dyn Fn() -> NodeDetails + Send + Sync;
+
+/// The methods of [`Gossip`] for details, which only quorate's own crates call.
+pub trait DiagnosisExt {
+    /// Gives members the details of this node, for as long as the source exists.
+    fn share_details(&self, source: &Arc<DetailSource>);
+
+    /// [`Gossip::diagnose`] with the details of each node that has any.
+    fn diagnose_in_detail(&self, only_servers: bool) -> BoxFuture<'_, Diagnosis>;
+}
+
+impl DiagnosisExt for Gossip {
+    fn share_details(&self, source: &Arc<DetailSource>) {
+        self.inner.details.get_or_init(|| Arc::downgrade(source));
+    }
+
+    fn diagnose_in_detail(&self, only_servers: bool) -> BoxFuture<'_, Diagnosis> {
+        Box::pin(self.collect_reports(only_servers, true))
+    }
+}
+
+/// The details of this node.
+pub fn local_details(source: &DetailSource, node: &str) -> NodeDetails {
+    bounded(source(), node)
+}
+
+/// The details of thousands of members are in memory together.
+fn bounded(mut details: NodeDetails, node: &str) -> NodeDetails {
+    details.node = node.into();
+    details.certificates.truncate(limits::DETAIL_CERTIFICATES);
+    details.certificates.shrink_to_fit();
+    let mut texts = Vec::new();
+    for certificate in &mut details.certificates {
+        texts.extend([&mut certificate.name, &mut certificate.expiration_time]);
+    }
+    if let Some(backups) = &mut details.backups {
+        backups.files.truncate(limits::DETAIL_BACKUPS);
+        backups.files.shrink_to_fit();
+        texts.push(&mut backups.directory);
+        for file in &mut backups.files {
+            texts.extend([&mut file.name, &mut file.time]);
+        }
+    }
+    for text in texts {
+        let end = text.floor_char_boundary(limits::DETAIL_TEXT);
+        text.truncate(end);
+        text.shrink_to_fit();
+    }
+    details
+}
 
 /// The problems in the register of this node.
 pub fn local_diagnosis(world: &World, node: &str) -> Diagnosis {
@@ -42,22 +99,34 @@ fn describe(node: &str, kind: ProblemKind, subject: String, cause: String) -> Pr
 impl Gossip {
     /// The problems of this node and of the other members. A member that has failed or does not respond is one, too.
     pub async fn diagnose(&self, only_servers: bool) -> Diagnosis {
+        self.collect_reports(only_servers, false).await
+    }
+
+    async fn collect_reports(&self, only_servers: bool, with_details: bool) -> Diagnosis {
         let inner = &self.inner;
         let own = inner.core().swim.identity().clone();
         let mut members = expected(&self.members());
         members.retain(|member| member.id != own.id && (member.server_port.is_some() || !only_servers));
         let deadline = inner.world.clock.now() + limits::DIAGNOSIS_TIMEOUT;
-        let requests = Vec::from_iter(members.into_iter().map(|member| request(inner.clone(), member, deadline)));
+        let requests =
+            Vec::from_iter(members.into_iter().map(|member| request(inner.clone(), member, with_details, deadline)));
         let mut responses = stream::iter(requests).buffer_unordered(limits::DIAGNOSIS_CALLS);
-        let mut all = local_diagnosis(&inner.world, &own.name);
+        let mut all = inner.own_report(&own.name, with_details);
         while let Some((member, response)) = responses.next().await {
             all.nodes += usize::from(response.is_ok());
-            let problems = response.unwrap_or_else(|(kind, cause)| vec![describe(&own.name, kind, member, cause)]);
+            let problems = match response {
+                Ok(report) => {
+                    all.details.extend(report.details);
+                    report.problems
+                }
+                Err((kind, cause)) => vec![describe(&own.name, kind, member, cause)],
+            };
             let capacity = limits::DIAGNOSIS_PROBLEMS.saturating_sub(all.problems.len());
             all.omitted += problems.len().saturating_sub(capacity);
             all.problems.extend(problems.into_iter().take(capacity));
         }
         all.problems.sort_by(|a, b| a.node.cmp(&b.node));
+        all.details.sort_by(|a, b| a.node.cmp(&b.node));
         all
     }
 }
@@ -72,42 +141,52 @@ fn expected(members: &[Member]) -> Vec<Member> {
     expected
 }
 
-/// The name of a member, with its problems or the reason why they are unknown.
-type Response = (String, Result<Vec<Problem>, (ProblemKind, String)>);
+/// The name of a member, with its report or the reason why that is unknown.
+type Response = (String, Result<Diagnosis, (ProblemKind, String)>);
 
-async fn request(inner: Opaque<Inner>, member: Member, deadline: Instant) -> Response {
+async fn request(inner: Opaque<Inner>, member: Member, with_details: bool, deadline: Instant) -> Response {
     if member.life == Life::Failed {
         return (member.name, Err((ProblemKind::MemberFailed, format!("{} responds to no probe", member.address))));
     }
     let left = deadline.since(inner.world.clock.now());
     let response = match left.is_zero() {
         true => None,
-        false => inner.world.timeout(left, Box::pin(inner.problems_of(&member))).await,
+        false => inner.world.timeout(left, Box::pin(inner.report_of(&member, with_details))).await,
     };
     let late = || Err(Error::Retry(format!("the members took more than {:?} together", limits::DIAGNOSIS_TIMEOUT)));
     (member.name, response.unwrap_or_else(late).map_err(|error| (ProblemKind::MemberSilent, error.to_string())))
 }
 
 impl Inner {
-    async fn problems_of(&self, member: &Member) -> Result<Vec<Problem>> {
+    fn own_report(&self, node: &str, with_details: bool) -> Diagnosis {
+        let mut report = local_diagnosis(&self.world, node);
+        let source = self.details.get().filter(|_| with_details).and_then(Weak::upgrade);
+        report.details.extend(source.map(|source| local_details(&*source, node)));
+        report
+    }
+
+    async fn report_of(&self, member: &Member, with_details: bool) -> Result<Diagnosis> {
         let _permit = self.diagnoses.acquire().await;
         let client = Client::new(&self.world, &self.identity, member.address, Some(member.id));
-        let body = client.call(self.area.number(PROBLEMS), Bytes::new(), limits::EXCHANGE_WAIT).await?;
+        let request = if with_details { Bytes::from_static(DETAILS) } else { Bytes::new() };
+        let body = client.call(self.area.number(PROBLEMS), request, limits::EXCHANGE_WAIT).await?;
         if body.len() > limits::DIAGNOSIS_BYTES {
             return Err(Error::TooLarge(format!("its response has {} bytes", body.len())));
         }
         let unreadable = |error| Error::Request(format!("cannot read its response: {error}"));
-        let mut problems = serde_json::from_slice::<Diagnosis>(&body).map_err(unreadable)?.problems;
-        problems.iter_mut().for_each(|problem| problem.node.clone_from(&member.name));
-        Ok(problems)
+        let mut report = serde_json::from_slice::<Diagnosis>(&body).map_err(unreadable)?;
+        report.problems.iter_mut().for_each(|problem| problem.node.clone_from(&member.name));
+        let details = report.details.pop().filter(|_| with_details);
+        report.details = Vec::from_iter(details.map(|details| bounded(details, &member.name)));
+        Ok(report)
     }
 
     /// The response to [`PROBLEMS`]. It is JSON, so that later releases can add fields.
-    pub(super) fn problems_response(&self, peer: &Peer) -> Result<Bytes> {
+    pub(super) fn problems_response(&self, peer: &Peer, request: &[u8]) -> Result<Bytes> {
         if self.area.is_wan() || self.core().held(peer.node).is_none() {
             return Err(Error::Request("it does not know the caller as a member of its datacenter".into()));
         }
-        let body = serde_json::to_vec(&local_diagnosis(&self.world, ""));
+        let body = serde_json::to_vec(&self.own_report("", request == DETAILS));
         body.map(Bytes::from).map_err(|error| Error::Bug(error.to_string()))
     }
 }

@@ -296,7 +296,7 @@ impl rpc::Service for Service {
                 Ok(write(&inner.knowledge(|card| card.id == from)))
             }
             PROBE => Ok(write(&inner.answer_probe(read(&body)?).await)),
-            PROBLEMS => inner.problems_response(&peer),
+            PROBLEMS => inner.problems_response(&peer, &body),
             LOCATE => locate_response(Some(inner.core().swim.identity().address.port())),
             NOTICE => inner.notice_response(&peer, &body).await,
             KEYS if !peer.server && inner.has_roll() => Err(Error::Request("only a server can change the keys".into())),

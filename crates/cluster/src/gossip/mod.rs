@@ -20,7 +20,7 @@ mod card;
 mod conflict;
 mod datacenters;
 mod detector;
-mod diagnosis;
+pub(crate) mod diagnosis;
 mod discover;
 mod distance;
 mod events;
@@ -45,7 +45,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use foca::{Identity as _, Timer};
@@ -216,6 +216,8 @@ impl Dismissals {
 struct Inner {
     /// The permits for calls that collect the problems of members.
     diagnoses: Semaphore,
+    /// Weak, because gossip must not keep the store of a stopped node open.
+    details: OnceLock<Weak<diagnosis::DetailSource>>,
     world: World,
     area: Area,
     identity: rpc::Identity,
@@ -352,6 +354,7 @@ impl Gossip {
         let members = watch::Sender::new(Arc::new(swim::members(&swim)));
         let inner = Opaque::new(Inner {
             diagnoses: Semaphore::new(limits::DIAGNOSIS_CALLS),
+            details: OnceLock::new(),
             world: world.clone(),
             area,
             identity,

@@ -189,7 +189,7 @@ pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)
         translate: false,
         primary: context.access.primary.clone(),
     };
-    let parts = NodeParts { agent, gossip, wan: None, replication: None, asks, dns, background: None };
+    let parts = NodeParts { agent, gossip, wan: None, replication: None, asks, dns, details: None, background: None };
     let weak = Arc::downgrade(&context);
     let server = crate::http::start(&mut Ports::new(context, limits::HTTP_FILES, None), parts, settings).await?;
     let carried = Carried { forwarded: server.forwarded(), context: weak };

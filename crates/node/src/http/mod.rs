@@ -42,6 +42,7 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::ArcSwap;
 use http::HeaderValue;
 use http::request::Parts;
+use quorate_cluster::internal::details::DetailSource;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use crate::agent::Agent;
@@ -98,6 +99,8 @@ pub(crate) struct NodeParts {
     pub asks: mpsc::Sender<Ask>,
     /// Counts the answers to DNS questions.
     pub dns: Arc<Meter>,
+    /// Describes the node's certificates and backups.
+    pub details: Option<Arc<DetailSource>>,
     /// Where long answers are made, and its number of threads.
     pub background: Option<(World, usize)>,
 }

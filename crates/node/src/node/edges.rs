@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join};
 use quorate_agent::internal::TokensExt;
+use quorate_cluster::internal::details::DiagnosisExt;
 use tokio::sync::{mpsc, watch};
 
 use super::certificate_files::CertificateFiles;
@@ -15,7 +16,7 @@ use super::protection::Protection;
 use super::server::{self, Server};
 use super::service::Edges;
 use super::unsafe_settings::ExposedPort;
-use super::{Node, Stopping, access_control, defined, mesh, pool, settings, worker_threads};
+use super::{Node, Stopping, access_control, defined, details, mesh, pool, settings, worker_threads};
 use crate::agent::watches::{self, Watches};
 use crate::agent::{self, Agent, Distant, Servers, SyncService, exec};
 use crate::config::Config;
@@ -103,7 +104,11 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let agent = start_agent(&context, config, &protection, servers, gossip.clone()).await?;
     let enrollment = enroll(&context, config, &protection, server.as_ref(), gossip.clone()).map(spawn);
     let _mesh = store.and_then(|store| mesh::task(store, config)).map(spawn);
-    let backups = schedule_backups(&context, config)?;
+    let (scheduled, backups) = schedule_backups(&context, config)?.unzip();
+    let details = details::source(config, &protection, scheduled);
+    if let Some(gossip) = &gossip {
+        gossip.share_details(&details);
+    }
     register_metrics(&context, &protection, server.as_ref());
 
     let ports = &mut Ports::new(context.clone(), limits::HTTP_FILES + limits::DNS_FILES, Some(opened));
@@ -123,6 +128,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         replication,
         asks: ask,
         dns: answered,
+        details: Some(details),
         background: background.map(|pool| (pool, worker_threads(world, config))),
     };
     let secure = protection.https(config.https_addrs());
@@ -244,11 +250,12 @@ fn enroll(
     }
 }
 
-fn schedule_backups(context: &Context, config: &Config) -> Result<Option<Stopping>> {
+fn schedule_backups(context: &Context, config: &Config) -> Result<Option<(Arc<backup::Backups>, Stopping)>> {
     let Some((store, schedule)) = context.backend.store().zip(config.backup.clone()) else { return Ok(None) };
     let (backups, task) = backup::start(&context.world, store.clone(), schedule)?;
-    context.metrics.register(move || backups.metrics());
-    Ok(Some(Stopping(context.world.spawn(task))))
+    let measured = backups.clone();
+    context.metrics.register(move || measured.metrics());
+    Ok(Some((backups, Stopping(context.world.spawn(task)))))
 }
 
 fn register_metrics(context: &Context, protection: &Protection, server: Option<&Server>) {

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use quorate_world::internal::succession;
 use serde::{Deserialize, Serialize};
 
 use super::protection::Issued;
@@ -25,7 +26,7 @@ use crate::store::{ReadOptions, Store};
 use crate::tls::Credential;
 use crate::tls::issue::{self, KeyPair, Wanted};
 use crate::tokens::Tokens;
-use crate::world::{ProblemKind, World};
+use crate::world::{ProblemKind, WallTime, World};
 
 /// The file with the certificate and its key.
 pub(super) const CERTIFICATE: &str = "certificate";
@@ -187,6 +188,7 @@ impl Enrollment {
 
     fn install(&self, stored: &Stored) -> anyhow::Result<()> {
         let credential = Credential::of_pem(&stored.chain, &stored.key.0);
-        Ok(self.issued.install(credential.ok_or_else(|| anyhow::anyhow!("the certificate cannot be read"))?)?)
+        let credential = credential.ok_or_else(|| anyhow::anyhow!("the certificate cannot be read"))?;
+        Ok(self.issued.install(credential, WallTime(succession::end(&stored.chain)))?)
     }
 }

@@ -15,7 +15,7 @@ use crate::rpc::{Guard, Own};
 use crate::sync::{Mutex, MutexExt};
 use crate::tls::expiry::{Expiries, ExpiryMonitor};
 use crate::tls::{self, Acceptor, Credential, Files, Served};
-use crate::world::{ProblemKind, World};
+use crate::world::{ProblemKind, WallTime, World};
 
 /// The file with the keys.
 pub(super) const KEYRING: &str = "keyring";
@@ -41,6 +41,8 @@ pub(super) struct Issued {
     pub guard: Guard,
     https: OnceLock<Acceptor>,
     current: Mutex<(Configured, Option<Credential>)>,
+    /// When the certificate from `auto_encrypt` expires.
+    end: Mutex<Option<WallTime>>,
 }
 
 /// What the files have.
@@ -53,13 +55,25 @@ struct Configured {
 
 impl Issued {
     fn new(machine: &World, guard: Guard, configured: Configured) -> Result<Issued> {
-        let issued = Issued { machine: machine.clone(), guard, https: OnceLock::new(), current: Mutex::default() };
+        let issued = Issued {
+            machine: machine.clone(),
+            guard,
+            https: OnceLock::new(),
+            current: Mutex::default(),
+            end: Mutex::default(),
+        };
         issued.change(|(current, _)| *current = configured)?;
         Ok(issued)
     }
 
-    pub fn install(&self, credential: Credential) -> Result<()> {
-        self.change(|(_, issued)| *issued = Some(credential))
+    pub fn install(&self, credential: Credential, end: WallTime) -> Result<()> {
+        self.change(|(_, issued)| *issued = Some(credential))?;
+        *self.end.locked() = Some(end);
+        Ok(())
+    }
+
+    pub fn end(&self) -> Option<WallTime> {
+        *self.end.locked()
     }
 
     pub fn exists(&self) -> bool {

@@ -15,6 +15,7 @@ use crate::{Checked, ensure};
 
 pub const INIT: &str = "init = true";
 pub const READ: &str = "GET /v1/catalog/services?consistent";
+const DETAILS: &str = "/v1/operator/problems?details";
 pub const DAY: u64 = 24 * 60 * 60;
 
 pub struct Cluster<'a> {
@@ -227,15 +228,34 @@ pub async fn power_loss_during_a_join(t: &Testbed) -> Checked {
     Ok(())
 }
 
+/// When the host certificates of `a1`, `s1` and `s2` expire, as the client agent collects them.
+async fn host_certificates(cluster: &Cluster<'_>) -> Checked<Vec<String>> {
+    let certificates = json!([{"Name": "host certificate", "Renewed": true}, {"Name": "CA", "Renewed": false}]);
+    let nodes = ["a1", "s1", "s2"].map(|node| json!({"Node": node, "Certificates": certificates}));
+    cluster.at("a1").soon(20.0, &format!("GET {DETAILS}"), ok(json!({"Details": nodes}))).await?;
+    let diagnosis = cluster.at("a1").get(DETAILS).await?;
+    Ok(Vec::from_iter(
+        (0..3_usize).map(|node| diagnosis["Details"][node]["Certificates"][0]["ExpirationTime"].to_string()),
+    ))
+}
+
 pub async fn certificates_renew_themselves(t: &Testbed) -> Checked {
     const HOSTS: [&str; 3] = ["s1", "s2", "a1"];
     let cluster = Cluster::init(t, INIT).await?;
     cluster.add("s2").await?;
     cluster.add("a1").await?;
+    let first = host_certificates(&cluster).await?;
     for days in [50, 100] {
         HOSTS.iter().for_each(|host| t.set_clock_offset(host, days * DAY));
         t.sleep(40.0).await;
     }
+    let renewed = host_certificates(&cluster).await?;
+    ensure!(first.iter().zip(&renewed).all(|(old, new)| old < new), "{first:?} have become {renewed:?}")?;
+    let details = cluster.at("a1").get(DETAILS).await?["Details"].clone();
+    let has_backup = |node: &Value| node["Backups"]["Files"][0]["Size"].as_u64() > Some(0);
+    ensure!(details[0].get("Backups").is_none() && has_backup(&details[1]) && has_backup(&details[2]), "{details}")?;
+    let plain = cluster.at("a1").get("/v1/operator/problems").await?;
+    ensure!(plain.get("Details").is_none(), "{plain}")?;
     // The first certificates have expired, and a restart makes all hosts show theirs.
     t.start("s2", &[]).await?;
     cluster.works("s2").await?;

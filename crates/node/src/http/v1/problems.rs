@@ -1,6 +1,7 @@
 //! `/v1/agent/problems` and `/v1/operator/problems`: what is wrong with this node, or with all members.
 
 use http::{HeaderMap, Method};
+use quorate_cluster::internal::details::{DiagnosisExt, local_details};
 
 use crate::api::json;
 use crate::api::problem::Diagnosis;
@@ -15,12 +16,14 @@ const STALE: &[Parameter] = &[flag(
     "Lets a server check the token against its own data, even if it has had no leader since it started.",
 )];
 
+const DETAILS: &[Parameter] = &[flag("details", "Adds the certificates and the scheduled backups of each node.")];
+
 pub static ROUTES: &[Route] = &[
     Route {
         method: Method::GET,
         path: "/v1/agent/problems",
         docs: "Lists the persistent problems and unsafe settings of this node, each with its cause and remedy.",
-        parameters: &[STALE],
+        parameters: &[STALE, DETAILS],
         body: Content::Nothing,
         needs: &[Right::Agent(Access::Read)],
         by: By::Node,
@@ -30,7 +33,7 @@ pub static ROUTES: &[Route] = &[
         method: Method::GET,
         path: "/v1/operator/problems",
         docs: "Collects the persistent problems and unsafe settings of all members, even without a leader.",
-        parameters: &[STALE, &[flag("servers", "Leaves out the other client agents.")]],
+        parameters: &[STALE, DETAILS, &[flag("servers", "Leaves out the other client agents.")]],
         body: Content::Nothing,
         needs: &[Right::Operator(Access::Read)],
         by: By::Node,
@@ -40,13 +43,19 @@ pub static ROUTES: &[Route] = &[
 
 /// `GET /v1/agent/problems`
 async fn of_node(call: Call) -> Outcome {
-    respond(&call, &local_diagnosis(&call.edge.world, &call.edge.identity.name))
+    let name = &call.edge.identity.name;
+    let mut diagnosis = local_diagnosis(&call.edge.world, name);
+    let source = call.edge.node.details.as_deref().filter(|_| call.query.has("details"));
+    diagnosis.details.extend(source.map(|source| local_details(source, name)));
+    respond(&call, &diagnosis)
 }
 
 /// `GET /v1/operator/problems`
 async fn of_members(call: Call) -> Outcome {
+    let only_servers = call.query.has("servers");
     match &call.edge.node.gossip {
-        Some(gossip) => respond(&call, &gossip.diagnose(call.query.has("servers")).await),
+        Some(gossip) if call.query.has("details") => respond(&call, &gossip.diagnose_in_detail(only_servers).await),
+        Some(gossip) => respond(&call, &gossip.diagnose(only_servers).await),
         None => of_node(call).await,
     }
 }

@@ -1,0 +1,52 @@
+//! Describes the certificates and the backups of this node for `?details`. It reads no file.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use quorate_agent::internal::describe_backups;
+use quorate_cluster::internal::details::DetailSource;
+
+use super::protection::Protection;
+use crate::api::problem::{CertificateExpiry, NodeDetails};
+use crate::api::time::date;
+use crate::backup::Backups;
+use crate::config::{Config, Managed};
+use crate::tls::expiry::Role;
+use crate::world::WallTime;
+
+pub(super) fn source(config: &Config, protection: &Protection, backups: Option<Arc<Backups>>) -> Arc<DetailSource> {
+    let (monitor, issued) = (protection.expiry(), protection.issued.clone());
+    let managed_dir = config.managed.as_ref().map(|managed| managed.dir.clone());
+    Arc::new(move || {
+        let mut details = NodeDetails::default();
+        let expiries = monitor.expiries();
+        // What was left in 1970 is the time of the expiry.
+        for (role, file, end) in expiries.remaining(WallTime(0)) {
+            let (name, is_renewed) = purpose(role, file, managed_dir.as_deref());
+            details.certificates.push(expiry(name, end.as_secs(), is_renewed));
+        }
+        if let Some(end) = issued.end() {
+            details.certificates.push(expiry("auto_encrypt certificate".into(), end.0 / 1000, true));
+        }
+        details.certificates.sort_by(|a, b| a.expiration_time.cmp(&b.expiration_time));
+        details.backups = backups.as_deref().map(describe_backups);
+        details
+    })
+}
+
+/// The name of a file for people, and whether quorate renews it.
+fn purpose(role: Role, file: &Path, managed_dir: Option<&Path>) -> (String, bool) {
+    let is_managed = |name: &str| managed_dir.is_some_and(|dir| dir.join(name).as_path() == file);
+    match role {
+        Role::Certificate if is_managed(Managed::CERTIFICATE) => ("host certificate".into(), true),
+        Role::Authority if is_managed(Managed::CA) => ("CA".into(), false),
+        Role::Certificate => (format!("certificate {}", file.display()), false),
+        Role::Authority => (format!("CA {}", file.display()), false),
+    }
+}
+
+fn expiry(name: String, seconds: u64, is_renewed: bool) -> CertificateExpiry {
+    let mut expiry = CertificateExpiry::default();
+    (expiry.name, expiry.expiration_time, expiry.renewed) = (name, date(seconds), is_renewed);
+    expiry
+}
