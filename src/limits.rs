@@ -14,6 +14,30 @@ pub const MAX_SNAPSHOT_UPLOAD: usize = 1024 * MIB;
 pub const MAX_INPUT: usize = 1024 * MIB;
 /// Problems of one kind that `quorate doctor` prints for people.
 pub(crate) const DOCTOR_LINES: usize = 20;
+/// How long `quorate status` waits for all its responses. An agent collects the problems of its members for up to 20 s.
+pub(crate) const STATUS_WAIT: Duration = Duration::from_secs(25);
+/// The servers that `quorate status` lists, and its rows of each other list. Then it has at most 23 lines.
+pub(crate) const STATUS_SERVERS: usize = 5;
+pub(crate) const STATUS_ROWS: usize = 3;
+/// Characters that `quorate status` prints of a name, of the summary of a part, and of a line below it.
+pub(crate) const STATUS_NAME: usize = 32;
+pub(crate) const STATUS_SUMMARY: usize = 160;
+pub(crate) const STATUS_LINE: usize = 96;
+/// `quorate status` warns from this use of the storage quota on, as the servers do.
+pub(crate) const STATUS_QUOTA_PERCENT: u64 = 80;
+/// `quorate status` warns if the last backup is older than this and than two intervals.
+pub(crate) const STATUS_BACKUP_AGE: Duration = Duration::from_secs(5 * 60);
+/// Connections on which `quorate services health` reads the services.
+pub(crate) const HEALTH_READS: usize = 8;
+/// Characters of a name or of a check's output that `quorate services health` prints for people.
+pub(crate) const HEALTH_TEXT: usize = 400;
+/// Largest file of contexts. The bundle of all CAs that browsers trust takes 220 KB.
+pub(crate) const CONTEXTS_FILE: usize = 16 * MIB;
+/// Longest name of a context.
+pub(crate) const CONTEXT_NAME: usize = 64;
+/// How long a command waits while another one changes the contexts, and how often it looks.
+pub(crate) const CONTEXTS_LOCK_WAIT: Duration = Duration::from_secs(10);
+pub(crate) const CONTEXTS_LOCK_POLL: Duration = Duration::from_millis(20);
 /// How often `quorate rotate` asks for the progress.
 pub(crate) const ROTATE_POLL: Duration = Duration::from_secs(1);
 /// How long `quorate rotate` repeats a request. That covers an election, and a restart of its agent.

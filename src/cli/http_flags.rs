@@ -1,16 +1,37 @@
-//! The flags and environment variables of all commands that use HTTP.
+//! The flags and environment variables of all commands that use HTTP, and the context that fills in what they omit.
+//!
+//! A context applies as a whole or not at all. It never applies to another address than its own, so its token and its
+//! key go nowhere else.
 
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use clap::Args;
+use quorate_client::internal::HttpExt;
 
 use super::context::Context;
+use super::contexts::file::{self, Chosen, Saved};
 use crate::client::address::Address;
 use crate::client::http::Http;
 use crate::client::kv::{Consistency, ReadOptions};
 use crate::tls::{self, Certificates, Files, Trust};
+
+pub(super) const DEFAULT_ADDRESS: &str = "127.0.0.1:8500";
+pub(super) const CONTEXT_VARIABLE: &str = "QUORATE_CONTEXT";
+/// The first one wins.
+pub(super) const ADDRESS_VARIABLES: [&str; 2] = ["QUORATE_HTTP_ADDR", "CONSUL_HTTP_ADDR"];
+/// The other variables that win over a setting of a context.
+pub(super) const SETTING_VARIABLES: [&str; 7] = [
+    "CONSUL_HTTP_TOKEN",
+    "CONSUL_HTTP_TOKEN_FILE",
+    "CONSUL_CACERT",
+    "CONSUL_CAPATH",
+    "CONSUL_CLIENT_CERT",
+    "CONSUL_TLS_SERVER_NAME",
+    "CONSUL_HTTP_SSL_VERIFY",
+];
 
 #[derive(Args, Debug, Clone, Default)]
 #[command(next_help_heading = "HTTP options")]
@@ -18,6 +39,9 @@ pub struct HttpFlags {
     /// The address of the agent [env: CONSUL_HTTP_ADDR or QUORATE_HTTP_ADDR] [default: 127.0.0.1:8500]
     #[arg(long, value_name = "ADDRESS")]
     http_addr: Option<String>,
+    /// The saved context with the address, CA and token [env: QUORATE_CONTEXT] [default: that of `context use`]
+    #[arg(long, value_name = "NAME")]
+    context: Option<String>,
     /// A file with trusted CA certificates [env: CONSUL_CACERT] [default: the system's CAs]
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
@@ -45,42 +69,151 @@ pub struct HttpFlags {
     /// Accept a response from any server, even if that server's data is out of date
     #[arg(long)]
     pub stale: bool,
+    /// A command keeps its context, even if the file changes while it runs.
+    #[arg(skip)]
+    chosen: OnceLock<Option<Box<Chosen>>>,
 }
 
 impl HttpFlags {
-    /// The address from the flag, the environment or the default.
+    /// The context that applies to this command.
+    ///
+    /// # Errors
+    /// If the context is unknown, or its file is damaged.
+    pub(super) async fn chosen(&self, cx: &Context) -> anyhow::Result<Option<&Chosen>> {
+        if self.chosen.get().is_none() {
+            let chosen = Box::pin(self.choose(cx)).await?;
+            self.chosen.get_or_init(|| chosen);
+        }
+        Ok(self.chosen.get().and_then(|chosen| chosen.as_deref()))
+    }
+
+    async fn choose(&self, cx: &Context) -> anyhow::Result<Option<Box<Chosen>>> {
+        let (named, given) = (self.context.clone().or_else(|| (cx.var)(CONTEXT_VARIABLE)), self.given_address(cx)?);
+        // A script with an address of its own does not depend on the file.
+        if named.is_none() && given.is_some() {
+            return Ok(None);
+        }
+        let Some(chosen) = file::choose(cx, named).await? else { return Ok(None) };
+        let name = chosen.name.escape_debug().to_string();
+        if let Some((source, address)) = given {
+            let address = with_scheme(cx, address)?.variable();
+            if address != with_scheme(cx, chosen.address.clone())?.variable() {
+                warn(&format!("the context {name} is NOT used, because {source} wins: this command goes to {address}"));
+                return Ok(None);
+            }
+        }
+        let set = Vec::from_iter(SETTING_VARIABLES.into_iter().filter(|name| (cx.var)(name).is_some())).join(", ");
+        if self.context.is_some() && !set.is_empty() {
+            warn(&format!("these variables win over the settings of the context {name}: {set}"));
+        }
+        Ok(Some(Box::new(chosen)))
+    }
+
+    /// Whether the flag `-context` is there.
+    pub(super) fn names_context(&self) -> bool {
+        self.context.is_some()
+    }
+
+    /// The address and the other settings that the flags and the environment give, for `quorate context add`.
+    pub(super) async fn to_save(&self, cx: &Context) -> anyhow::Result<(Option<String>, Saved)> {
+        ensure!(self.context.is_none(), "give the name of the context as the last argument, without -context");
+        ensure!(
+            self.datacenter.as_deref().is_none_or(str::is_empty) && !self.stale,
+            "a context does not save -datacenter or -stale: give them to each command"
+        );
+        let address = self.given_address(cx)?.map(|(_, address)| with_scheme(cx, address)).transpose()?;
+        let Files { ca_file, ca_path, cert_file, key_file } = self.files(cx);
+        let mut authorities = Vec::from_iter(ca_file);
+        if let Some(dir) = ca_path {
+            let names = cx.world.disk.list(&dir).await.with_context(|| format!("cannot read {}", dir.display()))?;
+            ensure!(!names.is_empty(), "{} has no CAs: put their files there", dir.display());
+            authorities.extend(names.iter().map(|name| dir.join(name)));
+        }
+        let mut saved = Saved { tls_server_name: self.server_name(cx), ..Saved::default() };
+        for path in authorities {
+            let text = read_text(cx, &path).await? + "\n";
+            saved.ca.get_or_insert_default().push_str(&text);
+        }
+        if let Some(path) = cert_file {
+            saved.client_cert = Some(read_text(cx, &path).await?);
+        }
+        if let Some(path) = key_file {
+            saved.client_key = Some(read_text(cx, &path).await?);
+        }
+        saved.token = self.given_token(cx).await?;
+        Ok((address.map(|address| address.variable()), saved))
+    }
+
+    /// If the token of this command comes from a context, replaces or removes it in every context that has it. Returns
+    /// the names of these contexts.
+    ///
+    /// # Errors
+    /// If their file cannot be written.
+    pub(super) async fn replace_saved_token(&self, cx: &Context, new: Option<&str>) -> anyhow::Result<Vec<String>> {
+        let Some(old) = self.saved_token(cx).await? else { return Ok(Vec::new()) };
+        Box::pin(file::update(cx, |file| {
+            let mut names = Vec::new();
+            for (name, saved) in file.contexts.iter_mut().filter(|(_, saved)| saved.token.as_ref() == Some(&old)) {
+                saved.token = new.map(String::from);
+                names.push(name.clone());
+            }
+            Ok(names)
+        }))
+        .await
+    }
+
+    /// The address from the flag, the environment, the context or the default.
     ///
     /// # Errors
     /// If the address is invalid or not supported, or if its certificates cannot be used.
     pub async fn address(&self, cx: &Context) -> anyhow::Result<Address> {
-        let mut address = self.host(cx)?;
-        // CONSUL_HTTP_SSL turns on HTTPS, even if the address has no scheme.
-        if address.tls.is_some() || switch(cx, "CONSUL_HTTP_SSL", false)? {
-            address.tls = Some(Arc::new(self.tls(cx).await?));
+        let chosen = self.chosen(cx).await?;
+        let address = match (self.given_address(cx)?, chosen) {
+            (Some((_, address)), _) => address,
+            (None, Some(chosen)) => chosen.address.clone(),
+            (None, None) => DEFAULT_ADDRESS.parse()?,
+        };
+        let mut address = with_scheme(cx, address)?;
+        if address.tls.is_some() {
+            address.tls = Some(Arc::new(Box::pin(self.tls(cx, chosen)).await?));
         }
         Ok(address)
     }
 
-    /// The TLS settings from the flags and the environment.
-    async fn tls(&self, cx: &Context) -> anyhow::Result<tls::Client> {
+    fn files(&self, cx: &Context) -> Files {
         let file = |flag: &Option<PathBuf>, name| flag.clone().or_else(|| (cx.var)(name).map(PathBuf::from));
-        let files = Files {
+        Files {
             ca_file: file(&self.ca_file, "CONSUL_CACERT"),
             ca_path: file(&self.ca_path, "CONSUL_CAPATH"),
             cert_file: file(&self.client_cert, "CONSUL_CLIENT_CERT"),
             key_file: file(&self.client_key, "CONSUL_CLIENT_KEY"),
+        }
+    }
+
+    fn server_name(&self, cx: &Context) -> Option<String> {
+        self.tls_server_name.clone().or_else(|| (cx.var)("CONSUL_TLS_SERVER_NAME"))
+    }
+
+    /// The TLS settings from the flags, the environment and the context.
+    async fn tls(&self, cx: &Context, chosen: Option<&Chosen>) -> anyhow::Result<tls::Client> {
+        let Certificates { authorities, credential } = self.files(cx).read(&cx.world).await?;
+        let saved = match chosen {
+            Some(Chosen { name, saved, .. }) => saved
+                .certificates()
+                .with_context(|| format!("the context {name:?} is damaged: remove it, and add it again"))?,
+            None => Certificates::default(),
         };
-        let Certificates { authorities, credential } = files.read(&cx.world).await?;
-        let trust = match authorities {
+        let trust = match authorities.or(saved.authorities) {
             _ if !switch(cx, "CONSUL_HTTP_SSL_VERIFY", true)? => Trust::Anybody,
             Some(authorities) => Trust::These(authorities),
             None => Trust::Authorities,
         };
-        let name = self.tls_server_name.clone().or_else(|| (cx.var)("CONSUL_TLS_SERVER_NAME"));
-        Ok(tls::Client { trust, name, shows: credential })
+        let name = self.server_name(cx).or_else(|| chosen?.saved.tls_server_name.clone());
+        Ok(tls::Client { trust, name, shows: credential.or(saved.credential) })
     }
 
-    fn host(&self, cx: &Context) -> anyhow::Result<Address> {
+    /// The address of the flag or of a variable, after the name of its source.
+    fn given_address(&self, cx: &Context) -> anyhow::Result<Option<(&'static str, Address)>> {
         if (cx.var)("CONSUL_HTTP_AUTH").is_some() {
             bail!("CONSUL_HTTP_AUTH asks for basic authentication, which is not supported yet: unset it");
         }
@@ -89,18 +222,14 @@ impl HttpFlags {
                 bail!("{name} selects {tenant:?}, but namespaces and partitions belong to Consul Enterprise: unset it");
             }
         }
-        if let Some(text) = &self.http_addr {
-            return text.parse().context("-http-addr");
-        }
-        for name in ["QUORATE_HTTP_ADDR", "CONSUL_HTTP_ADDR"] {
-            if let Some(text) = (cx.var)(name) {
-                return text.parse().context(name);
-            }
-        }
-        Ok("127.0.0.1:8500".parse()?)
+        let of_variable = || ADDRESS_VARIABLES.into_iter().find_map(|name| Some((name, (cx.var)(name)?)));
+        let given = self.http_addr.clone().map(|text| ("-http-addr", text)).or_else(of_variable);
+        let Some((source, text)) = given else { return Ok(None) };
+        Ok(Some((source, text.parse::<Address>().context(source)?)))
     }
 
-    /// The settings of these flags as environment variables, for child processes.
+    /// The settings of these flags as environment variables, for child processes. Call it after creating a client, which
+    /// chooses the context. The child gets the context's name and address, but none of its secrets.
     ///
     /// # Errors
     /// As [`HttpFlags::address`].
@@ -114,24 +243,42 @@ impl HttpFlags {
         let files = files.into_iter().filter_map(|(name, file)| Some((name, file.as_ref()?.display().to_string())));
         let mut all: Vec<_> = files.collect();
         all.extend(self.tls_server_name.clone().map(|name| ("CONSUL_TLS_SERVER_NAME", name)));
-        if self.http_addr.is_some() {
-            let address = self.host(cx)?.variable();
-            all.extend(["CONSUL_HTTP_ADDR", "QUORATE_HTTP_ADDR"].map(|name| (name, address.clone())));
+        let chosen = self.chosen.get().and_then(|chosen| chosen.as_deref());
+        all.extend(chosen.map(|chosen| (CONTEXT_VARIABLE, chosen.name.clone())));
+        let address = match self.given_address(cx)? {
+            Some((_, address)) => self.http_addr.is_some().then_some(address),
+            None => chosen.map(|chosen| chosen.address.clone()),
+        };
+        if let Some(address) = address {
+            all.extend(ADDRESS_VARIABLES.map(|name| (name, address.variable())));
         }
         Ok(all)
     }
 
-    /// The token from the flags or the environment. Flags come first, and the environment's file last.
+    /// The token from the flags, the environment or the context, in this order.
     ///
     /// # Errors
-    /// If the file cannot be read.
+    /// If a file cannot be read.
     pub async fn token(&self, cx: &Context) -> anyhow::Result<Option<String>> {
+        let given = self.given_token(cx).await?;
+        Ok(given.or(self.saved_token(cx).await?))
+    }
+
+    /// The token of the context, unless a flag or a variable names another, even an empty one.
+    async fn saved_token(&self, cx: &Context) -> anyhow::Result<Option<String>> {
+        if self.token_text(cx).is_some() || self.token_file(cx).is_some() {
+            return Ok(None);
+        }
+        Ok(self.chosen(cx).await?.and_then(|chosen| chosen.saved.token.clone()))
+    }
+
+    /// The token from the flags or the environment. Flags come first, and the environment's file last.
+    pub(super) async fn given_token(&self, cx: &Context) -> anyhow::Result<Option<String>> {
         if self.token.is_some() && self.token_file.is_some() {
             bail!("use -token or -token-file, not both");
         }
         let Some(file) = self.token_file(cx) else { return Ok(self.token_text(cx)) };
-        let text =
-            quorate_api::text::decode(&cx.file(&file).await?).map_err(|why| anyhow::anyhow!("the token file {why}"))?;
+        let text = quorate_api::text::decode(&cx.file(&file).await?).map_err(|why| anyhow!("the token file {why}"))?;
         Ok(Some(text.trim().to_owned()).filter(|token| !token.is_empty()))
     }
 
@@ -157,7 +304,14 @@ impl HttpFlags {
     /// The same with this token.
     pub(super) async fn client_with(&self, cx: &Context, token: Option<&str>) -> anyhow::Result<Http> {
         let http = Http::new(cx.world.clone(), self.address(cx).await?, token)?.in_datacenter(self.datacenter.clone());
-        Ok(http.noting_hidden(cx.hidden.clone().unwrap_or_default()))
+        let http = http.noting_hidden(cx.hidden.clone().unwrap_or_default());
+        let Some(chosen) = self.chosen(cx).await? else { return Ok(http) };
+        let name = chosen.name.escape_debug();
+        let mut origin = format!("This is the address of the context {name}");
+        if chosen.address.tls.is_some() {
+            origin += &format!(". If the cluster has a new CA, run: quorate context add -ca-file=FILE {name}");
+        }
+        Ok(http.with_origin(&origin))
     }
 
     /// Creates a client for a command about the agent itself, which no request can reach in another datacenter.
@@ -181,8 +335,27 @@ impl HttpFlags {
     }
 }
 
+/// CONSUL_HTTP_SSL turns on HTTPS, even if the address has no scheme.
+fn with_scheme(cx: &Context, mut address: Address) -> anyhow::Result<Address> {
+    if address.tls.is_none() && switch(cx, "CONSUL_HTTP_SSL", false)? {
+        address.tls = Some(Arc::default());
+    }
+    Ok(address)
+}
+
+async fn read_text(cx: &Context, path: &Path) -> anyhow::Result<String> {
+    quorate_api::text::decode(&cx.file(path).await?).map_err(|why| anyhow!("{} {why}", path.display()))
+}
+
+/// The warning must come before the request, where commands lend their surroundings only for reading. So it goes past
+/// `Context::err`.
+fn warn(warning: &str) {
+    // A closed standard error does not fail the command.
+    let _ = writeln!(std::io::stderr(), "Warning: {warning}");
+}
+
 /// Asks an agent for the name of its datacenter.
-async fn agent_datacenter(http: &Http) -> anyhow::Result<String> {
+pub(super) async fn agent_datacenter(http: &Http) -> anyhow::Result<String> {
     if let Ok(facts) = http.facts().await {
         return Ok(facts.datacenter);
     }

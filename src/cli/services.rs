@@ -1,4 +1,6 @@
-//! `quorate services …`: the services of an agent.
+//! `quorate services …`: the services of an agent, and the health of all.
+
+mod health;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -6,24 +8,28 @@ use std::process::ExitCode;
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
+use serde_json::{Value, json};
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
 use super::table::columns;
 use crate::api::agent::AgentCheck;
-use crate::api::catalog::{Service, ServiceAddress};
+use crate::api::catalog::{Check, Service, ServiceAddress};
 use crate::api::definition::ServiceDefinition;
 use crate::limits;
 use quorate_agent::config::services_in;
 
-/// Registers, removes and lists the services of an agent
+/// Registers, removes and lists services, and shows their health
 #[derive(Subcommand)]
 #[command(after_help = "Examples:\n  \
+    quorate services health\n  \
     quorate services list\n  \
     quorate services register web.json\n  \
     quorate services register -name=web -port=80 -tag=v1\n  \
     quorate services deregister -id=web")]
 pub enum Services {
+    /// Lists the instances on all hosts, the failing ones first
+    Health(health::Health),
     /// Lists the agent's services with their health
     List(List),
     /// Registers services
@@ -111,13 +117,15 @@ pub(super) fn pair(text: &str) -> Result<(String, String), &'static str> {
 
 pub async fn run(cx: &mut Context, services: Services) -> anyhow::Result<ExitCode> {
     match services {
+        Services::Health(command) => Box::pin(health::run(cx, command)).await?,
         Services::List(list) => {
             let client = list.http.agent_client(cx).await?;
             let (services, checks) = (client.own_services().await?, client.own_checks().await?);
             let checks: Vec<AgentCheck> = checks.into_values().collect();
             let head = ["Service", "ID", "Address", "Health", "Changes"].map(String::from).to_vec();
             let rows = services.values().map(|service| row(service, &checks));
-            write!(cx.out, "{}", columns(&std::iter::once(head).chain(rows).collect::<Vec<_>>()))?;
+            let data = Vec::from_iter(services.values().map(|service| described(service, &checks)));
+            cx.print(&data, |out| write!(out, "{}", columns(&std::iter::once(head).chain(rows).collect::<Vec<_>>())))?;
         }
         Services::Register(register) => {
             let client = register.http.agent_client(cx).await?;
@@ -127,14 +135,16 @@ pub async fn run(cx: &mut Context, services: Services) -> anyhow::Result<ExitCod
                 (Some(_), _) => bail!("give a file or flags, not both"),
                 (None, files) => services_in(&cx.world, files).await?,
             };
-            let mut definitions = definitions.into_iter().peekable();
+            let (mut definitions, mut registered) = (definitions.into_iter().peekable(), Vec::new());
             while let Some(definition) = definitions.next() {
                 match definitions.next_if(|next| next.connect.is_sidecar()) {
                     Some(sidecar) => client.register_with_sidecar(&definition, &sidecar).await?,
                     None => client.register_service(&definition).await?,
                 }
-                writeln!(cx.out, "Registered service: {}", definition.name)?;
+                progress(cx, &format!("Registered service: {}", definition.name))?;
+                registered.push(json!({ "ID": definition.own_id().to_string(), "Name": definition.name }));
             }
+            cx.print(&json!({ "Registered": registered }), |_| Ok(()))?;
         }
         Services::Deregister(deregister) => {
             let client = deregister.http.agent_client(cx).await?;
@@ -149,27 +159,51 @@ pub async fn run(cx: &mut Context, services: Services) -> anyhow::Result<ExitCod
                     services.map(|definition| definition.own_id().to_string()).collect()
                 }
             };
-            for id in ids {
-                client.deregister_service(&id).await?;
-                writeln!(cx.out, "Deregistered service: {id}")?;
+            for id in &ids {
+                client.deregister_service(id).await?;
+                progress(cx, &format!("Deregistered service: {id}"))?;
             }
+            cx.print(&json!({ "Deregistered": ids }), |_| Ok(()))?;
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn row(service: &Service, checks: &[AgentCheck]) -> Vec<String> {
-    // The checks of the node count for each of its services.
-    let own: Vec<&AgentCheck> =
-        checks.iter().filter(|own| ["", &service.id].contains(&own.check.service_id.as_str())).collect();
-    let is = |status: &str| own.iter().any(|own| own.check.status == status);
-    let health = match () {
-        () if own.iter().any(|own| own.check.kind == "maintenance") => "maintenance",
+/// Prints a step at once, because a later one can fail.
+fn progress(cx: &mut Context, line: &str) -> std::io::Result<()> {
+    if cx.is_json() { Ok(()) } else { writeln!(cx.out, "{line}") }
+}
+
+/// The health of an instance with these checks.
+fn health_of(checks: &[&Check]) -> &'static str {
+    let is = |status: &str| checks.iter().any(|check| check.status == status);
+    match () {
+        () if checks.iter().any(|check| check.kind == "maintenance") => "maintenance",
         () if is("critical") => "critical",
         () if is("warning") => "warning",
         () => "passing",
-    };
-    let changes = match own.iter().filter_map(|own| own.changes).max() {
+    }
+}
+
+/// The health of a service of this agent, and the changes of its least stable check.
+fn condition(service: &Service, checks: &[AgentCheck]) -> (&'static str, Option<usize>) {
+    // The checks of the node count for each of its services.
+    let own: Vec<&AgentCheck> =
+        checks.iter().filter(|own| ["", &service.id].contains(&own.check.service_id.as_str())).collect();
+    (health_of(&Vec::from_iter(own.iter().map(|own| &own.check))), own.iter().filter_map(|own| own.changes).max())
+}
+
+fn described(service: &Service, checks: &[AgentCheck]) -> Value {
+    let (health, changes) = condition(service, checks);
+    json!({
+        "Service": service.service, "ID": service.id, "Address": service.address, "Port": service.port,
+        "Tags": service.tags, "Health": health, "Changes": changes,
+    })
+}
+
+fn row(service: &Service, checks: &[AgentCheck]) -> Vec<String> {
+    let (health, changes) = condition(service, checks);
+    let changes = match changes {
         Some(changes) if changes >= limits::FLAPS => format!("{changes}, flapping"),
         Some(changes) => changes.to_string(),
         None => "-".into(),
@@ -210,7 +244,6 @@ impl Register {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::catalog::Check;
 
     #[test]
     fn a_service_that_flaps_is_shown_so() {

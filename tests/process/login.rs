@@ -6,7 +6,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
 
-use crate::support::{Agent, Response, wait_until, web_server};
+use super::contexts::run_at;
+use crate::support::{Agent, Response, stdout, wait_until, web_server};
 
 /// The public keys of the Ed25519 seeds that consist of ones and of twos.
 pub const PUBLIC: [&str; 2] =
@@ -62,6 +63,21 @@ fn a_token_has_the_bound_rights_until_logout_or_the_end_of_its_method() {
     assert_eq!(agent.put("/v1/snapshot?token=root", backup).status, 200);
     assert_eq!([register(&second, "web"), register(&secret(), "web")], [200, 200]);
     assert_eq!(agent.request("POST", "/v1/acl/logout?token=root", b"").status, 403);
+}
+
+#[test]
+fn a_login_fills_a_context_and_a_logout_clears_it() {
+    let (agent, home) = (agent_with(json!({"JWTValidationPubKeys": [FIRST_PEM]})), tempfile::tempdir().unwrap());
+    let run = |args: &[&str]| run_at(home.path(), &[], args);
+    let file = home.path().join("jwt").display().to_string();
+    std::fs::write(&file, jwt(0, json!({}))).unwrap();
+    assert!(run(&["context", "add", "-http-addr", &agent.http.to_string(), "-token=expired", "ci"]).status.success());
+    let logged_in = run(&["login", "-context=ci", "-method=ci", "-bearer-token-file", &file]);
+    assert_eq!(stdout(&logged_in), "Saved the token in the context ci\n", "{logged_in:?}");
+    assert_eq!(stdout(&run(&["services", "register", "-context=ci", "-name=web"])), "Registered service: web\n");
+    assert_eq!(stdout(&run(&["logout", "-context=ci"])), "Removed the token from the context ci\n");
+    assert_eq!(agent.get("/v1/acl/tokens?token=root&authmethod=ci").json(), json!([]));
+    assert!(!stdout(&run(&["context", "list"])).contains("token"));
 }
 
 #[test]

@@ -29,9 +29,16 @@ pub fn program() -> PathBuf {
     std::env::var_os("QUORATE_UNDER_TEST").unwrap_or_else(|| env!("CARGO_BIN_EXE_quorate").into()).into()
 }
 
+/// The program, without the contexts of the user who runs the tests.
+fn without_contexts() -> Command {
+    let mut command = Command::new(program());
+    command.env("QUORATE_CONTEXTS", "/dev/null").env_remove("QUORATE_CONTEXT");
+    command
+}
+
 /// Runs the program to its end.
 pub fn quorate(args: &[&str]) -> Output {
-    Command::new(program()).args(args).stdin(Stdio::null()).output().unwrap()
+    without_contexts().args(args).stdin(Stdio::null()).output().unwrap()
 }
 
 /// The standard output of a run.
@@ -202,7 +209,7 @@ impl Agent {
 
     /// The same with standard input.
     pub fn run_with(&self, args: &[&str], input: &[u8]) -> Output {
-        let mut child = Command::new(program())
+        let mut child = without_contexts()
             .args(args)
             .env("CONSUL_HTTP_ADDR", self.http.to_string())
             .stdin(Stdio::piped())

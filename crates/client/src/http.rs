@@ -39,6 +39,8 @@ pub struct Http {
     /// The datacenter of requests that name none. `None` is the agent's own.
     datacenter: Option<String>,
     hidden: Option<Arc<HiddenResults>>,
+    /// Where the address comes from, for the errors of connections.
+    pub(crate) origin: Option<Arc<str>>,
     /// Locked during a request, so other users of this client wait.
     connection: Mutex<Option<Connection>>,
 }
@@ -152,6 +154,7 @@ impl Http {
             token: Token::new(token)?.into(),
             datacenter: None,
             hidden: None,
+            origin: None,
             connection: Mutex::new(None),
         })
     }
@@ -186,6 +189,7 @@ impl Http {
             token,
             datacenter: self.datacenter.clone(),
             hidden: self.hidden.clone(),
+            origin: self.origin.clone(),
             connection: Mutex::new(None),
         }
     }
@@ -384,7 +388,10 @@ impl Http {
 
     async fn connect(&self) -> Result<Connection> {
         // A TLS handshake takes kilobytes, and callers hold this future inside theirs.
-        let stream = Box::pin(connect(&self.world, &self.address)).await?;
+        let stream = Box::pin(connect(&self.world, &self.address)).await.map_err(|error| match &self.origin {
+            Some(origin) => Error::Retry(format!("{error}. {origin}")),
+            None => error,
+        })?;
         let (sender, driver) = http1::handshake(TokioIo::new(stream))
             .await
             .map_err(|e| Error::Retry(format!("cannot speak HTTP with {}: {e}", self.address)))?;

@@ -115,6 +115,7 @@ pub mod log;
 mod members;
 pub mod mesh;
 pub mod operator;
+mod origin;
 pub mod path;
 mod patience;
 pub mod queue;

@@ -16,6 +16,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 
+use crate::api::acl::Token;
 use crate::api::login::{OidcAuthUrlRequest, OidcCallbackRequest};
 use crate::cli::context::Context;
 use crate::client::acl::Client;
@@ -26,14 +27,14 @@ const CALLBACK_PATH: &str = "/oidc/callback";
 
 type Parameters = BTreeMap<String, String>;
 
-/// Returns the secret of the new token. `listen` is the host and the port of the redirect.
+/// Returns the new token. `listen` is the host and the port of the redirect.
 pub async fn login(
     cx: &mut Context,
     acl: &Client,
     auth_method: &str,
     meta: BTreeMap<String, String>,
     listen: &str,
-) -> anyhow::Result<String> {
+) -> anyhow::Result<Token> {
     let world = cx.world.clone();
     let unusable = || format!("cannot listen on {listen}: set -oidc-callback-listen-addr to localhost:PORT or IP:PORT");
     let address: SocketAddr = listen.replace("localhost", "127.0.0.1").parse().with_context(unusable)?;
@@ -61,7 +62,7 @@ pub async fn login(
         bail!("the provider has refused the login: {}", cause.map_or("it sent no code", String::as_str).escape_debug());
     };
     let OidcAuthUrlRequest { auth_method, client_nonce, .. } = request;
-    Ok(acl.oidc_callback(&OidcCallbackRequest { auth_method, state, code, client_nonce }).await?.base.secret_id)
+    Ok(acl.oidc_callback(&OidcCallbackRequest { auth_method, state, code, client_nonce }).await?.base)
 }
 
 /// A failure does not matter, because the user has the address.

@@ -1,10 +1,13 @@
 //! `quorate snapshot restore`: checks a backup before it sends it to an agent.
 
+mod dry_run;
+
 use std::process::ExitCode;
 
 use clap::Args;
 use quorate_api::internal::{RestoreReport, RevivedToken};
 use quorate_client::internal::ReportedUpload;
+use serde_json::json;
 
 use super::Source;
 use crate::archive::{Capacity, Purpose};
@@ -22,10 +25,14 @@ use crate::cli::http_flags::HttpFlags;
 /// The file can also be a Consul snapshot. The command then lists the data that it does not import.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
+    quorate snapshot restore -dry-run backup.snap\n  \
     quorate snapshot restore backup.snap\n  \
     quorate snapshot restore -identity=key.txt backup.snap.age\n  \
     quorate snapshot restore -http-addr=10.0.0.2:8500 backup.snap")]
 pub struct Restore {
+    /// Change nothing: check the file, and show the cluster and what a restore would replace and end
+    #[arg(long)]
+    dry_run: bool,
     /// Keep the token that runs this command, as a cluster created with -init always does
     #[arg(long)]
     keep_token: bool,
@@ -36,6 +43,9 @@ pub struct Restore {
 }
 
 pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode> {
+    if restore.dry_run {
+        return Box::pin(dry_run::run(cx, &restore)).await.map(|()| ExitCode::SUCCESS);
+    }
     let client = restore.http.client(cx).await?;
     let mut input = restore.source.open(cx).await?;
     // A pipe can be read only once, so it stays in memory.
@@ -61,7 +71,7 @@ pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode>
     }
     drop(bar);
     let report = super::waiting(cx, "The servers restore it", Some(size), upload.finish()).await??;
-    writeln!(cx.out, "Restored snapshot")?;
+    cx.print(&json!({ "Restored": true, "Tokens": report }), |out| writeln!(out, "Restored snapshot"))?;
     match report {
         Some(report) => warn_of_tokens(cx, &report)?,
         None if restore.keep_token => {

@@ -1,0 +1,344 @@
+//! `quorate snapshot restore -dry-run`: says what a restore would do, and sends only reads.
+//!
+//! It downloads a backup of the cluster, which needs the same permission as a restore, and compares the two states.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::ensure;
+use bytes::Bytes;
+use quorate_agent::backup::Decoder;
+use quorate_state::internal::KEPT_TOKEN_VERSION;
+use quorate_state::state::restore::unpack;
+use quorate_state::state::{Key, Mismatch, State};
+use serde::Serialize;
+
+use super::Restore;
+use crate::api::duration::GoDuration;
+use crate::api::time::unix_millis;
+use crate::archive::{Archive, Capacity, Purpose};
+use crate::cli::context::Context;
+use crate::cli::http_flags::agent_datacenter;
+use crate::cli::status::text::{aligned, clean, counted, span};
+use crate::client::http::Http;
+
+/// The kinds of rows that are always listed, with their names for people. Other kinds are listed if they differ.
+const KINDS: [(&str, &str); 9] = [
+    ("KVS", "keys"),
+    ("Node", "nodes"),
+    ("Service", "service instances"),
+    ("Check", "health checks"),
+    ("ACLToken", "tokens"),
+    ("ACLPolicy", "policies"),
+    ("ACLRole", "roles"),
+    ("EtcdKey", "etcd's keys"),
+    ("Znode", "znodes"),
+];
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Plan {
+    restored: bool,
+    cluster: Target,
+    backup: Backup,
+    data: Vec<Kind>,
+    ends: Ends,
+    /// Whether the restore would delete the token of this command.
+    caller_deleted: bool,
+}
+
+/// `None` is unknown.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Target {
+    address: String,
+    context: Option<String>,
+    datacenter: Option<String>,
+    leader: Option<String>,
+    /// `None` while the cluster waits for its first restore.
+    revision: Option<u64>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Backup {
+    file: String,
+    origin: Origin,
+    index: u64,
+    revision: u64,
+    age_seconds: Option<u64>,
+    /// Otherwise it is the age of the file, which can be a later copy.
+    age_is_exact: bool,
+}
+
+/// Where a backup comes from, as seen from the cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Origin {
+    Same,
+    /// The cluster got its data from there, or from the same backup as that one.
+    Related,
+    Other,
+    Consul,
+}
+
+/// The rows of one kind.
+#[derive(Default, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Kind {
+    name: String,
+    now: u64,
+    backup: u64,
+    deleted: u64,
+    changed: u64,
+    added: u64,
+}
+
+/// What would end, and for how long its successors would wait at most.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Ends {
+    sessions: usize,
+    locks: usize,
+    lock_wait: GoDuration,
+    etcd_leases: usize,
+    etcd_lock_wait: GoDuration,
+    zoo_keeper_sessions: usize,
+    zoo_keeper_wait: GoDuration,
+}
+
+pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<()> {
+    let (http, path) = (&restore.http, &restore.source.file);
+    let client = http.client(cx).await?;
+    let mut input = restore.source.open(cx).await?;
+    let cluster = Box::pin(download(cx, &client, http.datacenter.as_deref())).await?;
+    let capacity = cluster.as_ref().map_or_else(Capacity::default, |cluster| Capacity::of(&cluster.state));
+    let (is_pipe, mut size) = (input.reader.size().is_none(), 0);
+    let checked = Box::pin(input.check(cx, Purpose::Restore(capacity), |piece| {
+        size += piece.len() as u64;
+        capacity.check_file(size)
+    }));
+    let (mut backup, report) = checked.await.map(|decoded| (Box::new(decoded.archive), decoded.report))?;
+    backup.state = load(std::mem::take(&mut backup.chunks))?;
+    if let Some(report) = &report {
+        write!(cx.err, "{report}")?;
+    }
+    if let Some(cluster) = &cluster {
+        let version = cluster.state.cluster_version();
+        let needed = backup.state.cluster_version().max(if restore.keep_token { KEPT_TOKEN_VERSION } else { 0 });
+        ensure!(needed <= version, "this restore needs cluster version {needed}, not {version}: upgrade all servers");
+    }
+
+    let datacenter = match http.datacenter.clone().filter(|name| !name.is_empty()) {
+        Some(name) => Some(name),
+        None => Box::pin(agent_datacenter(&client)).await.ok(),
+    };
+    let target = Target {
+        address: client.address().variable(),
+        context: http.chosen(cx).await?.map(|chosen| chosen.name.clone()),
+        datacenter,
+        leader: Box::pin(client.leader()).await.ok().flatten(),
+        revision: cluster.as_ref().map(|cluster| cluster.state.revision()),
+    };
+    let named = time_in_name(path, backup.meta.own.revision);
+    let created = cx.world.disk.created(path).await.ok().flatten().filter(|_| !is_pipe).map(|time| time.0);
+    let token = http.token(cx).await?;
+
+    let empty = Box::<State>::default();
+    let now = cluster.as_ref().map_or(&*empty, |cluster| &cluster.state);
+    let origin = if report.is_some() { Origin::Consul } else { origin(cluster.as_deref(), &backup) };
+    let keeps_token = restore.keep_token || (now.cluster_ca().is_some() && now.cluster_version() >= KEPT_TOKEN_VERSION);
+    let plan = Plan {
+        restored: false,
+        cluster: target,
+        backup: Backup {
+            file: path.display().to_string(),
+            origin,
+            index: backup.meta.index,
+            revision: backup.meta.own.revision,
+            age_seconds: named.or(created).map(|time| cx.world.clock.wall().0.saturating_sub(time) / 1000),
+            age_is_exact: named.is_some(),
+        },
+        data: kinds(cluster.as_deref(), now, &backup),
+        ends: ends(now, &backup.state, origin == Origin::Same),
+        caller_deleted: !keeps_token && token.is_some_and(|secret| loses_token(now, &backup.state, &secret)),
+    };
+    cx.print(&plan, |out| describe(&plan).iter().try_for_each(|line| writeln!(out, "{}", clean(line))))
+}
+
+/// The data of the cluster. `None` if it waits for its first restore, and so has none.
+async fn download(cx: &Context, client: &Http, datacenter: Option<&str>) -> anyhow::Result<Option<Box<Archive>>> {
+    if Box::pin(client.cluster_agreement(true)).await.is_ok_and(|cluster| cluster.await_restore) {
+        return Ok(None);
+    }
+    let mut download = Box::pin(client.snapshot_download(false, datacenter)).await?;
+    let mut decoder = Decoder::new(&cx.world, Purpose::Load);
+    while let Some(piece) = download.next().await? {
+        decoder.feed(piece).await?;
+    }
+    let mut archive = Box::new(Box::pin(decoder.finish()).await?.archive);
+    archive.chunks = Vec::new();
+    Ok(Some(archive))
+}
+
+fn load(chunks: Vec<Bytes>) -> crate::error::Result<State> {
+    let mut loader = State::loader();
+    for chunk in chunks {
+        unpack(&chunk, &mut loader)?;
+    }
+    loader.finish()
+}
+
+/// A backup has no time of day, but the name of a scheduled one ends in `-20300131T120000Z-REVISION.snap`.
+fn time_in_name(path: &Path, revision: u64) -> Option<u64> {
+    let name = path.file_name()?.to_str()?.trim_end_matches(".age").strip_suffix(&format!("-{revision}.snap"))?;
+    let time = name.rsplit('-').next()?;
+    let (year, month, day_and_hour) = (time.get(..4)?, time.get(4..6)?, time.get(6..11)?);
+    unix_millis(&format!("{year}-{month}-{day_and_hour}:{}:{}", time.get(11..13)?, time.get(13..)?))
+}
+
+fn origin(cluster: Option<&Archive>, backup: &Archive) -> Origin {
+    let first = |archive: &Archive| archive.state.first_cluster().unwrap_or(archive.meta.own.cluster);
+    match cluster {
+        Some(cluster) if cluster.meta.own.cluster == backup.meta.own.cluster => Origin::Same,
+        Some(cluster) if first(cluster) == first(backup) => Origin::Related,
+        _ => Origin::Other,
+    }
+}
+
+/// A backup without any tokens leaves those of the cluster.
+fn loses_token(now: &State, backup: &State, secret: &str) -> bool {
+    let has_tokens = backup.acl().all_tokens().next().is_some();
+    has_tokens && now.acl().borne(secret).is_some() && backup.acl().borne(secret).is_none()
+}
+
+fn kinds(cluster: Option<&Archive>, now: &State, backup: &Archive) -> Vec<Kind> {
+    let mut all = BTreeMap::<String, Kind>::new();
+    for share in cluster.map(Archive::kinds).unwrap_or_default() {
+        all.entry(share.name).or_default().now = share.count;
+    }
+    for share in backup.kinds() {
+        all.entry(share.name).or_default().backup = share.count;
+    }
+    now.compare_with(&backup.state, &mut |difference| {
+        let kind = all.entry(difference.kind.into()).or_default();
+        match difference.mismatch {
+            Mismatch::Added => kind.deleted += 1,
+            Mismatch::Changed => kind.changed += 1,
+            Mismatch::Missing => kind.added += 1,
+        }
+    });
+    let mut listed = Vec::new();
+    for (kind, name) in KINDS {
+        listed.extend(all.remove(kind).map(|rows| Kind { name: name.into(), ..rows }));
+    }
+    let differing = all.into_iter().filter(|(_, rows)| rows.deleted + rows.changed + rows.added > 0);
+    listed.extend(differing.map(|(name, rows)| Kind { name, ..rows }));
+    listed
+}
+
+/// Follows `State::delay_held_locks`, `State::protect_etcd_holders` and the restore of ZooKeeper's zxid. The holders in
+/// the backup count too, because they may still run.
+fn ends(now: &State, backup: &State, is_same_cluster: bool) -> Ends {
+    let (mut lock_wait, mut etcd_wait, mut zookeeper_wait) = (Duration::ZERO, Duration::ZERO, Duration::ZERO);
+    for state in [now, backup] {
+        for row in state.kv().holds().filter_map(|(session, _)| state.sessions().get(session)) {
+            lock_wait = lock_wait.max(row.session.life()).max(row.session.lock_delay);
+        }
+        for session in state.zookeeper().sessions() {
+            zookeeper_wait = zookeeper_wait.max(session.life());
+        }
+    }
+    let mut etcd_leases = 0;
+    for lease in now.etcd().leases() {
+        let is_saved = is_same_cluster && backup.etcd().lease(lease.id).is_some_and(|saved| saved.ttl == lease.ttl);
+        let keys = leased_keys(now, lease.id);
+        if !is_saved || keys != leased_keys(backup, lease.id) {
+            etcd_leases += 1;
+            etcd_wait = etcd_wait.max(if keys.is_empty() { Duration::ZERO } else { lease.life() });
+        }
+    }
+    if !is_same_cluster {
+        etcd_wait = backup.etcd().leases().map(|lease| lease.life()).fold(etcd_wait, Duration::max);
+    }
+    Ends {
+        sessions: now.sessions().len(),
+        locks: now.kv().holds().count(),
+        lock_wait: lock_wait.into(),
+        etcd_leases,
+        etcd_lock_wait: etcd_wait.into(),
+        zoo_keeper_sessions: now.zookeeper().counts().sessions,
+        zoo_keeper_wait: zookeeper_wait.into(),
+    }
+}
+
+/// Each with the revision that created it.
+fn leased_keys(state: &State, lease: i64) -> Vec<(&Key, Option<u64>)> {
+    let keys = state.etcd();
+    Vec::from_iter(keys.keys_of(lease).map(|key| (key, keys.get(key).map(|row| row.create_revision))))
+}
+
+fn describe(plan: &Plan) -> Vec<String> {
+    let Plan { cluster, backup, ends, .. } = plan;
+    let context = cluster.context.as_ref().map(|name| format!(" (context {name})")).unwrap_or_default();
+    let [datacenter, leader] = [&cluster.datacenter, &cluster.leader].map(|it| it.as_deref().unwrap_or("unknown"));
+    let content = cluster.revision.map_or("waits for a backup".into(), |revision| format!("revision {revision}"));
+    let origin = match backup.origin {
+        Origin::Same => "this cluster",
+        Origin::Related => "another cluster, with which this one shares its history",
+        Origin::Other => "ANOTHER cluster",
+        Origin::Consul => "a cluster of Consul",
+    };
+    let age = match backup.age_seconds.map(Duration::from_secs) {
+        Some(age) if backup.age_is_exact => span(age),
+        Some(age) => format!("at least {}, which is the age of the file", span(age)),
+        None => "unknown".into(),
+    };
+    let mut lines = vec![
+        "This is a dry run. The backup is valid, and nothing was changed.".into(),
+        String::new(),
+        format!("Cluster  {}{context}: datacenter {datacenter}, leader {leader}, {content}", cluster.address),
+        format!("Backup   {}: index {}, revision {}", backup.file, backup.index, backup.revision),
+        format!("From     {origin}"),
+        format!("Age      {age}"),
+        String::new(),
+    ];
+    let mut rows = vec![["Data", "Now", "Backup", "To delete", "To change", "To add"].map(String::from)];
+    for kind in &plan.data {
+        let [now, saved, deleted, changed, added] =
+            [kind.now, kind.backup, kind.deleted, kind.changed, kind.added].map(|count| count.to_string());
+        rows.push([kind.name.clone(), now, saved, deleted, changed, added]);
+    }
+    lines.extend(aligned(&rows));
+    lines.extend([String::new(), "A restore would end:".into()]);
+    for (ended, waiting, wait) in [
+        (
+            format!("{} with {}", counted(ends.sessions, "session"), counted(ends.locks, "lock")),
+            "locks",
+            ends.lock_wait,
+        ),
+        (counted(ends.etcd_leases, "etcd lease"), "etcd's locks", ends.etcd_lock_wait),
+        (counted(ends.zoo_keeper_sessions, "ZooKeeper session"), "new sessions", ends.zoo_keeper_wait),
+    ] {
+        let wait = if wait.0 > 0 { format!("; {waiting} would wait for up to {wait}") } else { String::new() };
+        lines.push(format!("  {ended}{wait}"));
+    }
+    if plan.caller_deleted {
+        lines.push("  your token, which is not in the backup; -keep-token keeps it".into());
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_name_of_this_scheduled_backup_has_its_time() {
+        let time = |name: &str| time_in_name(Path::new(name), 7);
+        assert_eq!(time("backups/dc1-s1-c1000000-19700102T000130Z-7.snap"), Some(86_490_000));
+        assert_eq!(time("dc1-s1-c1000000-19700102T000130Z-7.snap.age"), Some(86_490_000));
+        assert_eq!(["dc1-s1-c1000000-19700102T000130Z-8.snap", "backup-7.snap", "äöüäöü-7.snap"].map(time), [None; 3]);
+    }
+}

@@ -1,0 +1,129 @@
+//! Reads everything that `quorate status` shows, concurrently and within one deadline. Each read can fail by itself.
+
+use std::sync::Arc;
+
+use hyper::{Method, StatusCode};
+use quorate_client::hidden::HiddenResults;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::api::agent::Member;
+use crate::api::autopilot::Health;
+use crate::api::cluster::{ClusterStatus, WithAgreement};
+use crate::api::phrase::{ACL_NOT_FOUND, PERMISSION_DENIED};
+use crate::api::problem::Diagnosis;
+use crate::client::http::{Http, Request};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::world::Instant;
+
+pub struct Readings {
+    /// Empty if there is no leader.
+    pub leader: Result<Reading<String>>,
+    pub voters: Result<Reading<Vec<String>>>,
+    pub servers: Result<Reading<Health>>,
+    pub members: Result<Reading<Vec<Member>>>,
+    pub services: Result<Reading<FailingServices>>,
+    pub cluster: Result<Reading<WithAgreement<ClusterStatus>>>,
+    pub diagnosis: Result<Reading<Diagnosis>>,
+}
+
+pub struct Reading<T> {
+    pub data: T,
+    /// Why the data may not be the whole truth.
+    pub doubt: Option<&'static str>,
+}
+
+/// What the command needs of `/v1/summary/services?failing`.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct FailingServices {
+    /// With the passing ones.
+    pub total: usize,
+    pub failing: usize,
+    pub rows: Vec<Service>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Service {
+    pub name: String,
+    pub instances: Instances,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Instances {
+    pub passing: usize,
+    pub warning: usize,
+    pub critical: usize,
+}
+
+/// All reads accept stale data, so that they need no leader.
+///
+/// # Errors
+/// If the agent does not respond at all.
+pub async fn read_all(http: &Http) -> Result<Readings> {
+    let deadline = http.world().clock.now() + limits::STATUS_WAIT;
+    let of_leader = async {
+        let leader = Box::pin(read::<String>(http, "/v1/status/leader", deadline)).await;
+        // The request would wait for an election.
+        let servers = match &leader {
+            Ok(leader) if leader.data.is_empty() => Err(Error::Retry("there is no leader".into())),
+            Ok(_) => Box::pin(read::<Health>(http, "/v1/operator/autopilot/health", deadline)).await,
+            Err(error) => Err(error.clone()),
+        };
+        (leader, servers)
+    };
+    let failing = format!("/v1/summary/services?stale&failing&limit={}", limits::MAX_PAGE);
+    let ((leader, servers), voters, members, services, cluster, diagnosis) = tokio::join!(
+        of_leader,
+        Box::pin(read::<Vec<String>>(http, "/v1/status/peers", deadline)),
+        Box::pin(read::<Vec<Member>>(http, "/v1/agent/members?stale", deadline)),
+        Box::pin(read::<FailingServices>(http, &failing, deadline)),
+        Box::pin(read::<WithAgreement<ClusterStatus>>(http, "/v1/operator/cluster?stale", deadline)),
+        Box::pin(read::<Diagnosis>(http, "/v1/operator/problems?stale&details", deadline)),
+    );
+    if let (Err(error), Err(other), Err(_)) = (&leader, &members, &diagnosis)
+        && error.http_status().or(other.http_status()).is_none()
+    {
+        return Err(error.clone());
+    }
+    Ok(Readings { leader, voters, servers, members, services, cluster, diagnosis })
+}
+
+async fn read<T: DeserializeOwned>(http: &Http, path: &str, deadline: Instant) -> Result<Reading<T>> {
+    let hidden = Arc::<HiddenResults>::default();
+    let (client, world) = (http.another().noting_hidden(hidden.clone()), http.world());
+    let sending = Box::pin(client.send(Request::new(Method::GET, path.into())));
+    let late = || Error::Retry(format!("{} has not responded within {:?}", http.address(), limits::STATUS_WAIT));
+    let reply = world.timeout(deadline.since(world.clock.now()), sending).await.ok_or_else(late)??;
+    // Autopilot describes unhealthy servers with the status 429. A rate limit sends a text.
+    let data = match (reply.status, serde_json::from_slice::<T>(&reply.body)) {
+        (StatusCode::OK | StatusCode::TOO_MANY_REQUESTS, Ok(data)) => data,
+        (StatusCode::OK, Err(why)) => {
+            return Err(Error::Operator(format!("cannot read the response of {}: {why}", http.address())));
+        }
+        _ => return Err(reply.error(http.address())),
+    };
+    let is_leaderless = reply.headers.get("x-consul-knownleader").is_some_and(|known| known.as_bytes() == b"false");
+    let doubts = [
+        (hidden.are_certain(), "others are hidden from the token"),
+        (hidden.are_possible(), "without a token, others may be hidden"),
+        (is_leaderless, "without a leader, this may be out of date"),
+    ];
+    Ok(Reading { data, doubt: doubts.into_iter().find_map(|(holds, doubt)| holds.then_some(doubt)) })
+}
+
+/// Why a read has failed, in few words.
+pub fn reason(error: &Error) -> String {
+    let text = error.to_string();
+    match error.http_status() {
+        // The lists of hosts and services hide rows, and refuse nobody.
+        Some(403) if text.contains(PERMISSION_DENIED) => "needs a token with operator:read".into(),
+        Some(403) if text.contains(ACL_NOT_FOUND) => "the token is unknown, or has expired".into(),
+        Some(404) => "the agent or its server is too old: upgrade it".into(),
+        Some(_) => text.split_once(": ").map_or(text.as_str(), |(_, body)| body).to_owned(),
+        None => text,
+    }
+}

@@ -1,0 +1,351 @@
+//! Judges each part of the cluster from what was read. A part that was not read completely is never `ok`.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use indicatif::HumanBytes;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::fetch::{Instances, Reading, Readings, Service, reason};
+use super::text::{Level, aligned, clip, counted, span};
+use crate::api::agent::{Member, STATUS};
+use crate::api::autopilot::{Health, ServerHealth};
+use crate::api::problem::{CertificateExpiry, Diagnosis, Problem};
+use crate::api::time::unix_millis;
+use crate::error::Error;
+use crate::limits;
+use crate::world::{ProblemKind, Severity, WallTime};
+
+/// Its texts are not yet safe for a terminal.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Part {
+    pub level: Level,
+    pub summary: String,
+    /// The few lines below the summary.
+    #[serde(skip)]
+    pub lines: Vec<String>,
+    /// An object with the further fields of the JSON.
+    #[serde(flatten)]
+    facts: Value,
+}
+
+impl Part {
+    fn new(level: Level, summary: String, facts: Value) -> Part {
+        Part { level, summary, lines: Vec::new(), facts }
+    }
+
+    fn unknown(error: &Error) -> Part {
+        Part::new(Level::Unknown, reason(error), json!({}))
+    }
+
+    fn with_lines(self, lines: impl IntoIterator<Item = String>) -> Part {
+        Part { lines: Vec::from_iter(lines), ..self }
+    }
+
+    fn doubted(self, doubt: Option<&str>) -> Part {
+        let Some(doubt) = doubt else { return self };
+        Part { level: self.level.max(Level::Unknown), summary: format!("{}; {doubt}", self.summary), ..self }
+    }
+}
+
+/// All parts with their titles, in the order of the screen.
+pub fn judge(read: &Readings, now: WallTime) -> Vec<(&'static str, Part)> {
+    let [last_backup, next_expiry, open_problems] = match &read.diagnosis {
+        Ok(Reading { data, .. }) => [backup(data, now), certificates(data, now), problems(data)],
+        Err(error) => [error; 3].map(Part::unknown),
+    };
+    vec![
+        ("Leader", leader(read)),
+        ("Servers", servers(read)),
+        ("Hosts", hosts(read)),
+        ("Services", services(read)),
+        ("Quota", quota(read)),
+        ("Backup", last_backup),
+        ("Certificates", next_expiry),
+        ("Problems", open_problems),
+    ]
+}
+
+fn name(text: &str) -> String {
+    clip(text, limits::STATUS_NAME)
+}
+
+fn life(member: &Member) -> &'static str {
+    STATUS.get(usize::from(member.status)).copied().unwrap_or(STATUS[0])
+}
+
+/// The address of a server's port for other servers.
+fn server_address(member: &Member) -> Option<String> {
+    Some(SocketAddr::new(member.addr, member.tags.get("port")?.parse().ok()?).to_string())
+}
+
+/// quorate's own version follows the version of Consul that it is compatible with.
+fn version(shown: &str) -> String {
+    shown.split_once("+quorate.").map_or(shown, |(_, own)| own).trim_end_matches(':').into()
+}
+
+fn leader(read: &Readings) -> Part {
+    let address = match &read.leader {
+        Ok(leader) => &leader.data,
+        // A client agent says so if it reaches no server.
+        Err(error) if error.http_status() == Some(500) => return Part::new(Level::Error, reason(error), json!({})),
+        Err(error) => return Part::unknown(error),
+    };
+    if let Ok(health) = &read.servers {
+        return quorum(address, &health.data);
+    }
+    let voters = read.voters.as_ref().ok().map(|voters| &voters.data);
+    let facts = json!({ "Address": address, "Voters": voters.map(Vec::len) });
+    if !address.is_empty() {
+        return Part::new(Level::Ok, format!("the server at {address}"), facts);
+    }
+    let members = read.members.as_ref().ok().filter(|members| members.doubt.is_none());
+    let cause = match (voters, members) {
+        (None, _) => String::new(),
+        (Some(voters), _) if voters.is_empty() => ": the servers have not formed a cluster yet".into(),
+        (Some(voters), None) => format!(": a quorum needs {} of {} voters", voters.len() / 2 + 1, voters.len()),
+        (Some(voters), Some(members)) => {
+            let alive = members.data.iter().filter(|member| life(member) == "alive").filter_map(server_address);
+            let alive = alive.filter(|address| voters.contains(address)).count();
+            format!(": {alive} of {} voters alive, and a quorum needs {}", voters.len(), voters.len() / 2 + 1)
+        }
+    };
+    Part::new(Level::Error, format!("none{cause}"), facts)
+}
+
+fn quorum(address: &str, health: &Health) -> Part {
+    let leader = health.servers.iter().find(|server| server.leader).map_or(address, |server| server.name.as_str());
+    let voters = health.servers.iter().filter(|server| server.voter).count();
+    let healthy = health.servers.iter().filter(|server| server.voter && server.healthy).count();
+    let spare = health.failure_tolerance;
+    let margin = if spare == 0 { "none may fail".into() } else { format!("{spare} may fail") };
+    let level = if healthy == voters { Level::Ok } else { Level::Warning };
+    let facts = json!({
+        "Node": leader, "Address": address, "Voters": voters, "HealthyVoters": healthy, "FailureTolerance": spare,
+    });
+    Part::new(level, format!("{}; {healthy} of {voters} voters healthy, {margin}", name(leader)), facts)
+}
+
+fn servers(read: &Readings) -> Part {
+    let health = match &read.servers {
+        Ok(health) => &health.data,
+        Err(error) => return servers_of_gossip(read, error),
+    };
+    let newest = health.servers.iter().map(|server| server.last_index).max().unwrap_or(0);
+    let mut all = Vec::from_iter(&health.servers);
+    all.sort_by_key(|server| (server.healthy, !server.leader, server.name.clone()));
+    let role = |server: &ServerHealth| match (server.leader, server.voter) {
+        (true, _) => "leader",
+        (false, true) => "follower",
+        (false, false) => "non-voter",
+    };
+    let (mut rows, mut facts) = (Vec::new(), Vec::new());
+    for server in all {
+        let lag = newest - server.last_index;
+        let contact = span(server.last_contact.to_std().unwrap_or_default());
+        let state = match server.healthy {
+            true => format!("lag {lag}"),
+            false => format!("lag {lag}, unhealthy, last contact {contact} ago"),
+        };
+        rows.push([name(&server.name), role(server).into(), version(&server.version), state]);
+        facts.push(json!({
+            "Node": server.name, "Address": server.address, "Role": role(server), "Version": version(&server.version),
+            "Healthy": server.healthy, "Lag": lag, "LastContact": server.last_contact,
+        }));
+    }
+    let healthy = health.servers.iter().filter(|server| server.healthy).count();
+    let level = if healthy == rows.len() { Level::Ok } else { Level::Warning };
+    let rest = if rows.len() > limits::STATUS_SERVERS { "; see all with quorate operator autopilot state" } else { "" };
+    let summary = format!("{healthy} of {} healthy{rest}", rows.len());
+    rows.truncate(limits::STATUS_SERVERS);
+    Part::new(level, summary, json!({ "Servers": facts })).with_lines(aligned(&rows))
+}
+
+/// Only the leader knows the lag. Gossip knows the rest.
+fn servers_of_gossip(read: &Readings, error: &Error) -> Part {
+    let Ok(members) = &read.members else { return Part::unknown(error) };
+    let is_server = |member: &&Member| member.tags.contains_key("port") && life(member) != "left";
+    let mut all = Vec::from_iter(members.data.iter().filter(is_server));
+    all.sort_by_key(|member| life(member) == "alive");
+    let level = if all.iter().any(|member| life(member) == "failed") { Level::Warning } else { Level::Unknown };
+    let (mut rows, mut facts) = (Vec::new(), Vec::new());
+    for member in all {
+        let version = version(member.tags.get("build").map_or("unknown", String::as_str));
+        facts.push(json!({ "Node": member.name, "Status": life(member), "Version": version }));
+        rows.push([name(&member.name), life(member).into(), version]);
+    }
+    let rest = if rows.len() > limits::STATUS_SERVERS { "; see all with quorate members" } else { "" };
+    rows.truncate(limits::STATUS_SERVERS);
+    let summary = format!("lag unknown: {}{rest}", reason(error));
+    Part::new(level, summary, json!({ "Servers": facts })).with_lines(aligned(&rows))
+}
+
+fn hosts(read: &Readings) -> Part {
+    let members = match &read.members {
+        Ok(members) => members,
+        Err(error) => return Part::unknown(error),
+    };
+    let with_life = |wanted: &str| {
+        Vec::from_iter(members.data.iter().filter(|member| life(member) == wanted).map(|member| member.name.as_str()))
+    };
+    let (alive, failed, unknown) = (with_life("alive").len(), with_life("failed"), with_life(STATUS[0]).len());
+    let facts = json!({ "Alive": alive, "Failed": failed, "Unknown": unknown });
+    let part = if failed.is_empty() {
+        Part::new(Level::Ok, format!("{alive} alive"), facts)
+    } else {
+        let summary = format!("{alive} alive, {} failed; see quorate members -status=failed", failed.len());
+        let names = Vec::from_iter(failed.iter().take(limits::STATUS_ROWS).copied().map(name)).join(", ");
+        let more = if failed.len() > limits::STATUS_ROWS { ", …" } else { "" };
+        Part::new(Level::Warning, summary, facts).with_lines([format!("failed: {names}{more}")])
+    };
+    part.doubted((unknown > 0).then_some("the status of others is unknown")).doubted(members.doubt)
+}
+
+fn services(read: &Readings) -> Part {
+    let (list, doubt) = match &read.services {
+        Ok(services) => (&services.data, services.doubt),
+        Err(error) => return Part::unknown(error),
+    };
+    let is_down = |service: &Service| service.instances.passing + service.instances.warning == 0;
+    let mut failing = Vec::from_iter(&list.rows);
+    failing.sort_by_key(|service| Reverse((is_down(service), service.instances.critical, service.instances.warning)));
+    let rows = Vec::from_iter(failing.iter().take(limits::STATUS_ROWS).map(|service| {
+        let Instances { passing, warning, critical } = service.instances;
+        [name(&service.name), format!("instances: {critical} critical, {warning} warning, {passing} passing")]
+    }));
+    let facts = json!({ "Total": list.total, "FailingCount": list.failing, "Failing": failing });
+    let level = if list.rows.iter().any(is_down) { Level::Error } else { Level::Warning };
+    let part = match list.failing {
+        0 => Part::new(Level::Ok, format!("{} passing", list.total), facts),
+        count => Part::new(level, format!("{count} of {} failing; see quorate services health", list.total), facts),
+    };
+    part.with_lines(aligned(&rows)).doubted(doubt)
+}
+
+fn quota(read: &Readings) -> Part {
+    let cluster = match &read.cluster {
+        Ok(cluster) => &cluster.data,
+        Err(error) => return Part::unknown(error),
+    };
+    let (stored, quota) = (cluster.base.stored_bytes, cluster.base.quota_bytes);
+    let facts = json!({ "StoredBytes": stored, "QuotaBytes": quota });
+    if cluster.await_restore {
+        return Part::new(Level::Error, "no data: the cluster waits for quorate snapshot restore".into(), facts);
+    }
+    let Some(percent) = stored.saturating_mul(100).checked_div(quota) else {
+        return Part::new(Level::Off, format!("{} stored, without a quota", HumanBytes(stored)), facts);
+    };
+    let (level, cure) = match percent {
+        100.. => (Level::Error, "; writes that add data are refused"),
+        _ if percent >= limits::STATUS_QUOTA_PERCENT => (Level::Warning, "; see quorate doctor"),
+        _ => (Level::Ok, ""),
+    };
+    Part::new(level, format!("{percent}% used: {} of {}{cure}", HumanBytes(stored), HumanBytes(quota)), facts)
+}
+
+/// Says how many hosts have sent no details, if there are any.
+fn missing_details(diagnosis: &Diagnosis) -> Option<String> {
+    let kinds = [ProblemKind::MemberFailed.name(), ProblemKind::MemberSilent.name()];
+    let silent = diagnosis.problems.iter().filter(|problem| kinds.contains(&problem.kind.as_str())).count();
+    let (count, cause) = match (diagnosis.nodes.saturating_sub(diagnosis.details.len()), silent) {
+        (0, 0) => return None,
+        (old, 0) => (old, "an earlier release"),
+        (0, silent) => (silent, "no response"),
+        (old, silent) => (old + silent, "an earlier release or no response"),
+    };
+    Some(format!("unknown for {} with {cause}", counted(count, "host")))
+}
+
+/// For a part that none of the responding hosts has.
+fn unused(diagnosis: &Diagnosis, summary: &str) -> Part {
+    match missing_details(diagnosis) {
+        Some(missing) => Part::new(Level::Unknown, missing, json!({})),
+        None => Part::new(Level::Off, summary.into(), json!({})),
+    }
+}
+
+/// Each backup has all data, so only the newest of any server counts.
+fn backup(diagnosis: &Diagnosis, now: WallTime) -> Part {
+    let scheduled = Vec::from_iter(diagnosis.details.iter().filter_map(|it| Some((&it.node, it.backups.as_ref()?))));
+    let Some(interval) = scheduled.iter().filter_map(|(_, backups)| backups.interval.to_std()).min() else {
+        return unused(diagnosis, "no server has backup.dir");
+    };
+    let last = scheduled.iter().filter_map(|(node, backups)| {
+        let file = backups.files.first()?;
+        Some((unix_millis(&file.time)?, *node, *backups, file))
+    });
+    let Some((time, node, backups, file)) = last.max_by_key(|(time, ..)| *time) else {
+        let part = Part::new(Level::Warning, "none has been written yet".into(), json!({}));
+        return part.doubted(missing_details(diagnosis).as_deref());
+    };
+    let age = Duration::from_millis(now.0.saturating_sub(time));
+    let facts = json!({
+        "Node": node, "Directory": backups.directory, "Name": file.name, "Time": file.time, "Size": file.size,
+        "AgeSeconds": age.as_secs(),
+    });
+    let summary = format!("{} ago on {}, {}", span(age), name(node), HumanBytes(file.size));
+    match age > interval.saturating_mul(2).max(limits::STATUS_BACKUP_AGE) {
+        true => Part::new(Level::Warning, format!("{summary}; one is due every {}", span(interval)), facts),
+        false => Part::new(Level::Ok, summary, facts),
+    }
+}
+
+/// The first to expire is usually one that renews itself. So a second line has the first that needs the operator.
+fn certificates(diagnosis: &Diagnosis, now: WallTime) -> Part {
+    let mut all = Vec::<(u64, &str, &CertificateExpiry)>::new();
+    for details in &diagnosis.details {
+        let dated = details.certificates.iter().filter_map(|it| Some((unix_millis(&it.expiration_time)?, it)));
+        all.extend(dated.map(|(end, certificate)| (end, details.node.as_str(), certificate)));
+    }
+    all.sort_by_key(|(end, _, certificate)| (*end, certificate.renewed));
+    let Some(&(end, node, next)) = all.first() else { return unused(diagnosis, "none are in use") };
+    let describe = |end: u64, node: &str, certificate: &CertificateExpiry| {
+        let left = end.checked_sub(now.0).map(Duration::from_millis);
+        let when = left.map_or("has expired".into(), |left| format!("expires in {}", span(left)));
+        let renewal = if certificate.renewed && left.is_some() { ", and renews itself" } else { "" };
+        format!("{} of {} {when}{renewal}", certificate.name, name(node))
+    };
+    let is_reported = |kind: ProblemKind| diagnosis.problems.iter().any(|problem| problem.kind == kind.name());
+    let level = if end < now.0 {
+        Level::Error
+    } else if is_reported(ProblemKind::CertificateExpiring) {
+        Level::Warning
+    } else {
+        Level::Ok
+    };
+    let manual = all.iter().find(|(_, _, certificate)| !certificate.renewed).filter(|_| next.renewed);
+    let facts =
+        json!({ "Node": node, "Name": next.name, "ExpirationTime": next.expiration_time, "Renewed": next.renewed });
+    let lines = manual.map(|&(end, node, certificate)| describe(end, node, certificate));
+    Part::new(level, describe(end, node, next), facts).with_lines(lines).doubted(missing_details(diagnosis).as_deref())
+}
+
+/// Counts as `quorate doctor` does.
+fn problems(diagnosis: &Diagnosis) -> Part {
+    let mut kinds = BTreeMap::<(bool, &str), Vec<&Problem>>::new();
+    for problem in diagnosis.problems.iter().filter(|problem| !problem.transient) {
+        let is_mild = problem.severity != Severity::Error.name();
+        kinds.entry((is_mild, problem.kind.as_str())).or_default().push(problem);
+    }
+    let count = kinds.values().map(Vec::len).sum::<usize>() + diagnosis.omitted;
+    let (mut lines, mut facts) = (Vec::new(), Vec::new());
+    for all in kinds.values() {
+        let (first, nodes) = (all[0], BTreeSet::from_iter(all.iter().map(|problem| &problem.node)).len());
+        let reporters = if nodes == 1 { name(&first.node) } else { counted(nodes, "host") };
+        lines.push(format!("{} ({} reported by {reporters})", first.summary, all.len()));
+        facts.push(
+            json!({ "Kind": first.kind, "Severity": first.severity, "Summary": first.summary, "Count": all.len() }),
+        );
+    }
+    lines.truncate(limits::STATUS_ROWS);
+    let facts = json!({ "Count": count, "Kinds": facts });
+    let level = if kinds.keys().any(|(is_mild, _)| !*is_mild) { Level::Error } else { Level::Warning };
+    match count {
+        0 => Part::new(Level::Ok, "none".into(), facts),
+        _ => Part::new(level, format!("{count} open; see quorate doctor"), facts).with_lines(lines),
+    }
+}

@@ -1,0 +1,152 @@
+//! The screen for clusters that are too large or too broken for a test with real agents.
+
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use super::fetch::{Reading, Readings};
+use super::text::Level;
+use super::{parts, screen, verdict};
+use crate::error::{Error, Result};
+use crate::world::WallTime;
+
+const DAY: u64 = 24 * 60 * 60 * 1000;
+
+fn read<T: DeserializeOwned>(body: Value) -> Result<Reading<T>> {
+    Ok(Reading { data: serde_json::from_value(body).unwrap(), doubt: None })
+}
+
+fn member(number: usize, is_server: bool, is_alive: bool) -> Value {
+    let mut tags = json!({"build": "1.17.0+quorate.0.3.0:"});
+    if is_server {
+        tags["port"] = json!("8300");
+    }
+    let status = if is_alive { 1 } else { 4 };
+    json!({
+        "Name": format!("h{number}"), "Addr": format!("10.0.{}.{}", number / 256, number % 256), "Port": 8301,
+        "Tags": tags, "Status": status,
+        "ProtocolMin": 1, "ProtocolMax": 5, "ProtocolCur": 2, "DelegateMin": 2, "DelegateMax": 5, "DelegateCur": 4,
+    })
+}
+
+fn server(number: u64, lag: u64) -> Value {
+    json!({
+        "ID": Uuid::nil(), "Name": format!("h{number}"), "Address": "", "SerfStatus": "alive",
+        "Version": "1.17.0+quorate.0.3.0", "Leader": number == 1, "LastContact": "20ms", "LastTerm": 1,
+        "LastIndex": 1000 - lag, "Healthy": lag < 250, "Voter": true, "StableSince": "",
+    })
+}
+
+fn details() -> Value {
+    json!([{
+        "Node": "h1",
+        "Certificates": [
+            {"Name": "host certificate", "ExpirationTime": "1970-03-03T00:00:00Z", "Renewed": true},
+            {"Name": "CA", "ExpirationTime": "1971-01-02T00:00:00Z"},
+        ],
+        "Backups": {"Interval": "1h0m0s", "Files": [{"Time": "1970-01-01T23:48:00Z", "Size": 2048}]},
+    }])
+}
+
+fn healthy() -> Readings {
+    let servers = [server(1, 0), server(2, 3), server(3, 0)];
+    Readings {
+        leader: read(json!("10.0.0.1:8300")),
+        voters: read(json!(["10.0.0.1:8300", "10.0.0.2:8300", "10.0.0.3:8300"])),
+        servers: read(json!({"Healthy": true, "FailureTolerance": 1, "Servers": servers})),
+        members: read((1..=3).map(|number| member(number, true, true)).collect()),
+        services: read(json!({"Total": 4, "Failing": 0, "Rows": []})),
+        cluster: read(json!({
+            "Version": 11, "EnforceAgentTokens": true, "LockDelay": "0s", "StoredBytes": 1024, "QuotaBytes": 4096,
+            "Servers": [],
+        })),
+        diagnosis: read(json!({"Nodes": 1, "Details": details()})),
+    }
+}
+
+/// At the beginning of the second day of 1970.
+fn shown(readings: &Readings, has_colours: bool) -> (Level, String) {
+    let parts = parts::judge(readings, WallTime(DAY));
+    let (level, verdict) = verdict(&parts, "dc1");
+    (level, screen(&parts, (level, &verdict), has_colours))
+}
+
+#[test]
+fn a_healthy_cluster_shows_every_part() {
+    let expected = "Everything is well in dc1.
+
+ok       Leader        h1; 3 of 3 voters healthy, 1 may fail
+ok       Servers       3 of 3 healthy
+                       h1  leader    0.3.0  lag 0
+                       h2  follower  0.3.0  lag 3
+                       h3  follower  0.3.0  lag 0
+ok       Hosts         3 alive
+ok       Services      4 passing
+ok       Quota         25% used: 1.00 KiB of 4.00 KiB
+ok       Backup        12m ago on h1, 2.00 KiB
+ok       Certificates  host certificate of h1 expires in 60 days, and renews itself
+                       CA of h1 expires in 365 days
+ok       Problems      none
+";
+    assert_eq!(shown(&healthy(), false), (Level::Ok, expected.to_owned()));
+    assert!(shown(&healthy(), true).1.starts_with("\x1b[32mEverything is well in dc1.\x1b[0m\n"));
+}
+
+#[test]
+fn a_large_broken_cluster_fits_on_a_screen_with_the_worst_first() {
+    let service = |number: usize| {
+        let instances = json!({"Passing": usize::from(number != 150), "Warning": 0, "Critical": 1});
+        json!({"Name": format!("\x1b[2J\n{number}"), "Instances": instances})
+    };
+    let problem = |number: usize| {
+        let severity = if number == 9 { "error" } else { "warning" };
+        json!({"Node": "h1", "Kind": format!("k{number}"), "Severity": severity, "Summary": format!("p{number}")})
+    };
+    let servers = Vec::from_iter((1..=9).map(|number| server(number, if number == 9 { 700 } else { 0 })));
+    let (services, problems) = (Vec::from_iter((0..200).map(service)), Vec::from_iter((0..10).map(problem)));
+    let readings = Readings {
+        servers: read(json!({"Healthy": false, "FailureTolerance": 3, "Servers": servers})),
+        members: read((1..=2000).map(|number| member(number, number <= 9, number <= 1500)).collect()),
+        services: read(json!({"Total": 900, "Failing": 200, "Rows": services})),
+        diagnosis: read(json!({"Nodes": 1, "Problems": problems, "Details": details()})),
+        ..healthy()
+    };
+    let (level, text) = shown(&readings, false);
+    assert_eq!((level, text.lines().count()), (Level::Error, 23), "{text}");
+    assert!(!text.contains('\x1b') && text.lines().all(|line| line.chars().count() <= 100), "{text}");
+    let below = |summary: &str| text.lines().skip_while(|line| !line.contains(summary)).nth(1).unwrap().trim();
+    assert!(below("8 of 9 healthy").starts_with("h9  follower  0.3.0  lag 700, unhealthy"), "{text}");
+    assert_eq!(below("1500 alive, 500 failed"), "failed: h1501, h1502, h1503, …");
+    assert!(below("200 of 900 failing").starts_with("[2J 150 "), "{text}");
+    assert!(below("10 open").starts_with("p9 "), "{text}");
+}
+
+#[test]
+fn without_a_leader_gossip_shows_the_lost_quorum() {
+    let readings = Readings {
+        leader: read(json!("")),
+        servers: Err(Error::Retry("there is no leader".into())),
+        members: read((1..=3).map(|number| member(number, true, number == 1)).collect()),
+        ..healthy()
+    };
+    let text = shown(&readings, false).1;
+    assert!(text.starts_with("Something is broken in dc1: leader.\n"), "{text}");
+    assert!(text.contains("none: 1 of 3 voters alive, and a quorum needs 2") && text.contains("h2  failed  0.3.0"));
+}
+
+#[test]
+fn hosts_of_an_earlier_release_are_unknown() {
+    let text = shown(&Readings { diagnosis: read(json!({"Nodes": 3})), ..healthy() }, false).1;
+    assert!(text.starts_with("Cannot tell whether everything is well in dc1. Unknown: backup, certificates.\n"));
+    assert!(text.contains("unknown for 3 hosts with an earlier release"), "{text}");
+}
+
+#[test]
+fn an_old_backup_and_an_expired_certificate_are_not_well() {
+    let level = |days: u64, wanted: &str| {
+        let parts = parts::judge(&healthy(), WallTime(days * DAY));
+        parts.iter().find(|(title, _)| *title == wanted).unwrap().1.level
+    };
+    assert_eq!([level(2, "Backup"), level(2, "Certificates")], [Level::Warning, Level::Ok]);
+    assert_eq!(level(62, "Certificates"), Level::Error);
+}

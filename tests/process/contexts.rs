@@ -1,0 +1,104 @@
+//! Contexts: where their secrets go, and what wins over them.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::process::{Command, Output};
+use std::sync::{Arc, Mutex};
+
+use serde_json::Value;
+
+use crate::support::{Agent, free_port, program, stderr, stdout, wait_until, web_server};
+
+/// Runs the program for a user with this home directory, and only these other variables.
+pub fn run_at(home: &Path, variables: &[(&str, &str)], args: &[&str]) -> Output {
+    Command::new(program()).args(args).env_clear().env("HOME", home).envs(variables.iter().copied()).output().unwrap()
+}
+
+#[test]
+fn a_context_reaches_a_cluster_with_its_ca_and_its_token() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let run = |args: &[&str]| run_at(dir.path(), &[], args);
+    let port = free_port();
+    let ports = format!("-hcl=ports {{ https = {port}, etcd = -1, zookeeper = -1, serf_wan = -1 }}");
+    let server_port = format!("-server-port={}", free_port());
+    let _agent = Agent::spawn(&["-init", "-bind=127.0.0.1", "-data-dir", &path("d"), &ports, &server_port]);
+    wait_until("admin.env", || dir.path().join("d/admin.env").exists());
+    let admin = fs::read_to_string(path("d/admin.env")).unwrap();
+    let token =
+        admin.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN=")).unwrap().trim_matches('\'');
+
+    let address = format!("-http-addr=https://127.0.0.1:{port}");
+    let variables = [("CONSUL_HTTP_TOKEN", token), ("CONSUL_CACERT", "tests/process/certificates/ca.crt")];
+    assert!(run_at(dir.path(), &variables, &["context", "add", &address, "prod"]).status.success());
+    let modes =
+        [".config/quorate", ".config/quorate/contexts.json"].map(|name| fs::metadata(path(name)).unwrap().mode());
+    assert_eq!(modes.map(|mode| mode & 0o777), [0o700, 0o600]);
+    let untrusted = stderr(&run(&["status", "-context=prod"]));
+    assert!(untrusted.ends_with("run: quorate context add -ca-file=FILE prod\n"), "{untrusted}");
+    fs::copy(path("d/tls/ca.pem"), path("copy.pem")).unwrap();
+    assert!(run(&["context", "add", "-ca-file", &path("copy.pem"), "prod"]).status.success());
+    fs::remove_file(path("copy.pem")).unwrap();
+
+    let mut status = Value::Null;
+    wait_until("a healthy cluster with a backup", || {
+        let output = run(&["status", "-context=prod", "-format=json"]);
+        status = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+        output.status.success()
+    });
+    assert_eq!(status["Certificates"]["Name"], "host certificate");
+    let backup = Path::new(&path("d/backups")).join(status["Backup"]["Name"].as_str().unwrap());
+    assert_eq!(status["Backup"]["Size"], fs::metadata(backup).unwrap().len());
+
+    let program = program().display().to_string();
+    let locked = run(&["lock", "-context=prod", "-shell=false", "job", &program, "kv", "put", "from", "child"]);
+    assert_eq!(stderr(&locked), "");
+    assert!(run(&["context", "use", "prod"]).status.success());
+    assert_eq!(stdout(&run(&["kv", "get", "from"])), "child\n");
+    let listed = [run(&["context", "list"]), run(&["context", "list", "-format=json"])].map(|output| stdout(&output));
+    assert!(listed.iter().all(|text| text.contains("prod") && !text.contains(token)), "{listed:?}");
+}
+
+#[test]
+fn the_token_of_a_context_goes_to_no_other_address() {
+    let (home, heads) = (tempfile::tempdir().unwrap(), Arc::new(Mutex::new(Vec::<String>::new())));
+    let [own, other] = ["own", "other"].map(|name| {
+        let heads = heads.clone();
+        let server = web_server(move |head| {
+            let token = head.lines().find_map(|line| line.strip_prefix("x-consul-token: ")).unwrap_or("none");
+            heads.lock().unwrap().push(format!("{name} {token}"));
+            b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\ntrue".to_vec()
+        });
+        server.to_string()
+    });
+    let run = |args: &[&str]| run_at(home.path(), &[], args);
+    assert!(run(&["context", "add", "-http-addr", &own, "-token=saved", "prod"]).status.success());
+    assert!(stderr(&run(&["context", "add", "-http-addr", &other, "prod"])).contains("quorate context remove prod"));
+    assert!(run(&["context", "use", "prod"]).status.success());
+    // Who has got which token, and the warnings.
+    let put = |variables: &[(&str, &str)], flags: &[&str]| {
+        let output = run_at(home.path(), variables, &[&["kv", "put"][..], flags, &["k", "v"]].concat());
+        format!("{}; {}", std::mem::take(&mut *heads.lock().unwrap()).join(","), stderr(&output))
+    };
+    let (elsewhere, given) = ([("CONSUL_HTTP_ADDR", other.as_str())], [("CONSUL_HTTP_TOKEN", "given")]);
+    assert_eq!(put(&[], &[]), "own saved; ");
+    assert_eq!(put(&given, &[]), "own given; ");
+    assert_eq!(put(&elsewhere, &[]), "other none; ");
+    assert_eq!(put(&[], &["-context=prod", "-http-addr", &own]), "own saved; ");
+    assert!(put(&given, &["-context=prod"]).starts_with("own given; Warning: these variables win"));
+    assert!(put(&elsewhere, &["-context=prod"]).starts_with("other none; Warning: the context prod is NOT used"));
+    assert!(put(&[("QUORATE_CONTEXT", "typo")], &[]).starts_with("; Error! there is no context \"typo\""));
+
+    let file = home.path().join(".config/quorate/contexts.json");
+    let text = fs::read_to_string(&file).unwrap();
+    assert!(run(&["context", "remove", "prod"]).status.success());
+    assert!(!fs::read_to_string(&file).unwrap().contains("prod"));
+    fs::write(&file, text.replace("\"Token\":", "\"saved\":")).unwrap();
+    let damaged = put(&[], &[]);
+    assert!(
+        damaged.starts_with("; Error! ") && damaged.contains("is damaged") && !damaged.contains("saved"),
+        "{damaged}"
+    );
+    assert_eq!(put(&elsewhere, &[]), "other none; ");
+}
