@@ -228,8 +228,8 @@ impl HttpFlags {
         Ok(Some((source, text.parse::<Address>().context(source)?)))
     }
 
-    /// The settings of these flags as environment variables, for child processes. Call it after creating a client, which
-    /// chooses the context. The child gets the context's name and address, but none of its secrets.
+    /// The settings of these flags as environment variables, for child processes. Call it after creating a client,
+    /// which chooses the context. The child gets the context's name and address, but none of its secrets.
     ///
     /// # Errors
     /// As [`HttpFlags::address`].

@@ -164,7 +164,7 @@ async fn add(cx: &mut Context, Add { name, http }: &Add) -> anyhow::Result<()> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     ensure!(
         name.starts_with(char::is_alphanumeric) && name.chars().all(is_allowed) && name.len() <= limits::CONTEXT_NAME,
-        "{name:?} cannot be the name of a context: use up to {} letters, digits and -_. and begin with a letter or digit",
+        "{name:?} is no valid name: use up to {} letters, digits, dots, - and _, and begin with a letter or a digit",
         limits::CONTEXT_NAME
     );
     let (address, given) = Box::pin(http.to_save(cx)).await?;
