@@ -11,6 +11,9 @@ use clap::{Arg, ArgAction, Command};
 
 pub use crate::api::weak::parse_bool as go_bool;
 
+/// The commands whose flags can also follow the argument: Consul lacks them, and the argument never begins with a dash.
+const LATE_FLAGS: &[&str] = &["context add", "context remove", "context use", "services health"];
+
 /// A command line for clap, and what the user has typed for it.
 pub struct Line {
     pub translated: Vec<OsString>,
@@ -44,6 +47,8 @@ pub fn normalize(root: &Command, args: Vec<OsString>) -> Line {
         } else if let Some(found) = command.find_subcommand(&arg) {
             (command, line.command) = (found, built(found));
             line.path = format!("{} {}", line.path, found.get_name()).trim_start().to_owned();
+            line.translated.push(arg);
+        } else if LATE_FLAGS.contains(&&*line.path) && !text.starts_with('-') {
             line.translated.push(arg);
         } else {
             // Flags end at the first other argument, or at `--`. A group of commands has no arguments, so this is an
@@ -134,7 +139,8 @@ mod tests {
             .arg(Arg::new("dev").long("dev").action(ArgAction::SetTrue))
             .arg(Arg::new("server").long("server").num_args(0..=1).require_equals(true))
             .arg(Arg::new("words").num_args(0..));
-        Command::new("q").subcommand(Command::new("kv").subcommand(run.clone())).subcommand(run)
+        let context = Command::new("context").subcommand(run.clone().name("add"));
+        Command::new("q").subcommand(context).subcommand(Command::new("kv").subcommand(run.clone())).subcommand(run)
     }
 
     #[test]
@@ -155,6 +161,7 @@ mod tests {
             ("run -server=false", "run --server=false"),
             ("run -server x", "run --server -- x"),
             ("run x -dev", "run -- x -dev"),
+            ("context add x -dev", "context add x --dev"),
             ("run -5", "run -- -5"),
             ("run -", "run -- -"),
             ("run -- -dev", "run -- -dev"),

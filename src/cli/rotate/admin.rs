@@ -54,6 +54,12 @@ pub(super) async fn rotate(
         }
     };
     writeln!(cx.err, "==> The administrator has a new token. {advice}.")?;
+    if new.replaces_caller {
+        let saved = Box::pin(http.replace_saved_token(cx, Some(&new.secret_id))).await;
+        for name in saved.context("cannot change the context, so the old token stays valid")? {
+            writeln!(cx.err, "==> The context {name} has the new token.")?;
+        }
+    }
     let client = http.client_with(cx, Some(&new.secret_id)).await?;
     let deleted = send::<bool>(&client, Method::DELETE, ADMIN, Vec::new()).await;
     deleted.context("the old token may still be valid: run the command again")?;

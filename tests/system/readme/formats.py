@@ -61,7 +61,7 @@ class Operator:
     def __init__(self, host):
         self.host, self.checked = host, set()
         # The other hosts must not find the file of contexts.
-        host.profile = f"export HOME={host.home}"
+        host.profile = f"export HOME={host.home}; unset QUORATE_CONTEXTS"
         self.type("quorate man pages")
         pages = (page.read_text().replace("\\-", "-") for page in (host.home / "pages").iterdir())
         with_flag = (page for page in pages if re.search(r"--format.*\nThe output format\n", page))
