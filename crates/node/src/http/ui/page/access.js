@@ -3,11 +3,11 @@
 import { KINDS, idOf, nameOf, sources, useAll } from './acl.js';
 import { Grant } from './grant.js';
 import { html } from './html.js';
-import { arrows } from './list.js';
-import { Grow, Search, Trouble } from './parts.js';
-import { link, refine } from './place.js';
+import { State, Trouble } from './parts.js';
+import { beside, link } from './place.js';
+import { Filter, Table, matching } from './table.js';
 import { t } from './texts.js';
-import { number, span } from './time.js';
+import { dated, number, span } from './time.js';
 
 export function Access({ view, name, search }) {
   const all = useAll();
@@ -33,38 +33,55 @@ export function Access({ view, name, search }) {
 }
 
 function List({ kind, all, current, contains }) {
-  const wanted = contains.toLowerCase();
-  const fits = (one) =>
-    [idOf(one), one.Name, one.Description, ...sources(one)].some((text) => text?.toLowerCase().includes(wanted));
-  const found = all[kind]?.filter(fits);
+  const found = matching(all[kind] ?? [], contains, (one) => [idOf(one), one.Name, one.Description, ...sources(one)]);
   return html`
-    <${Search} value=${contains} label=${t('access.search')} onSearch=${(text) => refine({ contains: text })} />
+    <${Filter} label=${t('access.search')} />
     <p class="buttons">
       ${all.changes && html`<a class="button" href=${link(kind, '', { contains, new: 'yes' })}>${t(`new.${kind}`)}</a>`}
-      <span class="end faint">${found?.length > 0 && t('here', { n: number(found.length) })}</span>
+      <span class="end faint">${found.length > 0 && t('here', { n: number(found.length) })}</span>
     </p>
     <${Trouble} error=${all.error} />
-    ${found && !found.length && html`<p class="empty">${contains ? t('nothing.found') : t('roles.none')}</p>`}
-    <ul class="rows" aria-label=${t(kind)} onKeyDown=${arrows}>
-      <${Grow} items=${found ?? []}>
-        ${(one) => html`<li key=${idOf(one)}>
-          <a class="row short" href=${link(kind, idOf(one), { contains })} aria-current=${idOf(one) === current ? 'true' : undefined}>
-            <strong class="name">${nameOf(one)}</strong>
-            <span class="faint some">${kind === 'policies' ? one.Description : [...new Set(sources(one))].join(', ')}</span>
-            <span class="faint when">${kind === 'tokens' ? ending(one) : usage(all.users?.get(one.ID))}</span>
-          </a>
-        </li>`}
-      <//>
-    </ul>
+    <${Table}
+      label=${t(kind)}
+      rows=${found}
+      columns=${columnsOf(kind, all.users)}
+      order="name"
+      keyOf=${idOf}
+      to=${(one) => beside(kind, idOf(one), { contains })}
+      current=${(one) => idOf(one) === current}
+      empty=${contains ? t('nothing.found') : t('roles.none')}
+    />
   `;
 }
 
+function columnsOf(kind, users) {
+  const name = { id: 'name', title: t('new.name'), main: true, look: 'loud', cell: nameOf, by: nameOf };
+  const about = (one) => (kind === 'policies' ? (one.Description ?? '') : [...new Set(sources(one))].join(', '));
+  const grants = { id: 'about', title: kind === 'policies' ? t('description') : t('allowed'), minor: true, look: 'faint', cell: about, by: about };
+  if (kind !== 'tokens') {
+    const of = (one) => users?.get(one.ID) ?? [];
+    return [name, grants, { id: 'users', title: t('users'), width: 150, look: 'faint right', cell: (one) => usage(of(one)), by: (one) => of(one).length, descending: true }];
+  }
+  const created = (one) => Math.max(0, Date.parse(one.CreateTime) || 0);
+  return [
+    name,
+    grants,
+    { id: 'created', title: t('column.created'), width: 180, minor: true, named: true, look: 'faint', cell: (one) => created(one) && dated(new Date(created(one))), by: created, descending: true },
+    { id: 'expires', title: t('token.ends'), width: 124, look: 'faint right', cell: ending, by: (one) => Date.parse(one.ExpirationTime) || Infinity },
+  ];
+}
+
 function ending({ ExpirationTime }) {
-  return ExpirationTime && t('token.left', { left: span(Math.max(0, new Date(ExpirationTime) - Date.now()) / 1000) });
+  if (!ExpirationTime) return t('token.endless');
+  const end = new Date(ExpirationTime);
+  const left = (end - Date.now()) / 1000;
+  return html`<time datetime=${ExpirationTime} title=${dated(end)}>
+    ${left > 0 ? t('token.left', { left: span(left) }) : html`<${State} of="critical" word=${t('token.expired')} />`}
+  </time>`;
 }
 
 /** By how many tokens and roles something is used. */
-function usage(users = []) {
+function usage(users) {
   const tokens = users.filter(({ kind }) => kind === 'tokens').length;
   const roles = users.length - tokens;
   const parts = [tokens && t('tokens.n', { n: tokens }), roles && t('roles.n', { n: roles })];

@@ -2,12 +2,14 @@
 //
 //   place.js  the current view        api.js      all requests              texts.js  all texts, in all languages
 //   live.js   current data            cluster.js  the servers               parts.js  small components
+//   table.js  all lists
 
 import { Access } from './access.js';
 import { leaderless, lost } from './api.js';
 import { Changes } from './changes.js';
 import { agent, cluster, datacenters, unknown, unreachable, useDatacenter, watchCluster } from './cluster.js';
 import { Etcd } from './etcd.js';
+import { Cluster } from './hosts.js';
 import { html, render, useEffect, useErrorBoundary, useRef } from './html.js';
 import { Intentions } from './intentions.js';
 import { Keys } from './keys.js';
@@ -28,6 +30,7 @@ const VIEWS = {
   overview: Overview,
   services: (at) => (at.name ? html`<${Service} key=${at.name} ...${at} />` : html`<${Services} ...${at} />`),
   nodes: (at) => (at.name ? html`<${Node} key=${at.name} ...${at} />` : html`<${Nodes} ...${at} />`),
+  cluster: Cluster,
   intentions: Intentions,
   keys: Keys,
   key: Keys,
@@ -47,6 +50,7 @@ const MENU = {
   overview: ['overview'],
   services: ['services'],
   nodes: ['nodes'],
+  cluster: ['cluster'],
   intentions: ['intentions'],
   keys: ['keys', 'key'],
   locks: ['locks', 'sessions'],

@@ -2,13 +2,13 @@
 
 import { get, hold, leaderless, query } from './api.js';
 import { html, useEffect, useState } from './html.js';
-import { arrows } from './list.js';
 import { sleep } from './live.js';
-import { Search, Trouble } from './parts.js';
-import { link, refine } from './place.js';
+import { Trouble } from './parts.js';
+import { link } from './place.js';
 import { MASK, useMasked } from './rules.js';
+import { Filter, Table, changedColumn } from './table.js';
 import { t } from './texts.js';
-import { When, bytes as size } from './time.js';
+import { bytes as size } from './time.js';
 
 /** The largest number of changes in the list, and how many revisions it starts with. */
 const MOST = 300;
@@ -28,25 +28,30 @@ export function Changes({ search }) {
     follow(prefix, leave.signal, (change) => set((old) => change(old)));
     return () => leave.abort();
   }, [prefix]);
+  const kind = ({ was, is }) => (!is ? t('change.deleted') : was ? t('change.set') : t('change.created'));
+  const values = ({ key, before, after, was, is }) =>
+    html`<${Values} name=${key}>${was && html`<del>${before}</del>`} ${is && html`<ins>${after}</ins>`}<//>`;
+  const columns = [
+    { id: 'kind', title: t('column.change'), width: 84, look: 'faint', cell: kind, by: kind },
+    { id: 'name', title: t('column.key'), main: true, look: 'mono', cell: ({ key }) => key, by: ({ key }) => key },
+    { id: 'value', title: t('value'), minor: true, cell: values },
+    changedColumn(({ index }) => index),
+  ];
   return html`
     <h1 tabindex="-1">${t('changes')}</h1>
     <p class="lead">${t('changes.lead')}</p>
-    <${Search} value=${prefix} label=${t('changes.search')} onSearch=${(text) => refine({ prefix: text })} />
+    <${Filter} name="prefix" label=${t('changes.search')} />
     <${Trouble} error=${error} />
     ${missed && html`<p class="trouble" role="alert">${t('changes.missed')}</p>`}
-    ${begun && !changes.length && html`<p class="empty">${t('changes.none')}</p>`}
-    <ul class="rows changes" aria-live="off" onKeyDown=${arrows}>
-      ${changes.map(
-        ({ index, key, before, after, was, is }) => html`<li key=${`${index} ${key}`}>
-          <a href=${link('key', key, { history: 'yes', version: String(index) })}>
-            <span class="change-kind">${!is ? t('change.deleted') : was ? t('change.set') : t('change.created')}</span>
-            <span class="mono name">${key}</span>
-            <span class="faint end"><${When} index=${index} /></span>
-            <${Values} name=${key}>${was && html`<del>${before}</del>`} ${is && html`<ins>${after}</ins>`}<//>
-          </a>
-        </li>`,
-      )}
-    </ul>
+    <${Table}
+      label=${t('changes')}
+      rows=${changes}
+      columns=${columns}
+      order="-changed"
+      keyOf=${({ index, key }) => `${index} ${key}`}
+      to=${({ index, key }) => link('key', key, { history: 'yes', version: String(index) })}
+      empty=${begun && t('changes.none')}
+    />
   `;
 }
 

@@ -141,6 +141,6 @@ function together(members, { Servers, Index }, leader) {
 }
 
 /** The API puts the compatible version of Consul in front. */
-function ownVersion(version) {
+export function ownVersion(version) {
   return version?.replace(/^.*quorate\.|:$/g, '');
 }

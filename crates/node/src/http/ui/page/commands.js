@@ -1,4 +1,4 @@
-// The commands that the page offers for a lock, a key or an instance. `tests/system/page/commands.js` runs them.
+// The commands that the page offers for a lock, a key, a service or a host. `tests/system/page/` runs them.
 
 /** The flags by which clients recognize the keys of a lock and of a semaphore, as the page reads them. */
 const LOCK_FLAGS = String(0x2ddccbc058a50c18n);
@@ -40,6 +40,25 @@ export function commandLine(command, datacenter, ...operands) {
  */
 export function maintenanceCommand(id, enable) {
   return `quorate maint ${enable ? '-enable' : '-disable'} -service=${quoted(id)}`;
+}
+
+/**
+ * The command that starts a new host.
+ * @param {string} token A join token.
+ */
+export function joinCommand(token) {
+  return `quorate agent -join-token ${quoted(token)} -data-dir /var/lib/quorate`;
+}
+
+/**
+ * The command that requests a URL. It takes the token and the CA from the variables of `admin.env`, so that it has no secret.
+ * @param {string} url
+ * @param {boolean} needsToken
+ */
+export function curlCommand(url, needsToken) {
+  // Unlike --cacert, this variable may be empty, as for a certificate that the system trusts.
+  const ca = url.startsWith('https:') ? 'CURL_CA_BUNDLE="$CONSUL_CACERT" ' : '';
+  return ca + `curl ${needsToken ? '-H "X-Consul-Token: $CONSUL_HTTP_TOKEN" ' : ''}${quoted(url)}`;
 }
 
 /**

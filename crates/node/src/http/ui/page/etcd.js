@@ -9,10 +9,10 @@ import { Editor } from './editor.js';
 import { folderOf, opened } from './entry.js';
 import { html, useMemo } from './html.js';
 import { Path } from './keys.js';
-import { arrows } from './list.js';
 import { useLive } from './live.js';
 import { Copy, Search, Trouble } from './parts.js';
-import { link, refine } from './place.js';
+import { beside, link, refine } from './place.js';
+import { Table } from './table.js';
 import { t } from './texts.js';
 import { bytes, number } from './time.js';
 import { Hex, download } from './value.js';
@@ -76,28 +76,32 @@ function List({ answer: { Count, Keys }, isOld, part, current }) {
       <${Copy} text="ports { etcd = 2379 }" />`;
   }
   const folder = folderOf(prefix);
-  const names = Keys.map(({ Key }) => spell(Key));
+  const rows = Keys.map((entry, at) => ({ ...entry, at, name: spell(entry.Key) }));
+  const count = (/** @type {string} */ field) => ({ look: 'faint right', cell: (one) => one[field], by: (one) => one[field], descending: true });
+  const columns = [
+    { id: 'name', title: t('column.key'), main: true, look: 'mono spaced', cell: ({ name }) => (name.startsWith(folder) && name.slice(folder.length)) || name, by: ({ at }) => at },
+    { id: 'lease', title: t('lease'), width: 104, minor: true, look: 'faint', cell: ({ Lease }) => Lease && t('etcd.leased'), by: ({ Lease }) => Lease, descending: true },
+    { ...count('Size'), id: 'size', title: t('etcd.size'), width: 84, minor: true, cell: ({ Size }) => bytes(Size) },
+    { ...count('Version'), id: 'version', title: t('etcd.version'), width: 92, minor: true, named: true },
+    { ...count('ModRevision'), id: 'revision', title: t('column.revision'), width: 112 },
+  ];
   return html`
     <p class="buttons">
-      ${after && html`<a class="button" href=${link('etcd', current, { prefix })}>${t('etcd.first')}</a>`}
-      ${Count > Keys.length && html`<a class="button" href=${link('etcd', current, { prefix, after: names.at(-1) })}>${t('etcd.next')}</a>`}
+      ${after && html`<a class="button" href=${link('etcd', current, { prefix })}>${t('page.first')}</a>`}
+      ${Count > Keys.length && html`<a class="button" href=${link('etcd', current, { prefix, after: rows.at(-1).name })}>${t('page.next')}</a>`}
       <span class="end faint">${Count > 0 && t(after ? 'etcd.rest' : 'here', { n: number(Count) })}</span>
     </p>
-    ${!Count && html`<p class="empty">${t('nothing.found')}</p>`}
-    <ul class="rows" aria-label=${t('etcd')} onKeyDown=${arrows}>
-      ${Keys.map(({ Size, ModRevision, Version, Lease }, at) => {
-        const name = names[at];
-        return html`<li key=${name}>
-          <a class="row etcd" href=${link('etcd', name, part)} aria-current=${name === current ? 'true' : undefined}>
-            <span class="mono name">${(name.startsWith(folder) && name.slice(folder.length)) || name}</span>
-            <span class="faint when extra">${Lease && t('etcd.leased')}</span>
-            <span class="faint when extra">${bytes(Size)}</span>
-            <span class="faint when extra">${t('etcd.row.version', { n: Version })}</span>
-            <span class="faint when">${t('etcd.row.revision', { n: ModRevision })}</span>
-          </a>
-        </li>`;
-      })}
-    </ul>
+    <${Table}
+      label=${t('etcd')}
+      rows=${rows}
+      columns=${columns}
+      order="name"
+      partial=${Boolean(after) || Count > Keys.length}
+      keyOf=${({ name }) => name}
+      to=${({ name }) => beside('etcd', name, part)}
+      current=${({ name }) => name === current}
+      empty=${t('nothing.found')}
+    />
   `;
 }
 
@@ -108,7 +112,7 @@ function Key({ name, part }) {
   return html`
     <header class="detail-head">
       <h1 tabindex="-1" class="mono spelling">${name}</h1>
-      <a class="close" href=${link('etcd', '', part)} aria-label=${t('close')}>×</a>
+      <a class="close" href=${beside('etcd', '', part)} aria-label=${t('close')}>×</a>
     </header>
     <${Path} folder=${folderOf(name)} named to=${(prefix) => link('etcd', '', { prefix })} />
     <${Trouble} error=${error} />

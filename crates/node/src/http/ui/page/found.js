@@ -3,11 +3,11 @@
 import { opened } from './entry.js';
 import { folderPath } from './folder.js';
 import { html } from './html.js';
-import { arrows } from './list.js';
 import { useLive } from './live.js';
-import { Grow, Trouble } from './parts.js';
-import { link } from './place.js';
+import { Trouble } from './parts.js';
+import { beside } from './place.js';
 import { MASK } from './rules.js';
+import { Table } from './table.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./folder.js').Entry} Entry */
@@ -18,16 +18,23 @@ const [BEFORE, AFTER] = [24, 160];
 /** @param {{ folder: string, found: { contains: string }, current: string }} properties `found` is the search, for links. */
 export function Found({ folder, found, current }) {
   const { data, error } = useLive(folderPath('content', folder, { contains: found.contains }));
-  const row = (/** @type {Entry} */ entry) => html`<li key=${entry.Key}>
-    <a href=${link('key', entry.Key, found)} aria-current=${entry.Key === current ? 'true' : undefined}>
-      <span class="mono name">${entry.Key.slice(folder.length) || entry.Key}</span>
-      <span class="mono faint name">${entry.Secret ? MASK : excerpt(opened(entry).text ?? '', found.contains)}</span>
-    </a>
-  </li>`;
+  const columns = [{ id: 'name', title: t('column.key'), main: true, look: 'mono', cell: ({ Key }) => Key.slice(folder.length) || Key, by: ({ Key }) => Key }];
+  const line = (/** @type {Entry} */ entry) =>
+    html`<p class="mono faint name found">${entry.Secret ? MASK : excerpt(opened(entry).text ?? '', found.contains)}</p>`;
   return html`
     <${Trouble} error=${error} />
-    ${data && !data.Keys.length && html`<p class="empty">${t('nothing.found')}</p>`}
-    <ul class="rows found" aria-label=${t('keys')} onKeyDown=${arrows}><${Grow} items=${data?.Keys ?? []}>${row}<//></ul>
+    ${data &&
+    html`<${Table}
+      label=${t('keys')}
+      rows=${data.Keys}
+      columns=${columns}
+      order="name"
+      keyOf=${({ Key }) => Key}
+      to=${({ Key }) => beside('key', Key, found)}
+      current=${({ Key }) => Key === current}
+      below=${line}
+      empty=${t('nothing.found')}
+    />`}
   `;
 }
 

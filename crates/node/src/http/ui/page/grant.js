@@ -8,7 +8,7 @@ import { Editor, saves } from './editor.js';
 import { html, useEffect, useLayoutEffect, useRef, useState } from './html.js';
 import { useLive } from './live.js';
 import { Copy, Question, Trouble, say } from './parts.js';
-import { goLater, link } from './place.js';
+import { beside, goLater, link } from './place.js';
 import { useShared } from './shared.js';
 import { Sources } from './sources.js';
 import { t } from './texts.js';
@@ -36,7 +36,7 @@ export function Grant({ kind, id, all, contains }) {
   return html`
     <header class="detail-head">
       <h1 tabindex="-1">${now ? nameOf(now) : id || t(`new.${kind}`)}</h1>
-      <a class="close" href=${link(kind, '', { contains })} aria-label=${t('close')}>×</a>
+      <a class="close" href=${beside(kind, '', { contains })} aria-label=${t('close')}>×</a>
     </header>
     ${gone ? html`<p class="empty">${t('access.gone')}</p>` : html`<${Trouble} error=${live.error} />`}
     ${now && html`<${About} of=${now} fresh=${fresh} />`}

@@ -7,10 +7,10 @@ import { Conflict } from './difference.js';
 import { useDraft } from './drafts.js';
 import { saves } from './editor.js';
 import { html, useEffect, useLayoutEffect, useRef, useState } from './html.js';
-import { arrows } from './list.js';
 import { useLive } from './live.js';
-import { Choices, Grow, Question, Search, Trouble, say } from './parts.js';
-import { goLater, link, refine } from './place.js';
+import { Choices, Question, Trouble, say } from './parts.js';
+import { beside, goLater, link } from './place.js';
+import { Filter, Table, matching } from './table.js';
 import { t } from './texts.js';
 import { When, number } from './time.js';
 
@@ -81,35 +81,33 @@ async function defaultDecision([first], signal) {
 
 function List({ all, index, current, contains }) {
   const { answer: otherwise } = useAnswer((signal) => defaultDecision(all, signal), [index]);
-  const wanted = contains.toLowerCase();
-  const found = all.filter((one) =>
-    [one.SourceName, one.DestinationName, one.Description].some((text) => text?.toLowerCase().includes(wanted)),
-  );
+  const found = matching(all, contains, (one) => [one.SourceName, one.DestinationName, one.Description]);
+  const name = (one) => nameOf(pairOf(one));
+  const about = (one) => [hasPermissions(one) && t('intention.http'), one.Description].filter(Boolean).join(' · ');
+  const columns = [
+    { id: 'action', title: t('intention.action'), width: 80, cell: (one) => html`<${Action} of=${actionOf(one)} />`, by: actionOf },
+    { id: 'name', title: t('column.pair'), main: true, look: 'loud', cell: name, by: name },
+    { id: 'about', title: t('description'), minor: true, look: 'faint', cell: about, by: about },
+    { id: 'precedence', title: t('column.precedence'), width: 112, minor: true, named: true, look: 'faint right', cell: (one) => one.Precedence, by: (one) => one.Precedence, descending: true },
+  ];
   return html`
     <p class="lead">${t('intentions.lead')}</p>
     <${Check} index=${index} contains=${contains} />
-    <${Search} value=${contains} label=${t('intentions.search')} onSearch=${(text) => refine({ contains: text })} />
+    <${Filter} label=${t('intentions.search')} />
     <p class="buttons">
       <a class="button" href=${link('intentions', '', { contains, new: 'yes' })}>${t('new.intention')}</a>
       <span class="end faint">${found.length > 0 && t('here', { n: number(found.length) })}</span>
     </p>
-    <ul class="rows" aria-label=${t('intentions')} onKeyDown=${arrows}>
-      <${Grow} items=${found}>
-        ${(one) => html`<li key=${JSON.stringify(pairOf(one))}>
-          <a
-            class="row intention"
-            href=${link('intentions', '', { ...pairOf(one), contains })}
-            aria-current=${current && isPair(one, current) ? 'true' : undefined}
-          >
-            <${Action} of=${actionOf(one)} />
-            <strong class="name">${nameOf(pairOf(one))}</strong>
-            <span class="faint some">${[hasPermissions(one) && t('intention.http'), one.Description].filter(Boolean).join(' · ')}</span>
-            <span class="faint when">${t('intention.precedence', { n: one.Precedence })}</span>
-          </a>
-        </li>`}
-      <//>
-    </ul>
-    ${!found.length && html`<p class="empty">${contains ? t('nothing.found') : t('intentions.none')}</p>`}
+    <${Table}
+      label=${t('intentions')}
+      rows=${found}
+      columns=${columns}
+      order="-precedence"
+      keyOf=${(one) => JSON.stringify(pairOf(one))}
+      to=${(one) => beside('intentions', '', { ...pairOf(one), contains })}
+      current=${(one) => current && isPair(one, current)}
+      empty=${contains ? t('nothing.found') : t('intentions.none')}
+    />
     ${otherwise && html`<p class="otherwise"><${Action} of=${otherwise} /> ${t('intentions.otherwise')}</p>`}
   `;
 }
@@ -159,7 +157,7 @@ function Intention({ pair, all, contains }) {
   return html`
     <header class="detail-head">
       <h1 tabindex="-1">${pair ? nameOf(pair) : t('new.intention')}</h1>
-      <a class="close" href=${link('intentions', '', { contains })} aria-label=${t('close')}>×</a>
+      <a class="close" href=${beside('intentions', '', { contains })} aria-label=${t('close')}>×</a>
     </header>
     ${now &&
     html`<p class="lead small">

@@ -7,16 +7,16 @@ import { Compare } from './compare.js';
 import { folderOf } from './entry.js';
 import { Found } from './found.js';
 import { html, useEffect, useState } from './html.js';
-import { LongList } from './list.js';
 import { Log } from './log.js';
 import { Choices, Field, Question, Search, say } from './parts.js';
-import { go, goLater, link, refine } from './place.js';
+import { beside, go, goLater, link, refine } from './place.js';
 import { Drafts } from './review.js';
 import { Rollout } from './rollout.js';
 import { FolderRule } from './rule.js';
 import { Unversioned, useRule } from './rules.js';
+import { LiveTable, changedColumn } from './table.js';
 import { t } from './texts.js';
-import { When, bytes, number } from './time.js';
+import { bytes, number } from './time.js';
 import { Export, Import } from './transfer.js';
 import { NewKey, Replicated, Value } from './value.js';
 
@@ -61,10 +61,10 @@ function List({ folder, name, search, frame }) {
   const [asking, setAsking] = useState(false);
   const [total, setTotal] = useState(0);
   const open = name !== undefined;
-  const { contains, values } = search;
+  const { contains, values, sort } = search;
   const replica = useReplica(folder);
   const found = contains ? { contains, values, in: folder } : {};
-  const find = (change) => (open ? go('keys', folder, { contains, values, ...change }) : refine(change));
+  const find = (change) => (open ? go('keys', folder, { contains, values, sort, ...change }) : refine({ ...change, page: '' }));
   const detail = open
     ? html`<${Value} key=${name} name=${name} search=${search} />`
     : search.new
@@ -92,14 +92,17 @@ function List({ folder, name, search, frame }) {
     />`}
     ${contains && values
       ? html`<${Found} folder=${folder} found=${found} current=${name} />`
-      : html`<${LongList}
+      : html`<${LiveTable}
           path=${query('/v1/summary/keys', { prefix: folder, separator: contains ? '' : '/', contains })}
-          kind="low"
           label=${t('keys')}
+          columns=${columnsIn(folder)}
+          order="name"
+          keyOf=${({ Key }) => Key}
+          to=${({ Key, Folder }) => (Folder ? link('keys', Key, { sort }) : beside('key', Key, found))}
+          current=${({ Key }) => Key === name}
           empty=${contains ? t('nothing.found') : t('keys.none')}
           unseen=${!contains && t('keys.unseen')}
           onAnswer=${(answer) => setTotal(answer.Total)}
-          row=${(key) => html`<${Row} of=${key} folder=${folder} found=${found} current=${key.Key === name} />`}
         />`}
     ${asking === folder && html`<${DeleteFolder} folder=${folder} onEnd=${() => setAsking(false)} />`}
   `;
@@ -115,14 +118,14 @@ export function Path({ folder, named, to = (prefix) => link('keys', prefix) }) {
   </nav>`;
 }
 
-function Row({ of: { Key, Folder, Size, Session, ModifyIndex }, folder, found, current }) {
-  // A key with the same name as its folder would have an empty name here.
-  const shown = Key.slice(folder.length) || Key;
-  return html`<a class="row key" href=${Folder ? link('keys', Key) : link('key', Key, found)} aria-current=${current ? 'true' : undefined}>
-    <span class="mono name">${shown}</span>
-    <span class="faint some">${Folder ? '' : Session ? t('key.locked') : bytes(Size)}</span>
-    <span class="faint when"><${When} index=${ModifyIndex} /></span>
-  </a>`;
+function columnsIn(folder) {
+  const size = ({ Folder, Session, Size }) => !Folder && (Session ? t('key.locked') : bytes(Size));
+  return [
+    // A key with the same name as its folder would have an empty name here.
+    { id: 'name', title: t('column.key'), main: true, look: 'mono', cell: ({ Key }) => Key.slice(folder.length) || Key, by: ({ Key }) => Key },
+    { id: 'size', title: t('etcd.size'), width: 84, minor: true, look: 'faint right', cell: size, by: ({ Size }) => Size, descending: true },
+    changedColumn(({ ModifyIndex }) => ModifyIndex),
+  ];
 }
 
 function DeleteFolder({ folder, onEnd }) {

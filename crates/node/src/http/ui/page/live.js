@@ -8,6 +8,8 @@ import { useShared } from './shared.js';
 const REST = 250;
 /** The longest pause while the agent does not answer, in milliseconds. */
 const PATIENCE = 4000;
+/** The pause between two requests for a path without blocking queries, in milliseconds. */
+const POLL = 5000;
 
 /**
  * The current answer of a path: `data`, or the `error` of the last attempt, and the `path` of the data. The old data
@@ -24,6 +26,29 @@ export function useLive(path, wait = '60s') {
     return () => leave.abort();
   }, [path, wait, stale]);
   return state;
+}
+
+/** The same for a path without blocking queries. `again` asks at once. A refusal removes the old data. */
+export function usePolled(path) {
+  const [state, setState] = useState({});
+  const [round, setRound] = useState(0);
+  useEffect(() => {
+    if (!path) return undefined;
+    const leave = new AbortController();
+    const poll = async ({ signal }) => {
+      while (!signal.aborted) {
+        await get(query(path, { stale: leaderless.value }), signal).then(
+          (answer) => signal.aborted || setState(answer),
+          (error) => signal.aborted || setState((old) => (error.status < 500 ? { error } : { ...old, error })),
+        );
+        await sleep(POLL, signal);
+        await calm(signal);
+      }
+    };
+    poll(leave);
+    return () => leave.abort();
+  }, [path, round]);
+  return { ...state, again: () => setRound((last) => last + 1) };
 }
 
 /** The result of a task as `data`, or its `error`. It runs again when one of `marks` changes, and has none meanwhile. */

@@ -5,12 +5,12 @@ import { useDatacenter } from './cluster.js';
 import { lockCommand, lockPrefix } from './commands.js';
 import { named } from './entry.js';
 import { html, useEffect, useState } from './html.js';
-import { LongList } from './list.js';
 import { useLive } from './live.js';
-import { Copy, Question, Search, Trouble, say } from './parts.js';
-import { link, refine } from './place.js';
+import { Copy, Question, Trouble, say } from './parts.js';
+import { beside, link } from './place.js';
+import { Filter, LiveTable } from './table.js';
 import { t } from './texts.js';
-import { When, number, span } from './time.js';
+import { When, milliseconds, number, span } from './time.js';
 
 /** A renewal does not end a blocking query, so the page asks for leases this often. */
 const LEASES = '2s';
@@ -19,6 +19,8 @@ const nameOf = (session) => session.Name || session.ID.slice(0, 8);
 
 export function Locks({ view, name, search }) {
   const sessions = view === 'sessions';
+  const keyOf = (one) => (sessions ? one.ID : one.Key);
+  const close = beside(view, '', { contains: search.contains });
   return html`
     <div class="pair ${name ? 'open' : ''}">
       <div class="pair-list">
@@ -27,59 +29,61 @@ export function Locks({ view, name, search }) {
           <a href=${link('locks')} aria-current=${sessions ? undefined : 'page'}>${t('locks.held')}</a>
           <a href=${link('sessions')} aria-current=${sessions ? 'page' : undefined}>${t('sessions')}</a>
         </nav>
-        <${Search}
-          value=${search.contains ?? ''}
-          label=${sessions ? t('sessions.search') : t('locks.search')}
-          onSearch=${(contains) => refine({ contains })}
-        />
-        <${LongList}
+        <${Filter} label=${sessions ? t('sessions.search') : t('locks.search')} />
+        <${LiveTable}
           key=${view}
           path=${query(sessions ? '/v1/summary/sessions' : '/v1/summary/locks', { contains: search.contains })}
           wait="5s"
           label=${sessions ? t('sessions') : t('locks')}
+          columns=${sessions ? sessionColumns() : lockColumns()}
+          order=${sessions ? 'id' : 'name'}
+          keyOf=${keyOf}
+          to=${(one) => beside(view, keyOf(one), { contains: search.contains })}
+          current=${(one) => keyOf(one) === name}
           empty=${search.contains ? t('nothing.found') : sessions ? t('sessions.none') : t('locks.none')}
-          row=${sessions
-            ? (session) => html`<${SessionRow} of=${session} current=${session.ID === name} search=${search} />`
-            : (lock) => html`<${LockRow} of=${lock} current=${lock.Key === name} search=${search} />`}
         />
       </div>
       ${name &&
       html`<div class="pair-detail">
-        ${sessions ? html`<${Session} key=${name} id=${name} />` : html`<${Lock} key=${name} name=${name} />`}
+        ${sessions ? html`<${Session} key=${name} id=${name} close=${close} />` : html`<${Lock} key=${name} name=${name} close=${close} />`}
       </div>`}
     </div>
   `;
 }
 
-function LockRow({ of: { Key, Fence, Holder, Waiting }, current, search }) {
-  return html`<a class="row short" href=${link('locks', Key, search)} aria-current=${current ? 'true' : undefined}>
-    <span class="mono name">${Key}</span>
-    <span class="some">${Holder ? t('lock.by', { name: nameOf(Holder), node: Holder.Node }) : Fence > 0 ? t('lock.hidden') : t('lock.free')}</span>
-    <span class="faint when">${Waiting > 0 ? t('lock.waiting', { n: Waiting }) : Fence > 0 && html`<${When} index=${Fence} />`}</span>
-  </a>`;
+function lockColumns() {
+  const holder = ({ Holder, Fence }) => (Holder ? t('lock.by', { name: nameOf(Holder), node: Holder.Node }) : Fence > 0 ? t('lock.hidden') : t('lock.free'));
+  const since = ({ Fence }) => Fence > 0 && html`<${When} index=${Fence} />`;
+  return [
+    { id: 'name', title: t('column.key'), main: true, look: 'mono', cell: ({ Key }) => Key, by: ({ Key }) => Key },
+    { id: 'holder', title: t('lock.holder'), minor: true, cell: holder, by: holder },
+    { id: 'since', title: t('lock.since'), width: 124, minor: true, look: 'faint', cell: since, by: ({ Fence }) => Fence, descending: true },
+    { id: 'waiting', title: t('column.queue'), width: 100, look: 'faint right', cell: ({ Waiting: n }) => n > 0 && t('lock.waiting', { n }), by: ({ Waiting }) => Waiting, descending: true },
+  ];
 }
 
-function SessionRow({ of: session, current, search }) {
-  return html`<a class="row short" href=${link('sessions', session.ID, search)} aria-current=${current ? 'true' : undefined}>
-    <strong class="name">${nameOf(session)}</strong>
-    <span class="some">${session.Node}</span>
-    <span class="faint when">${t('session.holds', { n: session.Holds })}</span>
-  </a>`;
+function sessionColumns() {
+  return [
+    { id: 'name', title: t('session'), main: true, look: 'loud', cell: nameOf, by: nameOf },
+    { id: 'node', title: t('node'), minor: true, cell: ({ Node }) => Node, by: ({ Node }) => Node },
+    { id: 'id', title: 'ID', width: 100, minor: true, look: 'mono faint', cell: ({ ID }) => ID.slice(0, 8), by: ({ ID }) => ID },
+    { id: 'locks', title: t('locks'), width: 100, look: 'faint right', cell: ({ Holds: n }) => t('session.holds', { n }), by: ({ Holds }) => Holds, descending: true },
+  ];
 }
 
-function Head({ name, view }) {
+function Head({ name, close }) {
   return html`<header class="detail-head">
     <h1 tabindex="-1" class="mono">${name}</h1>
-    <a class="close" href=${link(view)} aria-label=${t('close')}>×</a>
+    <a class="close" href=${close} aria-label=${t('close')}>×</a>
   </header>`;
 }
 
-function Lock({ name }) {
+function Lock({ name, close }) {
   // The lock itself comes before all locks whose names begin with its name.
   const { data, error } = useLive(query('/v1/summary/locks', { prefix: name, limit: 1 }), LEASES);
   const lock = data?.Rows.find((one) => one.Key === name);
   return html`
-    <${Head} name=${name} view="locks" />
+    <${Head} name=${name} close=${close} />
     <${Trouble} error=${error} />
     ${data && !lock && html`<p class="empty">${t('lock.nobody')}</p>`}
     ${lock &&
@@ -124,11 +128,11 @@ function Take({ name }) {
   return command ? html`<${Copy} text=${command} label=${t('lock.take')} />` : null;
 }
 
-function Session({ id }) {
+function Session({ id, close }) {
   const { data, error } = useLive(query('/v1/summary/sessions', { contains: id, limit: 1 }), LEASES);
   const [session] = data?.Rows ?? [];
   return html`
-    <${Head} name=${session ? nameOf(session) : id} view="sessions" />
+    <${Head} name=${session ? nameOf(session) : id} close=${close} />
     <${Trouble} error=${error} />
     ${data && !session && html`<p class="empty">${t('session.gone')}</p>`}
     ${session &&
@@ -149,8 +153,7 @@ function Session({ id }) {
 
 /** How long a session lives without a renewal, in milliseconds. */
 function lifeOf({ TTL, Exact }) {
-  const units = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
-  const ttl = [...TTL.matchAll(/([\d.]+)(h|ms|m|s)/g)].reduce((sum, [, count, unit]) => sum + count * units[unit], 0);
+  const ttl = milliseconds(TTL);
   return Exact ? ttl : 2 * ttl;
 }
 

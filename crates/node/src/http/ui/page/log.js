@@ -2,12 +2,12 @@
 
 import { changesBetween, changesToWrite, content, folderPath } from './folder.js';
 import { html, useState } from './html.js';
-import { arrows } from './list.js';
 import { useLive, useTask } from './live.js';
 import { Choices, Trouble } from './parts.js';
-import { link } from './place.js';
+import { beside } from './place.js';
 import { Differences, Proposal } from './proposal.js';
 import { useRule } from './rules.js';
+import { Table, changedColumn } from './table.js';
 import { t } from './texts.js';
 import { When } from './time.js';
 
@@ -15,7 +15,7 @@ import { When } from './time.js';
  * @typedef {{ Revision: number, Time: string, Author: string, Accessor: string, Message: string,
  *   Keys: { Key: string, Deleted: boolean, Erased: boolean }[],
  *   Rule?: { Prefix: string, Before: string[], After: string[] } }} Commit
- * @typedef {{ before?: string, revision?: string }} Search
+ * @typedef {{ before?: string, revision?: string, contains?: string }} Search
  */
 
 /** The number of revisions on a page. */
@@ -27,36 +27,51 @@ const NAMED = 5;
  * The list, and the open revision for the place next to it.
  * @param {{ folder: string, search: Search, frame: (list: unknown, detail: unknown) => unknown }} properties
  */
-export function Log({ folder, search: { before, revision }, frame }) {
+export function Log({ folder, search: { before, revision, contains }, frame }) {
   const { data, error } = useLive(folderPath('log', folder, { limit: PAGE, before, rules: true }));
   /** @type {Commit[]} */
   const commits = data ?? [];
-  const to = (/** @type {Search} */ change) => link('keys', folder, { show: 'history', before, ...change });
+  const to = (/** @type {Search} */ change) => beside('keys', folder, { show: 'history', before, contains, ...change });
+  const title = (/** @type {Commit} */ { Message, Rule, Revision }) =>
+    Message || (Rule ? t('log.rule', { prefix: Rule.Prefix || t('keys.all') }) : t('revision', { n: Revision }));
+  const subject = (/** @type {Commit} */ { Keys, Rule }) => {
+    const names = Keys.slice(0, NAMED).map(({ Key }) => Key.slice(folder.length) || Key);
+    const more = Keys.length > NAMED ? ` ${t('more.n', { n: Keys.length - NAMED })}` : '';
+    return html`<p class="faint mono name">${Rule ? settings(Rule) : names.join(', ') + more}</p>`;
+  };
+  const columns = [
+    { id: 'message', title: t('column.message'), main: true, look: 'loud', cell: title, by: title },
+    authorColumn(),
+    changedColumn((one) => one.Revision, (one) => one.Time),
+  ];
   const list = html`
     <${Trouble} error=${error} />
-    ${data && !commits.length && html`<p class="empty">${t('log.none')}</p>`}
-    <ol class="rows notes" aria-label=${t('history')} onKeyDown=${arrows}>
-      ${commits.map((one) => {
-        const names = one.Keys.slice(0, NAMED).map(({ Key }) => Key.slice(folder.length) || Key);
-        const more = one.Keys.length > NAMED ? ` ${t('more.n', { n: one.Keys.length - NAMED })}` : '';
-        return html`<li key=${one.Revision}>
-          <a href=${to({ revision: String(one.Revision) })} aria-current=${String(one.Revision) === revision ? 'true' : undefined}>
-            <strong class="name">${one.Message || (one.Rule ? t('log.rule', { prefix: one.Rule.Prefix || t('keys.all') }) : t('revision', { n: one.Revision }))}</strong>
-            <span class="faint when"><${When} index=${one.Revision} time=${one.Time} /></span>
-            <span class="faint mono name">${one.Rule ? settings(one.Rule) : names.join(', ') + more}</span>
-            <span class="faint when">${one.Author}</span>
-          </a>
-        </li>`;
-      })}
-    </ol>
+    <${Table}
+      label=${t('history')}
+      rows=${commits}
+      columns=${columns}
+      order="-changed"
+      partial=${Boolean(before) || commits.length === PAGE}
+      keyOf=${(one) => one.Revision}
+      to=${(one) => to({ revision: String(one.Revision) })}
+      current=${(one) => String(one.Revision) === revision}
+      below=${subject}
+      words=${(one) => [title(one), one.Author, ...one.Keys.map(({ Key }) => Key)]}
+      empty=${data && t('log.none')}
+    />
     <p class="buttons">
-      ${before && html`<a class="button" href=${to({ before: '' })}>${t('etcd.first')}</a>`}
-      ${commits.length === PAGE && html`<a class="button" href=${to({ before: String(commits.at(-1).Revision) })}>${t('etcd.next')}</a>`}
+      ${before && html`<a class="button" href=${to({ before: '' })}>${t('page.first')}</a>`}
+      ${commits.length === PAGE && html`<a class="button" href=${to({ before: String(commits.at(-1).Revision) })}>${t('page.next')}</a>`}
     </p>
   `;
   const commit = commits.find((one) => String(one.Revision) === revision);
   const newest = commits[0]?.Revision;
   return frame(list, revision && html`<${Revision} key=${revision} folder=${folder} at=${Number(revision)} commit=${commit} newest=${newest} close=${to({})} />`);
+}
+
+/** @returns {import('./table.js').Column} */
+export function authorColumn() {
+  return { id: 'author', title: t('column.author'), width: 200, minor: true, look: 'faint', cell: (one) => one.Author, by: (one) => one.Author ?? '' };
 }
 
 /** @param {Commit['Rule']} change */

@@ -2,32 +2,35 @@
 
 import { query } from './api.js';
 import { html, useState } from './html.js';
-import { LongList, arrows } from './list.js';
 import { useLive } from './live.js';
-import { Grow, Instances, State, Trouble, worst } from './parts.js';
+import { State, Trouble, worst } from './parts.js';
 import { link } from './place.js';
-import { CheckList, Narrow, Pairs, wanted } from './services.js';
+import { CheckList, Narrow, Pairs, instancesColumn, tagsColumn, wanted } from './services.js';
+import { LiveTable, Table, healthColumn } from './table.js';
 import { t } from './texts.js';
 
 export function Nodes({ search }) {
   const [counts, setCounts] = useState();
+  const columns = [
+    healthColumn((one) => one.Status),
+    { id: 'name', title: t('node'), main: true, look: 'loud', cell: (one) => one.Node, by: (one) => one.Node },
+    instancesColumn(),
+    { id: 'address', title: t('column.address'), minor: true, look: 'mono faint', cell: (one) => one.Address, by: (one) => one.Address },
+  ];
   return html`
     <h1 tabindex="-1">${t('nodes')}</h1>
     <${Narrow} search=${search} counts=${counts} label=${t('nodes.search')} />
-    <${LongList}
+    <${LiveTable}
       path=${query('/v1/summary/nodes', { ...wanted(search.contains), failing: Boolean(search.failing) })}
       wait="5s"
-      failing=${search.failing}
       label=${t('nodes')}
+      columns=${columns}
+      order="name"
+      keyOf=${(one) => one.Node}
+      to=${(one) => link('nodes', one.Node)}
       empty=${t('nothing.found')}
       unseen=${!search.contains && !search.failing && t('nodes.unseen')}
       onAnswer=${setCounts}
-      row=${({ Node, Address, Status, Instances: instances }) => html`<a class="row" href=${link('nodes', Node)}>
-        <${State} of=${Status} hidden />
-        <strong class="name">${Node}</strong>
-        <span class="some"><${Instances} of=${instances} /></span>
-        <span class="mono faint tags">${Address}</span>
-      </a>`}
     />
   `;
 }
@@ -45,7 +48,13 @@ export function Node({ name }) {
     `;
   }
   const own = checks.filter((check) => !check.ServiceID);
-  const stateOf = ({ ID }) => worst(checks.filter((check) => check.ServiceID === ID).map((check) => check.Status));
+  const columns = [
+    // The checks of the node count for each of its instances.
+    healthColumn(({ ID }) => worst(checks.filter((check) => !check.ServiceID || check.ServiceID === ID).map((check) => check.Status))),
+    { id: 'name', title: t('column.service'), main: true, look: 'loud', cell: (one) => one.Service, by: (one) => one.Service },
+    { id: 'port', title: t('column.port'), width: 76, look: 'mono faint', cell: (one) => one.Port, by: (one) => one.Port ?? 0 },
+    tagsColumn((one) => one.Tags),
+  ];
   return html`
     <p class="path"><a href=${link('nodes')}>${t('nodes')}</a></p>
     <h1 tabindex="-1">${name}</h1>
@@ -57,19 +66,16 @@ export function Node({ name }) {
     <div class="halves">
       <section aria-labelledby="services">
         <h2 id="services">${t('services')}</h2>
-        ${!data.Services.length && html`<p class="empty">${t('node.empty')}</p>`}
-        <ul class="rows" onKeyDown=${arrows}>
-          <${Grow} items=${data.Services}>
-            ${(service) => html`<li key=${service.ID}>
-              <a class="row" href=${link('services', service.Service)}>
-                <${State} of=${stateOf(service)} hidden />
-                <strong class="name">${service.Service}</strong>
-                <span class="mono faint some">${service.Port || ''}</span>
-                <span class="tags">${service.Tags?.join('  ')}</span>
-              </a>
-            </li>`}
-          <//>
-        </ul>
+        <${Table}
+          label=${t('services')}
+          rows=${data.Services}
+          columns=${columns}
+          order="health"
+          keyOf=${(one) => one.ID}
+          to=${(one) => link('services', one.Service)}
+          words=${(one) => [one.Service, one.ID, String(one.Port), ...(one.Tags ?? [])]}
+          empty=${t('node.empty')}
+        />
       </section>
       <div>
         <section aria-labelledby="checks">

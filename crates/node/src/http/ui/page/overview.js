@@ -1,15 +1,16 @@
 // The state of the cluster. Problems come first, with advice.
 
 import { cluster, federation, unknown, unreachable } from './cluster.js';
+import { Failing, LISTED } from './failing.js';
 import { html, useState } from './html.js';
-import { arrows } from './list.js';
 import { useLive } from './live.js';
-import { Copy, State, Trouble } from './parts.js';
+import { Copy, State, Trouble, severity } from './parts.js';
 import { DATACENTER_FLAG, link, linkIn } from './place.js';
 import { useProblems } from './problems.js';
 import { useShared } from './shared.js';
+import { Table, healthColumn } from './table.js';
 import { language, t } from './texts.js';
-import { When, clock, moments, number, span } from './time.js';
+import { clock, moments, number, span } from './time.js';
 
 /** A server that is this many entries behind is a problem. */
 const BEHIND = 2000;
@@ -21,7 +22,7 @@ const LAGGING = 10;
 const CHARTED = 15 * 60_000;
 
 export function Overview() {
-  const { data, error } = useLive('/v1/summary?limit=50', '5s');
+  const { data, error } = useLive(`/v1/summary?limit=${LISTED}`, '5s');
   const servers = useShared(cluster);
   const reason = useShared(unknown);
   const cut = useShared(unreachable);
@@ -41,7 +42,7 @@ export function Overview() {
     <${Trouble} error=${error ?? reason} />
     ${concerns.length + problems.length > 0 &&
     html`<ul class="concerns">
-      ${[...concerns, ...problems].map(
+      ${[...concerns, ...problems].sort((a, b) => severity(a.state) - severity(b.state)).map(
         ({ state, title, details = [], advice, command }) => html`<li>
           <${State} of=${state} hidden />
           <div>
@@ -57,7 +58,7 @@ export function Overview() {
     <div class="halves">
       <section aria-labelledby="failing">
         <h2 id="failing">${t('failing')}</h2>
-        ${data && html`<${Failing} checks=${data.Failing} of=${data.Checks} />`}
+        ${data && html`<${Failing} summary=${data} />`}
       </section>
       <div>
         <section aria-labelledby="servers">
@@ -95,7 +96,7 @@ function standing({ voters, alive, spare, leader }) {
     : t('standing.last', { n: alive, leader: leader.name });
 }
 
-/** The problems of the servers, worst first, with advice. */
+/** The problems of the servers, with advice. */
 function concernsOf({ servers, majority, spare, leader, conflicts }) {
   const concerns = [];
   if (!leader) {
@@ -172,39 +173,33 @@ function duration(seconds) {
 
 function Datacenters({ links }) {
   if (!links.length) return null;
+  const trip = ({ Reachable, RoundTripSeconds: seconds }) => (Reachable ? seconds !== null && duration(seconds) : t('link.unreachable'));
+  const columns = [
+    healthColumn((one) => (!one.Reachable ? 'critical' : one.AliveServers < one.Servers ? 'warning' : 'passing')),
+    { id: 'name', title: t('datacenter'), main: true, look: 'loud', cell: (one) => one.Datacenter, by: (one) => one.Datacenter },
+    { id: 'servers', title: t('servers'), width: 80, look: 'faint', cell: (one) => one.Reachable && t('link.servers', { n: one.AliveServers, all: one.Servers }) },
+    { id: 'trip', title: t('link.trip'), width: 104, look: 'faint right', cell: trip, by: (one) => one.RoundTripSeconds ?? Infinity },
+  ];
+  const to = (one) => linkIn(one.Datacenter, { view: 'overview' });
   return html`<section aria-labelledby="links">
     <h2 id="links">${t('links')}</h2>
-    <ul class="rows between">
-      ${links.map(
-        ({ Datacenter, Servers: all, AliveServers: n, Reachable, RoundTripSeconds: trip }) => html`<li key=${Datacenter}>
-          <a href=${linkIn(Datacenter, { view: 'overview' })}>
-            <${State} of=${!Reachable ? 'critical' : n < all ? 'warning' : 'passing'} hidden />
-            <strong>${Datacenter}</strong>
-            <span class="faint">${Reachable && t('link.servers', { n, all })}</span>
-            <span class="end faint">${!Reachable ? t('link.unreachable') : trip !== null && t('link.trip', { time: duration(trip) })}</span>
-          </a>
-        </li>`,
-      )}
-    </ul>
+    <${Table} id="links" label=${t('links')} rows=${links} columns=${columns} order="name" keyOf=${(one) => one.Datacenter} to=${to} />
   </section>`;
 }
 
 function Copies({ replicas }) {
   if (!replicas.length) return null;
+  const lag = ({ LagSeconds: seconds }) => (seconds === null ? t('replica.waits') : duration(seconds));
+  const columns = [
+    healthColumn((one) => (lags(one) ? 'warning' : 'passing')),
+    { id: 'name', title: t('column.copy'), main: true, look: 'loud', cell: (one) => html`<span class=${one.Prefix && 'mono'}>${copied(one)}</span>`, by: copied },
+    { id: 'from', title: t('replica.from'), width: 80, look: 'faint', cell: (one) => one.SourceDatacenter, by: (one) => one.SourceDatacenter },
+    { id: 'lag', title: t('replica.lag'), width: 104, look: 'faint right', cell: lag, by: (one) => one.LagSeconds ?? Infinity, descending: true },
+  ];
+  const to = (one) => link(viewOf(one.Kind), one.Prefix);
   return html`<section aria-labelledby="replicas">
     <h2 id="replicas">${t('replicas')}</h2>
-    <ul class="rows between">
-      ${replicas.map(
-        (one) => html`<li key=${`${one.Kind} ${one.Prefix}`}>
-          <a href=${link(viewOf(one.Kind), one.Prefix)}>
-            <${State} of=${lags(one) ? 'warning' : 'passing'} hidden />
-            <strong class=${one.Prefix && 'mono'}>${copied(one)}</strong>
-            <span class="faint">${t('replica.from', { name: one.SourceDatacenter })}</span>
-            <span class="end faint">${one.LagSeconds !== null ? t('replica.lag', { time: duration(one.LagSeconds) }) : t('replica.waits')}</span>
-          </a>
-        </li>`,
-      )}
-    </ul>
+    <${Table} id="replicas" label=${t('replicas')} rows=${replicas} columns=${columns} order="name" keyOf=${(one) => `${one.Kind} ${one.Prefix}`} to=${to} />
   </section>`;
 }
 
@@ -228,50 +223,19 @@ function Counts({ of }) {
   </dl>`;
 }
 
-function Failing({ checks, of: { Passing, Warning, Critical } }) {
-  const failing = Warning + Critical;
-  if (!failing) return html`<p class="empty">${t('failing.none', { n: Passing })}</p>`;
-  return html`
-    <ul class="rows" onKeyDown=${arrows}>
-      ${checks.map(
-        (check) => html`<li key=${`${check.Node}/${check.CheckID}`}>
-          <a
-            class="check"
-            href=${check.ServiceName ? link('services', check.ServiceName) : link('nodes', check.Node)}
-          >
-            <${State} of=${check.Status} hidden />
-            <span class="check-what">
-              <strong>${check.ServiceName || check.Node}</strong>
-              <span class="faint">${check.ServiceName ? t('check.on', { name: check.Name, node: check.Node }) : check.Name}</span>
-            </span>
-            <${When} index=${check.ModifyIndex} />
-            ${check.Output && html`<span class="check-output">${check.Output.trim().split('\n')[0]}</span>`}
-          </a>
-        </li>`,
-      )}
-    </ul>
-    ${failing > checks.length &&
-    html`<p class="empty"><a href=${link('services', '', { failing: 'yes' })}>${t('failing.more', { n: failing })}</a></p>`}
-  `;
-}
-
 function Servers({ of: { servers, leader: led } }) {
-  return html`<ul class="rows servers">
-    ${servers.map(
-      ({ id, name, address, leader, voter, behind, version, state }) => html`<li key=${id}>
-        <a href=${link('nodes', name)}>
-          <${State} of=${state} hidden />
-          <strong>${name}</strong>
-          <span class="faint">${leader ? t('server.leads') : !voter ? t('server.learns') : led && t('server.follows')}</span>
-          <span class="end faint">${version}</span>
-          <span class="mono faint second">${address}</span>
-          <span class="end faint">
-            ${led && !leader && state === 'passing' && (behind > UNDER_WAY ? t('server.behind', { n: number(behind) }) : t('server.level'))}
-          </span>
-        </a>
-      </li>`,
-    )}
-  </ul>`;
+  const role = ({ leader, voter }) => (leader ? t('server.leads') : !voter ? t('server.learns') : led ? t('server.follows') : '');
+  const log = ({ leader, state, behind }) =>
+    led && !leader && state === 'passing' && (behind > UNDER_WAY ? t('server.behind', { n: number(behind) }) : t('server.level'));
+  const columns = [
+    healthColumn((one) => one.state),
+    { id: 'name', title: t('new.name'), main: true, look: 'loud', cell: (one) => one.name, by: (one) => one.name },
+    { id: 'role', title: t('column.role'), width: 92, look: 'faint', cell: role, by: role },
+    { id: 'version', title: t('etcd.version'), width: 80, look: 'faint', cell: (one) => one.version, by: (one) => one.version ?? '' },
+    { id: 'address', title: t('column.address'), minor: true, look: 'mono faint', cell: (one) => one.address },
+    { id: 'log', title: t('column.log'), minor: true, look: 'faint', cell: log },
+  ];
+  return html`<${Table} id="servers" label=${t('servers')} rows=${servers} columns=${columns} order="name" keyOf=${(one) => one.id} to=${(one) => link('nodes', one.name)} />`;
 }
 
 /** A chart of operations per second in the last minutes. */

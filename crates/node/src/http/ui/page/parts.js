@@ -13,17 +13,24 @@ const SHAPES = {
   unknown: html`<path d="M6 2a4 4 0 1 0 0 8 4 4 0 0 0 0-8Zm0 1.6a2.4 2.4 0 1 1 0 4.8 2.4 2.4 0 0 1 0-4.8Z" />`,
 };
 
-/** A state: its shape and its name. Long lists hide the name. */
-export function State({ of, hidden }) {
+/** A state: its shape, and its name or another `word`. */
+export function State({ of, word, hidden }) {
   return html`<span class="state ${of}">
     <svg viewBox="0 0 12 12" aria-hidden="true">${SHAPES[of]}</svg>
-    <span class=${hidden ? 'unseen' : ''}>${t(`state.${of}`)}</span>
+    <span class=${hidden ? 'unseen' : ''}>${word ?? t(`state.${of}`)}</span>
   </span>`;
 }
 
+const WORST_FIRST = ['critical', 'warning', 'unknown', 'passing'];
+
 /** The worst of several states. */
 export function worst(states) {
-  return ['critical', 'warning', 'unknown'].find((state) => states.includes(state)) ?? 'passing';
+  return WORST_FIRST.find((state) => states.includes(state)) ?? 'passing';
+}
+
+/** A number that is lower for a worse state. */
+export function severity(state) {
+  return WORST_FIRST.indexOf(state);
 }
 
 /** The number of instances that are passing. */
@@ -85,7 +92,7 @@ export function Search({ value, onSearch, label, note }) {
     timer.current = setTimeout(() => onSearch((sent.current = next)), 200);
   };
   const onKeyDown = (event) => {
-    if (event.key === 'ArrowDown') document.querySelector('main .long a, main .rows a, main .rows button')?.focus();
+    if (event.key === 'ArrowDown') document.querySelector('main tbody :is(a, button)')?.focus();
     if (event.key !== 'Escape') return;
     event.preventDefault();
     event.stopPropagation();

@@ -7,7 +7,7 @@
 
 import { shared } from './shared.js';
 
-const VIEWS = ['', ...'overview services nodes intentions keys key locks sessions changes etcd zookeeper tokens policies roles'.split(' ')];
+const VIEWS = ['', ...'overview services nodes cluster intentions keys key locks sessions changes etcd zookeeper tokens policies roles'.split(' ')];
 /** Views of Consul's page, by their names in its addresses, where the datacenter comes first: links to those lead here too. */
 const CONSUL = {
   services: 'services',
@@ -52,6 +52,12 @@ export function link(view, name = '', search = {}) {
   const text = new URLSearchParams(filled).toString();
   const path = encodeURIComponent(name).replaceAll('%2F', '/');
   return `#/${view}${name && `/${path}`}${text && `?${text}`}`;
+}
+
+/** The same for opening or closing details next to a table, which keeps its order and its page. */
+export function beside(view, name, search) {
+  const { sort, page } = place.value.search;
+  return link(view, name, { ...search, sort, page });
 }
 
 /** The address of a view in a datacenter. */

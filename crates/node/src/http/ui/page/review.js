@@ -3,45 +3,55 @@
 import { act } from './api.js';
 import { addToDraft, folderPath, preview } from './folder.js';
 import { html, useLayoutEffect, useState } from './html.js';
-import { arrows } from './list.js';
 import { useLive, useTask } from './live.js';
-import { Authored } from './log.js';
-import { Grow, Question, Trouble, say } from './parts.js';
-import { goLater, link } from './place.js';
+import { Authored, authorColumn } from './log.js';
+import { Question, Trouble, say } from './parts.js';
+import { beside, goLater } from './place.js';
 import { Canary, Differences } from './proposal.js';
 import { Resolve } from './resolve.js';
 import { Hosts } from './rollout.js';
 import { useRule } from './rules.js';
+import { Table, changedColumn } from './table.js';
 import { t } from './texts.js';
-import { When } from './time.js';
 
 /** @typedef {import('./folder.js').Draft} Draft */
 
 /**
  * The list, and the open draft for the place next to it.
- * @param {{ folder: string, search: { draft?: string }, frame: (list: unknown, detail: unknown) => unknown }} properties
+ * @param {{ folder: string, search: { draft?: string, contains?: string }, frame: (list: unknown, detail: unknown) => unknown }} properties
  */
 export function Drafts({ folder, search, frame }) {
   const { data, error } = useLive(folderPath('drafts', folder));
   const open = data?.find((/** @type {Draft} */ one) => one.Prefix === folder && one.Name === search.draft);
-  const row = (/** @type {Draft} */ one) => html`<li key=${`${one.Prefix} ${one.Name}`}>
-    <a href=${link('keys', one.Prefix, { show: 'drafts', draft: one.Name })} aria-current=${one === open ? 'true' : undefined}>
-      <strong class="name">${one.Name} ${one.Prefix !== folder && html`<span class="mono faint">${one.Prefix}</span>`}</strong>
-      <span class="faint when"><${When} index=${one.Revision} time=${one.Time} /></span>
-      <span class="faint name">${[t('keys.n', { n: one.Keys }), one.Canary && t('canary'), one.Message].filter(Boolean).join(' · ')}</span>
-      <span class="faint when">${one.Author}</span>
-    </a>
-  </li>`;
+  const { contains } = search;
+  const name = (/** @type {Draft} */ one) => html`${one.Name} ${one.Prefix !== folder && html`<span class="mono faint">${one.Prefix}</span>`}`;
+  const about = (/** @type {Draft} */ one) =>
+    html`<p class="faint name">${[t('keys.n', { n: one.Keys }), one.Canary && t('canary'), one.Message].filter(Boolean).join(' · ')}</p>`;
+  const columns = [
+    { id: 'name', title: t('draft'), main: true, look: 'loud', cell: name, by: (one) => one.Name },
+    authorColumn(),
+    changedColumn((one) => one.Revision, (one) => one.Time),
+  ];
   const list = html`
     <${Trouble} error=${error} />
-    ${data && !data.length && html`<p class="empty">${t('drafts.none')}</p>`}
-    <ul class="rows notes" aria-label=${t('drafts')} onKeyDown=${arrows}><${Grow} items=${data ?? []}>${row}<//></ul>
+    <${Table}
+      label=${t('drafts')}
+      rows=${data ?? []}
+      columns=${columns}
+      order="name"
+      keyOf=${(one) => `${one.Prefix} ${one.Name}`}
+      to=${(one) => beside('keys', one.Prefix, { show: 'drafts', draft: one.Name, contains })}
+      current=${(one) => one === open}
+      below=${about}
+      words=${(one) => [one.Name, one.Prefix, one.Author, one.Message]}
+      empty=${data && t('drafts.none')}
+    />
   `;
   // A draft that somebody has replaced is reviewed from the start.
   const detail = html`
     <header class="detail-head">
       <h1 tabindex="-1">${search.draft}</h1>
-      <a class="close" href=${link('keys', folder, { show: 'drafts' })} aria-label=${t('close')}>×</a>
+      <a class="close" href=${beside('keys', folder, { show: 'drafts', contains })} aria-label=${t('close')}>×</a>
     </header>
     ${open ? html`<${Review} key=${`${open.Name} ${open.Revision}`} draft=${open} />` : data && html`<p class="empty">${t('draft.gone')}</p>`}
   `;

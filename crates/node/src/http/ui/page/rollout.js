@@ -3,17 +3,15 @@
 import { folderPath } from './folder.js';
 import { html } from './html.js';
 import { useLive } from './live.js';
-import { Grow, State, Trouble } from './parts.js';
+import { State, Trouble } from './parts.js';
 import { link } from './place.js';
+import { Table, changedColumn, healthColumn } from './table.js';
 import { t } from './texts.js';
-import { When } from './time.js';
 
 /**
  * @typedef {{ Host: string, Prefix: string, State: string, Revision: number, Draft: string, Error: string, Time: string }} Host
  * @typedef {import('./folder.js').Draft} Draft
  */
-
-const ORDER = ['critical', 'warning', 'passing'];
 
 /** @param {{ folder: string }} properties */
 export function Rollout({ folder }) {
@@ -44,27 +42,31 @@ export function Rollout({ folder }) {
  * @param {{ hosts: Host[], folder: string, drafts: Draft[] }} properties
  */
 export function Hosts({ hosts, folder, drafts }) {
-  const judged = hosts.map((host) => {
-    const draft = drafts.find((one) => one.Name === host.Draft);
-    const current = host.State === 'applied';
-    return { host, draft, state: host.Error || host.State === 'lost' ? 'critical' : current ? 'passing' : 'warning' };
-  });
+  const state = (/** @type {Host} */ host) => (host.Error || host.State === 'lost' ? 'critical' : host.State === 'applied' ? 'passing' : 'warning');
   /** @type {Record<string, string>} */
   const states = { applied: t('host.applied'), behind: t('host.behind'), lost: t('host.lost'), canary: t('host.canary') };
-  const sorted = ORDER.flatMap((state) => judged.filter((one) => one.state === state));
-  const row = (/** @type {(typeof judged)[0]} */ { host, draft, state }) => {
+  const status = (/** @type {Host} */ host) => (host.Error ? t('host.failed') : states[host.State]);
+  const has = (/** @type {Host} */ host) => {
+    const draft = drafts.find((one) => one.Name === host.Draft);
     const what = host.Draft ? t('draft.named', { name: host.Draft }) : t('revision', { n: host.Revision });
-    return html`<li key=${`${host.Prefix} ${host.Host}`}>
-      <${State} of=${state} hidden />
-      <strong class="name">${host.Host}</strong>
-      <span class="name">
-        ${draft ? html`<a href=${link('keys', draft.Prefix, { show: 'drafts', draft: draft.Name })}>${what}</a>` : what}
-        <span class="faint"> · ${host.Error ? t('host.failed') : states[host.State]}</span>
-        ${host.Prefix !== folder && html`<span class="faint"> · ${host.Prefix || '/'}</span>`}
-      </span>
-      <span class="faint when"><${When} index=${host.Revision} time=${host.Time} /></span>
-      ${host.Error && html`<pre tabindex="0">${host.Error}</pre>`}
-    </li>`;
+    return html`${draft ? html`<a href=${link('keys', draft.Prefix, { show: 'drafts', draft: draft.Name })}>${what}</a>` : what}
+      <span class="faint"> · ${status(host)}</span>
+      ${host.Prefix !== folder && html`<span class="faint"> · ${host.Prefix || '/'}</span>`}`;
   };
-  return html`<ul class="rows hosts"><${Grow} items=${sorted}>${row}<//></ul>`;
+  const columns = [
+    healthColumn(state),
+    { id: 'name', title: t('column.host'), main: true, look: 'loud', cell: (host) => host.Host, by: (host) => host.Host },
+    { id: 'revision', title: t('column.revision'), minor: true, cell: has, by: (host) => host.Revision },
+    { ...changedColumn((host) => host.Revision, (host) => host.Time), by: (host) => host.Time },
+  ];
+  return html`<${Table}
+    id="hosts"
+    label=${t('cluster.hosts')}
+    rows=${hosts}
+    columns=${columns}
+    order="health"
+    keyOf=${(host) => `${host.Prefix} ${host.Host}`}
+    below=${(host) => host.Error && html`<pre class="reported" tabindex="0">${host.Error}</pre>`}
+    words=${(host) => [host.Host, host.Draft, host.Error, status(host)]}
+  />`;
 }

@@ -2,15 +2,17 @@
 
 import { query } from './api.js';
 import { agent } from './cluster.js';
+import { curlCommand } from './commands.js';
 import { html, useState } from './html.js';
-import { LongList, arrows } from './list.js';
 import { useLive } from './live.js';
 import { Maintenance } from './maintenance.js';
-import { Choices, Copy, Grow, Instances, Search, State, Trouble, worst } from './parts.js';
+import { Choices, Copy, Instances, State, Trouble, worst } from './parts.js';
 import { datacenter, link, refine } from './place.js';
 import { useShared } from './shared.js';
+import { Filter, LiveTable, Table, healthColumn } from './table.js';
 import { t } from './texts.js';
 import { When, number } from './time.js';
+import { bearer } from './token.js';
 
 /** A text with one of the operators of Consul's filter language is a filter. Any other text is a part of a name. */
 export function wanted(text = '') {
@@ -26,34 +28,44 @@ export function Narrow({ search, counts, label }) {
     ['yes', counts ? t('failing.n', { n: number(counts.Failing) }) : t('failing')],
   ];
   return html`<div class="narrow">
-    <${Search}
-      value=${search.contains ?? ''}
-      label=${label}
-      onSearch=${(contains) => refine({ contains })}
-      note=${filter && t('search.filter')}
-    />
-    <${Choices} label=${t('show')} value=${search.failing ?? ''} options=${options} onChoose=${(failing) => refine({ failing })} />
+    <${Filter} label=${label} note=${filter && t('search.filter')} />
+    <${Choices} label=${t('show')} value=${search.failing ?? ''} options=${options} onChoose=${(failing) => refine({ failing, page: '' })} />
   </div>`;
+}
+
+/** The column that counts the instances of each row. */
+export function instancesColumn() {
+  const all = ({ Instances: { Passing, Warning, Critical } }) => Passing + Warning + Critical;
+  return { id: 'instances', title: t('instances.all'), width: 150, cell: (row) => html`<${Instances} of=${row.Instances} />`, by: all, descending: true };
+}
+
+export function tagsColumn(tags) {
+  const text = (row) => tags(row)?.join('  ') ?? '';
+  return { id: 'tags', title: t('column.tags'), minor: true, look: 'faint spaced', cell: text, by: text };
 }
 
 export function Services({ search }) {
   const [counts, setCounts] = useState();
+  const columns = [
+    // The server calls a service critical only if it is down.
+    healthColumn((one) => (one.Instances.Critical ? 'critical' : one.Status)),
+    { id: 'name', title: t('column.service'), main: true, look: 'loud', cell: (one) => one.Name, by: (one) => one.Name },
+    instancesColumn(),
+    tagsColumn((one) => one.Tags),
+  ];
   return html`
     <h1 tabindex="-1">${t('services')}</h1>
     <${Narrow} search=${search} counts=${counts} label=${t('services.search')} />
-    <${LongList}
+    <${LiveTable}
       path=${query('/v1/summary/services', { ...wanted(search.contains), failing: Boolean(search.failing) })}
-      failing=${search.failing}
       label=${t('services')}
+      columns=${columns}
+      order="name"
+      keyOf=${(one) => one.Name}
+      to=${(one) => link('services', one.Name)}
       empty=${search.contains || search.failing ? t('nothing.found') : t('services.none')}
       unseen=${!search.contains && !search.failing && t('services.unseen')}
       onAnswer=${setCounts}
-      row=${({ Name, Status, Instances: instances, Tags }) => html`<a class="row" href=${link('services', Name)}>
-        <${State} of=${Status} hidden />
-        <strong class="name">${Name}</strong>
-        <span class="some"><${Instances} of=${instances} /></span>
-        <span class="tags">${Tags.join('  ')}</span>
-      </a>`}
     />
   `;
 }
@@ -76,7 +88,6 @@ export function Service({ name, search }) {
   const counts = { passing: 0, warning: 0, critical: 0 };
   states.forEach(({ state }) => (counts[state] += 1));
   const order = ['critical', 'warning', 'passing'];
-  const shown = order.flatMap((state) => states.filter((one) => one.state === state));
   return html`
     <p class="path"><a href=${link('services')}>${t('services')}</a></p>
     <h1 tabindex="-1">${name}</h1>
@@ -88,11 +99,8 @@ export function Service({ name, search }) {
     <${Trouble} error=${error} />
     <section aria-labelledby="instances">
       <h2 id="instances">${t('instances.all')}</h2>
-      <${Search} value=${search.contains ?? ''} label=${t('service.search')} onSearch=${(contains) => refine({ contains })} />
-      ${data && !data.length && html`<p class="empty">${search.contains ? t('nothing.found') : t('service.none')}</p>`}
-      <ul class="rows instances" onKeyDown=${arrows}>
-        <${Grow} items=${shown}>${(one) => html`<${Instance} key=${`${one.Node.Node}/${one.Service.ID}`} of=${one} />`}<//>
-      </ul>
+      <${Filter} label=${t('service.search')} />
+      ${data && html`<${InstanceTable} rows=${states} empty=${search.contains ? t('nothing.found') : t('service.none')} />`}
     </section>
   `;
 }
@@ -100,39 +108,44 @@ export function Service({ name, search }) {
 /** Commands that find the healthy instances. */
 function Finding({ name }) {
   const config = useShared(agent)?.DebugConfig;
-  if (!config) return null;
-  const domain = config.DNSDomain.replace(/\.$/, '');
+  const needsToken = Boolean(useShared(bearer));
+  const domain = config?.DNSDomain.replace(/\.$/, '');
   const host = [name, 'service', datacenter, domain].filter(Boolean).join('.');
   // DNS takes what comes before a dot for a tag, and dig takes a dash at the start for a flag.
-  const dns = /^\w[\w-]*$/.test(name) && /^[\w.-]+$/.test(host) && config.DNSPort > 0;
+  const dns = /^\w[\w-]*$/.test(name) && /^[\w.-]+$/.test(host) && config?.DNSPort > 0;
   const url = query(`${location.origin}/v1/health/service/${encodeURIComponent(name).replaceAll("'", '%27')}?passing`, { dc: datacenter });
   return html`<section class="finding" aria-label=${t('finding')}>
     ${dns && html`<${Copy} label="DNS" text=${`dig @${location.hostname.replaceAll(/[[\]]/g, '')} -p ${config.DNSPort} ${host} SRV`} />`}
-    <${Copy} label="HTTP" text=${`curl '${url}'`} />
+    <${Copy} label="HTTP" text=${curlCommand(url, needsToken)} />
+    ${needsToken && html`<p class="search-note">${t('finding.variables')}</p>`}
   </section>`;
 }
 
-function Instance({ of: { Node, Service: service, Checks, state } }) {
-  const [open, setOpen] = useState(undefined);
-  const shown = open ?? state !== 'passing';
-  const address = service.Address || Node.Address;
-  const at = address.includes(':') ? `[${address}]` : address;
-  return html`<li>
-    <button type="button" class="instance" aria-expanded=${shown} onClick=${() => setOpen(!shown)}>
-      <${State} of=${state} hidden />
-      <span class="mono name">${service.Port ? `${at}:${service.Port}` : address}</span>
-      <span>${Node.Node}</span>
-      <span class="mono faint">${service.ID}</span>
-      <span class="tags">${service.Tags?.join('  ')}</span>
-    </button>
-    ${shown &&
-    html`<div class="inside">
-      <${CheckList} of=${Checks} />
-      <${Pairs} of=${service.Meta} />
-      <p><a href=${link('nodes', Node.Node)}>${t('node.see', { node: Node.Node })}</a></p>
-      <${Maintenance} node=${Node.Node} id=${service.ID} checks=${Checks} />
-    </div>`}
-  </li>`;
+/** An instance that is not passing shows its checks, until the user closes it. */
+function InstanceTable({ rows, empty }) {
+  const [chosen, setChosen] = useState({});
+  const keyOf = ({ Node, Service }) => `${Node.Node}/${Service.ID}`;
+  const isOpen = (one) => chosen[keyOf(one)] ?? one.state !== 'passing';
+  const address = ({ Node, Service: { Address, Port } }) => {
+    const host = Address || Node.Address;
+    return Port ? `${host.includes(':') ? `[${host}]` : host}:${Port}` : host;
+  };
+  const opener = (one) =>
+    html`<button type="button" class="opens instance" aria-expanded=${isOpen(one)} onClick=${() => setChosen({ ...chosen, [keyOf(one)]: !isOpen(one) })}>${address(one)}</button>`;
+  const columns = [
+    healthColumn((one) => one.state),
+    { id: 'address', title: t('column.address'), main: true, look: 'mono', cell: opener, by: address },
+    { id: 'node', title: t('node'), cell: (one) => one.Node.Node, by: (one) => one.Node.Node },
+    { id: 'id', title: 'ID', minor: true, look: 'mono faint', cell: (one) => one.Service.ID, by: (one) => one.Service.ID },
+    tagsColumn((one) => one.Service.Tags),
+  ];
+  const inside = ({ Node, Service, Checks }) => html`<div class="inside">
+    <${CheckList} of=${Checks} />
+    <${Pairs} of=${Service.Meta} />
+    <p><a href=${link('nodes', Node.Node)}>${t('node.see', { node: Node.Node })}</a></p>
+    <${Maintenance} node=${Node.Node} id=${Service.ID} checks=${Checks} />
+  </div>`;
+  return html`<${Table} label=${t('instances.all')} ...${{ rows, columns, keyOf, empty }} order="health" below=${(one) => isOpen(one) && inside(one)} />`;
 }
 
 /** Checks with their output, failing ones first. */

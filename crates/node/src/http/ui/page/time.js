@@ -62,8 +62,19 @@ export function When({ index, time, otherwise = null }) {
 }
 
 /** A stored time is exact, and can be years ago. */
-function dated(date) {
+export function dated(date) {
   return date.toLocaleString(language.value, { dateStyle: 'medium', timeStyle: 'short' });
+}
+
+/** The day of a time in RFC 3339. */
+export function day(time) {
+  return new Date(time).toLocaleDateString(language.value, { dateStyle: 'medium' });
+}
+
+/** The length of a duration of the API, such as `1h30m0s`. */
+export function milliseconds(duration) {
+  const units = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
+  return [...duration.matchAll(/([\d.]+)(h|ms|m|s)/g)].reduce((sum, [, count, unit]) => sum + count * units[unit], 0);
 }
 
 const UNITS = [
@@ -107,7 +118,8 @@ export function number(value) {
 }
 
 export function bytes(value) {
-  const [unit, size] = value < 1024 ? ['B', 1] : value < 1024 ** 2 ? ['KB', 1024] : ['MB', 1024 ** 2];
+  const power = [3, 2, 1].find((power) => value >= 1024 ** power) ?? 0;
+  const [unit, size] = [['B', 'KB', 'MB', 'GB'][power], 1024 ** power];
   const digits = { maximumFractionDigits: value / size < 10 ? 1 : 0 };
   return `${new Intl.NumberFormat(language.value, digits).format(value / size)} ${unit}`;
 }

@@ -83,5 +83,10 @@ export function SignIn() {
       <button type="submit" class="first">${t('token.in')}</button>
       <button type="button" class="quiet" onClick=${without}>${t('token.without')}</button>
     </p>
+    <section aria-labelledby="first">
+      <h2 id="first">${t('token.first')}</h2>
+      <p class="faint">${t('token.first.init')}</p>
+      <p class="empty">${t('token.first.other')}</p>
+    </section>
   </form>`;
 }

@@ -13,7 +13,7 @@ import { entryOf } from './folder.js';
 import { html, useLayoutEffect, useMemo, useState } from './html.js';
 import { useLive, useOnce } from './live.js';
 import { Choices, Copy, Question, Trouble, say } from './parts.js';
-import { goLater, link, linkIn, refine } from './place.js';
+import { beside, goLater, link, linkIn, refine } from './place.js';
 import { Proposal } from './proposal.js';
 import { Secret, Unversioned, reveal, useRule } from './rules.js';
 import { useShared } from './shared.js';
@@ -35,7 +35,7 @@ export function Value({ name, search }) {
   const dated = useShared(moments).length > 0;
   const last = useOnce((versioned || !dated) && `${keyPath('/v1/versions/', name)}?limit=1`, entry?.ModifyIndex).data?.Rows[0];
   const history = Boolean(search.history);
-  const close = link('keys', search.contains ? (search.in ?? '') : folderOf(name), { contains: search.contains, values: search.values });
+  const close = beside('keys', search.contains ? (search.in ?? '') : folderOf(name), { contains: search.contains, values: search.values });
 
   // Browsers remove these two names from every address.
   if (name === '.' || name === '..') {

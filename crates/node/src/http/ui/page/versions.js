@@ -5,12 +5,12 @@ import { Difference } from './difference.js';
 import { textOf } from './encoding.js';
 import { folderOf, opened, restored, write } from './entry.js';
 import { html, useState } from './html.js';
-import { arrows } from './list.js';
 import { useOnce } from './live.js';
 import { Choices, Trouble, say } from './parts.js';
 import { refine } from './place.js';
 import { Proposal } from './proposal.js';
 import { Secret, useEncoding, useRule } from './rules.js';
+import { Table } from './table.js';
 import { t } from './texts.js';
 import { When, bytes as size, number } from './time.js';
 
@@ -51,24 +51,21 @@ export function Versions({ name, entry, search, fixed }) {
   };
   const text = (one) => (one ? textOf(one, encoding) : '');
   const old = then.data && text(then.data[0]);
+  const opener = (one) => html`<button type="button" class="opens" aria-current=${one === version ? 'true' : undefined} disabled=${!readable(one)} onClick=${() => refine({ version: String(one.ModifyIndex) })}>
+    <${When} index=${one.ModifyIndex} time=${one.Time} otherwise=${t('revision', { n: one.ModifyIndex })} />
+  </button>`;
+  const about = (one) => {
+    const place = rows.indexOf(one);
+    return [meaning(one, rows[place + 1], place === 0 && entry), one.Author, one.Message].filter(Boolean).join(' · ');
+  };
+  const columns = [
+    { id: 'changed', title: t('column.changed'), width: 176, cell: opener, by: (one) => one.ModifyIndex, descending: true },
+    { id: 'about', title: t('etcd.version'), look: 'faint whole', cell: about },
+  ];
   return html`
     <div class="versions">
-      <ol class="rows" aria-label=${t('history')} onKeyDown=${arrows}>
-        ${rows.map(
-          (one, place) => html`<li key=${one.ModifyIndex}>
-            <button
-              type="button"
-              aria-current=${place === chosen ? 'true' : undefined}
-              disabled=${!readable(one)}
-              onClick=${() => refine({ version: String(one.ModifyIndex) })}
-            >
-              <${When} index=${one.ModifyIndex} time=${one.Time} otherwise=${html`<span>${t('revision', { n: one.ModifyIndex })}</span>`} />
-              <span class="faint">${[meaning(one, rows[place + 1], place === 0 && entry), one.Author, one.Message].filter(Boolean).join(' · ')}</span>
-            </button>
-          </li>`,
-        )}
-        ${list.data.Total > rows.length && html`<li class="more">${t('history.more', { n: number(list.data.Total - rows.length) })}</li>`}
-      </ol>
+      <${Table} id="versions" label=${t('history')} rows=${rows} columns=${columns} order="-changed" keyOf=${(one) => one.ModifyIndex} current=${(one) => one === version} />
+      ${list.data.Total > rows.length && html`<p class="empty">${t('history.more', { n: number(list.data.Total - rows.length) })}</p>`}
       <div class="version">
         ${readable(version) &&
         html`

@@ -6,10 +6,10 @@ import { Editor } from './editor.js';
 import { opened } from './entry.js';
 import { html, useMemo } from './html.js';
 import { Path } from './keys.js';
-import { arrows } from './list.js';
 import { useLive } from './live.js';
 import { Copy, Trouble } from './parts.js';
 import { link } from './place.js';
+import { Table } from './table.js';
 import { t } from './texts.js';
 import { bytes, number } from './time.js';
 import { Hex, download } from './value.js';
@@ -82,18 +82,21 @@ function Content({ node }) {
 
 /** @param {{ name: string, after: string, listing: Listing }} properties */
 function Children({ name, after, listing: { Children, HasMore } }) {
+  const columns = [{ id: 'name', title: t('zookeeper.children'), main: true, look: 'mono spaced', cell: String, by: String }];
   return html`
-    <ul class="rows" aria-label=${t('zookeeper.children')} onKeyDown=${arrows}>
-      ${Children.map(
-        (child) =>
-          html`<li key=${child}>
-            <a class="row etcd" href=${to(`${name}/${child}`)}><span class="mono name">${child}</span></a>
-          </li>`,
-      )}
-    </ul>
+    <${Table}
+      label=${t('zookeeper.children')}
+      rows=${Children}
+      columns=${columns}
+      order="name"
+      partial=${Boolean(after) || HasMore}
+      keyOf=${String}
+      to=${(child) => to(`${name}/${child}`)}
+      words=${(child) => [child]}
+    />
     <p class="buttons">
-      ${after && html`<a class="button" href=${to(name)}>${t('etcd.first')}</a>`}
-      ${HasMore && html`<a class="button" href=${to(name, Children.at(-1))}>${t('etcd.next')}</a>`}
+      ${after && html`<a class="button" href=${to(name)}>${t('page.first')}</a>`}
+      ${HasMore && html`<a class="button" href=${to(name, Children.at(-1))}>${t('page.next')}</a>`}
     </p>
   `;
 }

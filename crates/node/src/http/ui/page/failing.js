@@ -1,0 +1,78 @@
+// The checks that are not passing, for the overview. The worst come first, and equal failures share a row.
+
+import { html } from './html.js';
+import { useLive } from './live.js';
+import { Trouble } from './parts.js';
+import { link } from './place.js';
+import { Table, changedColumn, healthColumn } from './table.js';
+import { t } from './texts.js';
+import { number } from './time.js';
+
+/**
+ * @typedef {{ Node: string, Name: string, Status: string, Output: string, ServiceName: string, ModifyIndex: number }} Check
+ * @typedef {Check & { key: string, nodes: Set<string> }} Group The newest of its checks, with the nodes of all.
+ */
+
+/** The number of checks that the summary lists. */
+export const LISTED = 500;
+/** More critical checks than these are not loaded at once. */
+const CRITICAL = 5000;
+/** The rows on a page. The servers follow them in a narrow window. */
+const PAGE = 15;
+
+/**
+ * Failures are equal if they have the same status, service and name. The output does not count, because it usually has
+ * the address of the instance.
+ * @param {Check[]} checks
+ * @returns {Group[]} The one with the most nodes first, and then the newest.
+ */
+function grouped(checks) {
+  const groups = new Map();
+  for (const check of checks.toSorted((a, b) => b.ModifyIndex - a.ModifyIndex)) {
+    const key = JSON.stringify([check.Status, check.ServiceName, check.Name]);
+    if (!groups.has(key)) groups.set(key, { ...check, key, nodes: new Set() });
+    groups.get(key).nodes.add(check.Node);
+  }
+  return [...groups.values()].sort((a, b) => b.nodes.size - a.nodes.size);
+}
+
+/** @param {{ summary: { Failing: Check[], Checks: { Passing: number, Warning: number, Critical: number } } }} properties */
+export function Failing({ summary: { Failing: newest, Checks } }) {
+  // The summary has the newest failures, so many warnings can push out the critical checks.
+  const others = newest.filter((check) => check.Status !== 'critical');
+  const lacks = newest.length - others.length < Checks.Critical && Checks.Critical <= CRITICAL;
+  const critical = useLive(lacks && '/v1/health/state/critical');
+  const checks = lacks && critical.data ? [...critical.data, ...others] : newest;
+  const all = Checks.Warning + Checks.Critical;
+  const where = (/** @type {Group} */ { nodes, Node }) => (nodes.size === 1 ? Node : t('nodes.n', { n: number(nodes.size) }));
+  const what = (/** @type {Group} */ { ServiceName, Name }) =>
+    ServiceName ? html`<strong>${ServiceName}</strong> <span class="faint">${Name}</span>` : html`<strong>${Name}</strong>`;
+  const to = (/** @type {Group} */ { ServiceName, Node, nodes }) =>
+    ServiceName ? link('services', ServiceName) : nodes.size === 1 ? link('nodes', Node) : link('nodes', '', { failing: 'yes', sort: 'health' });
+  const columns = [
+    healthColumn((group) => group.Status),
+    { id: 'check', title: t('column.check'), main: true, look: 'whole double', cell: what, by: (group) => `${group.ServiceName} ${group.Name}`.trim() },
+    { id: 'nodes', title: t('nodes'), cell: where, by: (group) => group.nodes.size, descending: true },
+    { ...changedColumn((group) => group.ModifyIndex), width: 108 },
+  ];
+  return html`
+    <${Trouble} error=${lacks && critical.error} />
+    <${Table}
+      label=${t('failing')}
+      rows=${grouped(checks)}
+      columns=${columns}
+      order="health"
+      size=${PAGE}
+      keyOf=${(group) => group.key}
+      to=${to}
+      below=${({ Output }) => Output && html`<p class="mono faint name">${Output.trim().split('\n', 1)[0]}</p>`}
+      words=${(group) => [group.ServiceName, group.Name, group.Output, ...group.nodes]}
+      empty=${t('failing.none', { n: Checks.Passing })}
+    />
+    ${all > checks.length &&
+    html`<p class="empty">
+      ${t('failing.part', { n: number(checks.length), all: number(all) })}
+      <br /><a href=${link('services', '', { failing: 'yes', sort: 'health' })}>${t('failing.more')}</a>
+    </p>`}
+  `;
+}
