@@ -1,7 +1,7 @@
 // Real agents for the tests of the page.
 
 import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -89,6 +89,24 @@ export class Agent {
     return host;
   }
 
+  /** The first server of a cluster with join tokens. It has the token of `admin.env`. */
+  static async init() {
+    const agent = await Agent.member('s1');
+    const https = await freePort();
+    agent.secureUrl = `https://127.0.0.1:${https}`;
+    agent.flags.push('-init', `-server-port=${await freePort()}`, `-hcl=ports { https = ${https} etcd = -1 zookeeper = -1 }`);
+    await agent.start();
+    return agent;
+  }
+
+  /** A client agent that joins the cluster of `server` by these flags. */
+  static async enrolled(name, server, flags) {
+    const host = Object.assign(await Agent.member(name), { token: server.token });
+    host.flags.push(...flags, '-hcl=ports { https = -1 }');
+    await host.start();
+    return host;
+  }
+
   /** Prepares a server that will join others. It does not run yet. */
   static async member(name) {
     const agent = new Agent(await freePort());
@@ -113,6 +131,8 @@ export class Agent {
     this.gone = new Promise((resolve) => this.child.on('exit', resolve));
     await until('a leader and its registration', async () => {
       if (this.child.exitCode !== null) throw new Error(`the agent has ended: LOGS=1 shows why`);
+      const env = `${this.dir}/admin.env`;
+      if (this.dir && existsSync(env)) this.token = /CONSUL_HTTP_TOKEN='(.*)'/.exec(readFileSync(env, 'utf8'))?.[1];
       const nodes = await this.get('/v1/catalog/nodes').catch(() => []);
       return nodes.length > 0;
     });

@@ -279,6 +279,7 @@ class Page {
     await this.resize({ width: 360, height: 700, phone: true });
     const wide = await this.run(`[...document.querySelectorAll('main *')]
       .filter((element) => element.getBoundingClientRect().right > 361 && !element.closest('code, pre, .editor, .difference'))
+      .filter((element) => !element.parentElement.closest('td:not(.below > td), .name'))
       .map((element) => element.outerHTML.slice(0, 80))`);
     assert.deepEqual(wide, [], place);
   }

@@ -1,4 +1,4 @@
-// Runs each command that the page offers, in a shell, as it is shown.
+// Runs each command that the page offers, in a shell, as it is shown. `cluster.js` runs those that need a cluster of -init.
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -82,7 +82,7 @@ test('quick: the page has no command that these tests do not run', () => {
       const commands = code.matchAll(/(?:(?<=[`'"]|: )quorate |commandLine\([`'])([a-z][a-z -]*[a-z])|[`'"](curl|dig) /g);
       return [...commands].map(([, own, other]) => own ?? other);
     });
-  assert.deepEqual(found.sort(), ['curl', 'dig', 'kv get', 'kv rule set -versions', 'lock', 'lock -n', 'maint', 'members -wan', 'operator raft remove-peer']);
+  assert.deepEqual(found.sort(), ['agent -join-token', 'curl', 'dig', 'kv get', 'kv rule set -versions', 'lock', 'lock -n', 'maint', 'members -wan', 'operator raft remove-peer']);
 });
 
 test('quick: "Acquire this lock" waits for the lock that is shown, whatever its name and datacenter', async () => {

@@ -259,7 +259,7 @@ test('without a token the page begins with the sign-in, and a wrong token stays 
     await page.sees('This is what your token may see');
     await page.click('Sign in');
     await page.signIn(operator.token);
-    await page.sees('Everything works');
+    await page.sees('One server, n1.');
   } finally {
     await page.close();
   }

@@ -43,7 +43,7 @@ async function agree(page) {
   await page.press('Enter');
 }
 
-test('quick: the overview says what is wrong, newest first', () =>
+test('quick: the overview says what is wrong, as it happens', () =>
   at('', async (page) => {
     await page.sees(
       'One check is critical',
@@ -58,7 +58,7 @@ test('quick: the overview says what is wrong, newest first', () =>
       Address: '10.0.2.21',
       Check: { CheckID: 'disk', Name: 'Disk', Status: 'critical', Output: '98 % full' },
     });
-    await page.sees(/Not passing critical db-1 Disk .* 98 % full .*shop/);
+    await page.sees(/critical Disk db-1 .* 98 % full critical shop .* warning mailer/);
     await agent.put('/v1/catalog/deregister', { Node: 'db-1', CheckID: 'disk' });
     await page.seesNo('98 % full');
   }));
@@ -132,6 +132,7 @@ test('quick: who manages access makes a policy and a token that may do no more',
       assert.equal(made.Policies[0].Name, 'web');
       await page.sees(made.SecretID);
       await page.click('Close');
+      await page.sees(/Created Expires .* the web shop web \w+ \d+, 20\d\d, \S+ .M Never/);
       await page.click('the web shop');
       await page.sees('Show the secret');
       assert.ok(!(await page.text()).includes(made.SecretID), 'a secret is shown once');
@@ -175,7 +176,7 @@ test('quick: who manages access makes a policy and a token that may do no more',
 
 test('quick: services are searched, filtered and opened, and stay true', () =>
   at('services', async (page) => {
-    await page.sees('shop', '1 of 2 passing', 'postgres', 'All 5', 'Not passing 2');
+    await page.sees('critical shop 1 of 2 passing', 'postgres', 'All 5', 'Not passing 2');
     await page.press('/');
     await page.type('post');
     await page.seesNo('shop');
@@ -331,7 +332,7 @@ test('quick: intentions are listed by precedence, checked, made, changed and del
       const Permissions = [{ Action: 'allow', HTTP: { PathPrefix: '/<b>status' } }];
       await own.put('/v1/config', { Kind: 'service-intentions', Name: 'admin', Sources: [{ Name: 'web', Permissions }] });
       await page.sees(
-        `Deny web → admin has HTTP permissions precedence 9 Allow web → * ${evil} precedence 6 Deny * → * precedence 5`,
+        `Deny web → admin has HTTP permissions 9 Allow web → * ${evil} 6 Deny * → * 5`,
         `${evil} may not connect to db. Decided by * → *`,
       );
       await check(page, 'web', 'admin');
@@ -363,12 +364,12 @@ test('quick: intentions are listed by precedence, checked, made, changed and del
       await enter(page, { SourceName: 'api', Description: 'orders' });
       await page.click('Allow');
       await page.click('Create');
-      await page.sees('Allow api → db orders precedence 9');
+      await page.sees('Allow api → db orders 9');
       assert.equal((await own.get(exact('api', 'db'))).Action, 'allow');
 
       await page.click('Source, destination or description');
       await page.type('ORDERS');
-      await page.seesNo('precedence 5');
+      await page.seesNo('* → *');
       await page.click('api → db');
       await enter(page, { Description: 'mine' });
       await own.put(exact('api', 'db'), { Action: 'deny', Description: 'orders leak' });
@@ -413,7 +414,7 @@ test('intentions with a token that may only read those of one service', async ()
     const { SecretID } = await closed.put('/v1/acl/token', { Policies: [{ Name: 'db' }] });
     const look = async (page) => {
       await page.signIn(SecretID);
-      await page.sees('1 here Allow web → db precedence 9 Deny The default');
+      await page.sees('1 here', 'Allow web → db 9 Deny The default');
       await page.click('web → db');
       await page.click('Deny');
       await page.click('Save');
@@ -461,10 +462,10 @@ test('quick: another datacenter is chosen, changed, and lost', async () => {
     await page.sees('only in the west');
 
     await page.click('Overview');
-    await page.sees(/Servers passing west-1 leader/, /east 1 of 1 server round trip/, /<b>global\/ from east lag \d/);
+    await page.sees('passing west-1 leader', /east 1 of 1 [\d.]+ ms/, /<b>global\/ east \d/);
     await page.fitsAPhone('two datacenters');
     await page.resize();
-    await page.click('from east');
+    await page.click('<b>global/');
     await page.sees('Read-only: the keys under <b>global/ are copied from east.');
     await page.click('limit');
     await shows(page, '5');
@@ -478,7 +479,7 @@ test('quick: another datacenter is chosen, changed, and lost', async () => {
     await page.sees('Datacenter west is unreachable.');
     await page.seesNo('Everything works');
     await page.click('Back to east');
-    await page.sees(/Servers passing east-1 leader/, /critical west unreachable/);
+    await page.sees('passing east-1 leader', /critical west unreachable/);
   };
   try {
     await east.put('/v1/kv/motd', 'of east');
@@ -627,7 +628,7 @@ test('earlier versions are compared and come back with one click, also those of 
   for (const version of versions) await agent.put('/v1/kv/history', version);
   await at('key/history?history=yes', async (page) => {
     await page.sees('This version', 'Now', 'four');
-    await page.run('document.querySelectorAll(".versions li button")[2].click()');
+    await page.run('document.querySelectorAll(".versions .opens")[2].click()');
     await page.sees('two');
     await page.click('Restore this version');
     await page.sees('Restored.');
@@ -692,7 +693,7 @@ test('changes appear as they come, under a prefix', () =>
     await agent.put('/v1/kv/live/a', 'second');
     await agent.request('DELETE', '/v1/kv/live/a');
     await page.sees(
-      /deleted live\/a just now second changed live\/a just now first second created live\/a just now first/,
+      /deleted live\/a second just now changed live\/a first second just now created live\/a first just now/,
     );
     assert.ok(!(await page.text()).includes('not this'));
     await agent.request('DELETE', '/v1/kv/other');
@@ -753,12 +754,12 @@ test('every view fits a phone', async () => {
     'keys/shop/?new=yes',
     'key/shop/rates.yaml',
   ];
-  places.push('key/shop/rates.yaml?history=yes', 'locks', 'sessions', 'changes', 'etcd', 'zookeeper');
+  places.push('key/shop/rates.yaml?history=yes', 'locks', 'sessions', 'changes', 'etcd', 'zookeeper', 'cluster');
   await at('nowhere', async (page) => {
     for (const place of places) {
       await page.sees('There is no such page');
       await page.run(`location.hash = ${JSON.stringify(`#/${place}`)}`);
-      await until(place, () => page.run('document.querySelector("main :is(li, textarea, .empty)") !== null'));
+      await until(place, () => page.run('document.querySelector("main :is(td, textarea, .empty)") !== null'));
       await page.fitsAPhone(place);
       await page.run('location.hash = "#/nowhere"');
     }
@@ -804,7 +805,7 @@ test('access control: changes of others, rights that only read, what is built in
       for (const place of [...places, 'policies?new=yes', 'roles', `roles/${role.ID}`, 'roles?new=yes']) {
         await page.run(`location.hash = ${JSON.stringify(`#/${place}`)}`);
         await page.sees('Access');
-        await until(place, () => page.run('document.querySelector("main :is(.rows, form)") !== null'));
+        await until(place, () => page.run('document.querySelector("main :is(table, form)") !== null'));
         await page.fitsAPhone(place);
         const waits = [...page.open.values()].filter((url) => url.includes('index='));
         assert.ok(waits.length <= 2, `${place}: ${waits}`);

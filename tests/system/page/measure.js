@@ -59,10 +59,12 @@ const views = [
   'services?contains=service-04',
   'services?contains=ServiceTags contains v3',
   'services/service-0042',
+  'services?sort=health',
   'nodes',
   'nodes/node-7',
   'keys',
   'keys/load/',
+  'keys/load/?page=500',
   'keys/load/?contains=999',
   'key/load/key-050000',
   'key/large',
@@ -87,7 +89,7 @@ for (const view of views) {
   const begun = Date.now();
   await page.go(`${agent.url}/ui/#/${view.replaceAll(' ', '+')}`);
   await until('the view', () =>
-    page.run('document.querySelector("main .rows li, main .long li, main textarea, main .empty") !== null'),
+    page.run('document.querySelector("main td, main textarea, main .empty") !== null'),
   );
   const sight = Date.now() - begun;
   await sleep(1500);
@@ -110,28 +112,6 @@ for (const view of views) {
   );
   await page.close();
 }
-
-// Scrolls to the middle of the list of keys. Measures the requests and the slowest frame.
-const page = await browser.open(`${agent.url}/ui/#/keys/load/`);
-await page.sees('key-000001');
-const slow = await page.run(`new Promise((resolve) => {
-  let [last, slowest, frames] = [performance.now(), 0, 0];
-  const step = () => {
-    const now = performance.now();
-    slowest = Math.max(slowest, now - last);
-    last = now;
-    frames += 1;
-    scrollTo(0, frames * 20000);
-    if (frames < 100) requestAnimationFrame(step);
-    else resolve(Math.round(slowest));
-  };
-  requestAnimationFrame(step);
-})`);
-const begun = Date.now();
-await page.sees(/key-0[45]\d{4}/);
-console.log(
-  `scrolling through 2,000,000 pixels of keys: slowest frame ${slow} ms, rows ${Date.now() - begun} ms later, ${await page.run('document.querySelectorAll(".long li").length')} of them drawn`,
-);
 
 await browser.close();
 await agent.stop();

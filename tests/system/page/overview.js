@@ -16,19 +16,28 @@ try {
   for (const job of ['billing', 'reindex']) {
     await agent.put(`/v1/kv/jobs/${job}/.lock?acquire=${await session(agent, job, { TTL: '1h' })}`, '');
   }
-  const page = await browser.open(`${agent.url}/ui/`, { width: 1240, height: 740, phone: true });
   console.log(`sending requests for ${SECONDS / 60} minutes`);
   const start = Date.now();
-  for (let second = 0; second < SECONDS; second = (Date.now() - start) / 1000) {
-    const writes = Math.random() * (4 + 3 * Math.sin(second / 35));
-    for (let write = 0; write < writes; write += 1) {
-      await agent.put('/v1/kv/shop/orders', String(second));
-      await Promise.all(['shop', 'search', 'postgres'].map((name) => agent.get(`/v1/health/service/${name}`)));
+  let taken = false;
+  const send = async () => {
+    while (!taken) {
+      const second = (Date.now() - start) / 1000;
+      const writes = Math.random() * (4 + 3 * Math.sin(second / 35));
+      for (let write = 0; write < writes; write += 1) {
+        await agent.put('/v1/kv/shop/orders', String(second));
+        await Promise.all(['shop', 'search', 'postgres'].map((name) => agent.get(`/v1/health/service/${name}`)));
+      }
+      await sleep(1000);
     }
-    await sleep(1000);
-  }
-  await page.sees('One check is critical');
-  await page.picture(process.argv[2]);
+  };
+  // The agent remembers its traffic, so the page need not be open all the time.
+  const take = async () => {
+    await sleep(SECONDS * 1000);
+    const page = await browser.open(`${agent.url}/ui/`, { width: 1240, height: 780, phone: true });
+    await page.sees('One check is critical', /Reads on this agent [\d.]+/);
+    await page.picture(process.argv[2]);
+  };
+  await Promise.all([send(), take().finally(() => (taken = true))]);
 } finally {
   await browser.close();
   await Promise.all(servers.map((server) => server.stop()));
