@@ -15,8 +15,8 @@ use uuid::Uuid;
 use super::connection::{FrameReader, split, write_queue};
 use super::error::{Lost, Refusal, encode};
 use super::frame::{Frame, What};
-use super::guard::Entrance;
-use super::handshake::{Lane, answer, hear};
+use super::guard::{Entrance, Unjudged};
+use super::handshake::{Hello, Lane, answer, hear};
 use super::hosts::Exclusion;
 use super::queue::{Push, Queued, queue};
 use super::share::{Seat, Shares};
@@ -214,6 +214,9 @@ impl Node {
             answer(&mut stream, &hello, &Identity::new(Uuid::nil()), &Err(Refusal::Open)).await?;
             return Err(Lost::Protocol("it does not encrypt"));
         }
+        if let Some(refusal) = self.refusal_of_lost_server(&unjudged, &hello) {
+            answer(&mut stream, &hello, &self.identity, &Err(refusal)).await?;
+        }
         let (mut stream, server) = match Guard::admit(stream, unjudged, hello.node, server) {
             Ok(admitted) => admitted,
             // This server may only be behind a host that has just joined.
@@ -245,6 +248,16 @@ impl Node {
         answer(&mut stream, &hello, &self.identity, &verdict).await?;
         let Ok(seat) = seat else { return Ok(None) };
         Ok(Some((lane?, seat, stream)))
+    }
+
+    /// A recovery revokes the lost servers. They must learn of it all the same, so that they stop, and recover no second
+    /// cluster. A server that prepares a recovery names no cluster.
+    fn refusal_of_lost_server(&self, unjudged: &Unjudged, hello: &Hello) -> Option<Refusal> {
+        let (hosts, proof) = unjudged.as_ref()?;
+        let server = self.identity.cluster().filter(|_| hosts.roll().is_some_and(|roll| roll.recovered_at > 0))?;
+        let exclusion = hosts.judge(hello.node, proof).err()?;
+        let is_lost = hello.cluster.map_or(exclusion == Exclusion::Revoked, |theirs| supersedes(server, theirs));
+        is_lost.then(|| Refusal::WrongCluster { server, client: hello.cluster.unwrap_or_default() })
     }
 
     /// Whether a peer is still accepted. This node may have learned its cluster id since the handshake.

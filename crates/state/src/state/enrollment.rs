@@ -186,7 +186,13 @@ impl State {
                 self.add_host(host, None, step)?
             }
             Change::CreateToken { token, now } => self.create_join_token(token, *now)?,
-            Change::RevokeToken(id) => tables(self).tokens.remove(id.as_bytes()).is_some(),
+            Change::RevokeToken(id) => {
+                let was_valid = tables(self).tokens.remove(id.as_bytes()).is_some();
+                if was_valid {
+                    self.announce_change();
+                }
+                was_valid
+            }
             Change::RevokeHost(name) => self.remove_host(name, true, step)?,
             Change::ExpireHost { name, accessor } => {
                 let is_due = self.enrolled_host(name).is_some_and(|host| host.accessor == *accessor);
@@ -272,8 +278,7 @@ impl State {
         let Some(old) = tables(self).hosts.remove(node_key(name).as_bytes()) else { return Ok(false) };
         if by_operator {
             self.note_revocation();
-            let tokens = self.join_tokens().map(|token| token.hash).collect();
-            self.edit_roll(|row, _| row.older_tokens = tokens);
+            self.record_revocation(old.id);
         }
         for accessor in self.remove_key(&old, by_operator).into_iter().chain([old.accessor]) {
             self.change_acl(&acl::Change::DropToken(accessor), step)?;

@@ -178,6 +178,7 @@ impl State {
                 remove(&mut backup);
             }
         }
+        backup.forget_next_secrets();
         backup
     }
 

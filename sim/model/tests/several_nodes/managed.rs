@@ -296,6 +296,8 @@ pub async fn host_that_missed_a_new_key_and_the_first_server(t: &Testbed) -> Che
 pub async fn hosts_after_a_restore_and_a_rebuild(t: &Testbed) -> Checked {
     let cluster = Cluster::init(t, INIT).await?;
     cluster.add("a1").await?;
+    cluster.add("a3").await?;
+    cluster.at("s1").delete("/v1/operator/host/a3").await?;
     let backup = cluster.at("s1").backup().await?;
     cluster.add("a2").await?;
     cluster.at("s1").restore(&backup).await?;
@@ -307,6 +309,12 @@ pub async fn hosts_after_a_restore_and_a_rebuild(t: &Testbed) -> Checked {
     let rebuilt = Cluster::init(t, "init_from = \"/data/old.snap\"").await?;
     rebuilt.at("s1").restore(&backup).await?;
     rebuilt.works("a1").await?;
+    t.write_file("a3", "join-token", rebuilt.token(json!({})).await?.encode().unwrap()).await;
+    t.replace_settings("a3", "join_token", "join_token_file = \"/data/join-token\"");
+    t.start("a3", &[]).await?;
+    t.sleep(15.0).await;
+    let hosts = rebuilt.at("s1").get("/v1/operator/hosts").await?.to_string();
+    ensure!(!hosts.contains("\"a3\""), "a shared join token has readmitted a host that the backup has revoked")?;
     // The backup lacks this host, which needs a new join token.
     rebuilt.add("a2").await?;
     rebuilt.works("a2").await?;

@@ -359,3 +359,28 @@ pub async fn refreshed_join_tokens_readmit_nobody(t: &Testbed) -> Checked {
     restart_with(cluster.token(json!({"Uses": 1})).await?).await?;
     ensure!(is_enrolled().await?, "the cure has not worked")
 }
+
+pub async fn lost_servers_learn_of_a_recovery_that_has_revoked_them(t: &Testbed) -> Checked {
+    let cluster = Cluster::with_hosts(t, &["s2", "s3"]).await?;
+    for server in ["s1", "s2", "s3"] {
+        t.kill(server).await;
+    }
+    t.prepare_recovery("s1").await;
+    t.start("s1", &[]).await?;
+    cluster.at("s1").soon(30.0, READ, status(200)).await?;
+    t.prepare_recovery("s2").await;
+    let second = t.start("s2", &[]).await;
+    ensure!(second.as_ref().is_err_and(|why| why.contains("has recovered the cluster already")), "{second:?}")?;
+
+    t.kill("s2").await;
+    t.remove_file("s2", "raft/peers.json").await;
+    for server in ["s2", "s3"] {
+        let _ = t.start(server, &[]).await;
+    }
+    t.sleep(30.0).await;
+    for server in ["s2", "s3"] {
+        let again = t.start(server, &[]).await;
+        ensure!(again.as_ref().is_err_and(|why| why.contains("recovered without this server")), "{again:?}")?;
+    }
+    Ok(())
+}

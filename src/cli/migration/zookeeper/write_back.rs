@@ -55,7 +55,7 @@ impl WriteBack {
             return Ok(());
         }
         if has_new_data {
-            self.set_data(session, path, new).await?;
+            self.set_data(session, path, new, has_new_list).await?;
         }
         if has_new_list {
             self.set_final_list(session, path, &new.acl).await?;
@@ -87,7 +87,7 @@ impl WriteBack {
     pub async fn finish(&mut self, session: &mut Session) -> anyhow::Result<()> {
         while let Some((path, new, has_new_data)) = self.postponed.pop() {
             if has_new_data {
-                self.set_data(session, &path, &new).await?;
+                self.set_data(session, &path, &new, true).await?;
             }
             self.set_final_list(session, &path, &new.acl).await?;
         }
@@ -136,7 +136,17 @@ impl WriteBack {
         Ok(())
     }
 
-    async fn set_data(&mut self, session: &mut Session, path: &str, new: &Znode) -> anyhow::Result<()> {
+    /// Whoever loses a grant with the new list must not read the new data.
+    async fn set_data(
+        &mut self,
+        session: &mut Session,
+        path: &str,
+        new: &Znode,
+        has_new_list: bool,
+    ) -> anyhow::Result<()> {
+        if has_new_list {
+            self.unlock(session, path, Some(&new.acl)).await?;
+        }
         let data = new.data.as_deref();
         let code =
             self.write(session, path, opcode::SET_DATA, |out| out.bytes(path).data(data).int(ANY_VERSION)).await?;
@@ -161,19 +171,24 @@ impl WriteBack {
         if code != Code::NoAuth as i32 {
             return Ok(code);
         }
-        self.unlock(session, guard).await?;
+        self.unlock(session, guard, None).await?;
         session.call(opcode, &fields).await
     }
 
     /// Widens the list of an existing node. What lets this run do so lets the next one too, so a random login will do.
-    async fn unlock(&mut self, session: &mut Session, path: &str) -> anyhow::Result<()> {
+    /// With `next`, only the grants of that list keep the permission to read.
+    async fn unlock(&mut self, session: &mut Session, path: &str, next: Option<&Acl>) -> anyhow::Result<()> {
         session.queue(opcode::GET_ACL, |out| out.bytes(path));
         let acl = session.expect(path).await?.fields().acl()?;
         if !self.has_login && !self.has_random_login {
             session.add_random_digest(OWN_NAME).await?;
             self.has_random_login = true;
         }
-        check_code(path, set_acl(session, path, &widen(&acl)).await?)?;
+        let mut grants = acl.grants().to_vec();
+        for grant in grants.iter_mut().filter(|grant| next.is_some_and(|next| !next.grants().contains(grant))) {
+            grant.permissions &= !(Permission::Read as i32);
+        }
+        check_code(path, set_acl(session, path, &widen(&grants.into())).await?)?;
         self.widened.entry(path.into()).or_insert(acl);
         Ok(())
     }

@@ -18,7 +18,7 @@ use super::{Peers, Survivor};
 use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rpc::{self, CallKind, Pool, Receiver, RpcError, Sender, supersedes};
+use crate::rpc::{self, CallKind, Pool, Receiver, Refusal, RpcError, Sender, supersedes};
 use crate::storage::wal::Position;
 use crate::world::World;
 
@@ -192,6 +192,9 @@ impl<'a> Election<'a> {
                 Ok(body) => return message::open(&body).map_err(|error| error.to_string()),
                 // It is starting, or too old to know this call.
                 Err(RpcError::Answered(_)) => return Ok(RecoveryResponse::Running { cluster: Some(self.own.cluster) }),
+                Err(RpcError::Refused { reason: Refusal::WrongCluster { server, .. }, .. }) => {
+                    return Ok(RecoveryResponse::Running { cluster: Some(server) });
+                }
                 Err(error) => failure = error.to_string(),
             }
         }

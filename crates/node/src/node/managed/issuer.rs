@@ -202,8 +202,8 @@ impl Issuer {
         let Some(row) = row.filter(|row| state.key_of(row).is_none_or(|own| Some(own) == proven)) else {
             let revocation =
                 |row: &RollRow| row.leaving.get(&id).copied().or(row.roll.revocation(id).map(|it| it.by_operator));
-            let is_revoked = key.is_some() && roll.and_then(revocation) == Some(true);
-            let refusal = if is_revoked { EnrollError::Revoked } else { EnrollError::NotEnrolled };
+            let is_revoked = roll.and_then(revocation) == Some(true);
+            let refusal = if is_revoked && key.is_some() { EnrollError::Revoked } else { EnrollError::NotEnrolled };
             let token = SecretHash::of(request.join_secret.as_ref().filter(|_| row.is_none()).ok_or(refusal)?);
             let join_token = state.authorize_join(&token, &host.row)?;
             roll.filter(|_| is_revoked).map_or(Ok(()), |row| check_readmission(row, join_token, request))?;

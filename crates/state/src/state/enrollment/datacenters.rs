@@ -267,7 +267,7 @@ impl State {
         };
         self.set_datacenter(row);
         // The version orders the directories too.
-        self.edit_roll(|_, roll| roll.version += 1);
+        self.announce_change();
         Ok(true)
     }
 

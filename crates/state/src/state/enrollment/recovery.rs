@@ -23,12 +23,17 @@ pub struct LostRoll {
     pub roll: Arc<Roll>,
     /// The newest version that a host has shown.
     version: u64,
+    /// Whether the lost servers had a newer roll than the survivor, in this recovery or in an earlier one.
+    pub was_newer: bool,
 }
 
 impl LostRoll {
-    /// Whether the lost servers had a newer roll than the survivor.
-    pub fn was_newer(&self) -> bool {
-        self.version > self.roll.version
+    /// The roll keeps its version, with which it accepts the endorsements of all later servers.
+    fn record(&mut self, id: Uuid) {
+        let (version, roll) = (self.roll.version, Arc::make_mut(&mut self.roll));
+        roll.servers.remove(&id);
+        roll.revoke(Revoked { id, by_operator: true });
+        roll.version = version;
     }
 }
 
@@ -72,10 +77,13 @@ impl RecoveryExt for State {
         for token in Vec::from_iter(self.join_tokens().filter(|it| it.uses_left.is_some()).map(|it| it.hash.id())) {
             tables(self).tokens.remove(token.as_bytes());
         }
+        // The lost servers have the secrets of a rotation that is under way.
+        self.note_revocation();
         let is_repeated = row.roll.version == row.roll.recovered_at;
         self.edit_roll(|new, roll| {
             if !is_repeated {
-                new.lost = Some(LostRoll { version: row.roll.version, roll: row.roll });
+                let was_newer = row.lost.is_some_and(|earlier| earlier.was_newer);
+                new.lost = Some(LostRoll { version: row.roll.version, roll: row.roll, was_newer });
             }
             roll.version += time.max(JUMP);
             roll.recovered_at = roll.version;
@@ -90,28 +98,36 @@ impl RecoveryExt for State {
 }
 
 impl State {
+    /// Also if the survivor has never heard of the host, which may still have a join token.
     fn revoke_by_id(&mut self, id: Uuid, step: &mut Step<'_>) -> Result<()> {
-        let Some(name) = self.host_key(id).map(|row| row.name.clone()) else { return Ok(()) };
-        self.remove_host(&name, true, step).map(drop)
+        match self.host_key(id).map(|row| row.name.clone()) {
+            Some(name) => self.remove_host(&name, true, step).map(drop),
+            None => {
+                self.edit_roll(|_, roll| roll.revoke(Revoked { id, by_operator: true }));
+                self.record_revocation(id);
+                Ok(())
+            }
+        }
+    }
+
+    /// Notes what must not undo an operator's revocation, and what need not repeat it.
+    pub(super) fn record_revocation(&mut self, id: Uuid) {
+        let tokens = self.join_tokens().map(|token| token.hash).collect();
+        self.edit_roll(|row, _| {
+            row.older_tokens = tokens;
+            row.lost.iter_mut().for_each(|lost| lost.record(id));
+        });
     }
 
     /// Each revocation counts once, so a host that was off for long undoes no readmission. The operator has chosen the servers.
     pub(super) fn repeat_revocations(&mut self, news: &Revocations, step: &mut Step<'_>) -> Result<bool> {
-        let Some(mut lost) = self.lost_roll_before(news.version).cloned() else { return Ok(false) };
-        let version = lost.version;
-        for &id in &news.ids {
-            if lost.revocation(id).is_some_and(|known| known.by_operator) {
-                continue;
-            }
+        let Some(lost) = self.lost_roll_before(news.version).cloned() else { return Ok(false) };
+        for &id in news.ids.iter().filter(|id| !lost.revocation(**id).is_some_and(|known| known.by_operator)) {
             if self.roll().is_some_and(|row| !row.roll.servers.contains_key(&id)) {
                 self.revoke_by_id(id, step)?;
             }
-            lost.servers.remove(&id);
-            lost.revoke(Revoked { id, by_operator: true });
         }
-        // With its own version, it still accepts the endorsements of all later servers.
-        let roll = Roll { version, ..lost }.into();
-        self.edit_roll(|row, _| row.lost = Some(LostRoll { roll, version: news.version }));
+        self.edit_roll(|row, _| row.lost.iter_mut().for_each(|it| (it.version, it.was_newer) = (news.version, true)));
         Ok(true)
     }
 }

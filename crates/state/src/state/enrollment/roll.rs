@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::in_place::NO_ADMIN;
 use super::recovery::{LostRoll, Revocations};
-use super::{Change, HostRow, NewHost, SecretHash, saved, tables};
+use super::{Change, HostRow, NewHost, SecretHash, is_rebuilt, saved, tables};
 use crate::codec::stored;
 use crate::limits::{MAX_ADMIN_TOKENS, MAX_REVOKED_HOSTS};
 use crate::secret::Secret;
@@ -230,6 +230,11 @@ impl State {
         tables(self).roll.insert(Key::from(""), RollRow { roll: roll.into(), ..row });
     }
 
+    /// Makes all hosts enroll again. They get what has changed, and can show a recovery that it has missed a change.
+    pub(super) fn announce_change(&mut self) {
+        self.edit_roll(|_, roll| roll.version += 1);
+    }
+
     pub(super) fn change_roll(&mut self, change: &RollChange, step: &mut Step<'_>) -> Result<bool> {
         match change {
             RollChange::Start(_) if self.roll().is_some() => return Ok(false),
@@ -406,6 +411,11 @@ impl State {
     fn keep_roll(&mut self, at: &Restoring<'_>) {
         tables(self).roll = at.own.enrollment.roll.clone();
         let Some(own) = at.own.roll() else { return };
+        // A rebuilt cluster keeps out the hosts that the backup has revoked.
+        let revoked = at.backup.roll().filter(|_| is_rebuilt(at)).into_iter().flat_map(|row| &row.roll.revoked);
+        let is_news = |it: &&Revoked| it.by_operator && self.is_stranger(it.id);
+        let revoked = Vec::from_iter(revoked.filter(is_news).copied());
+        self.edit_roll(|_, roll| revoked.into_iter().for_each(|revoked| roll.revoke(revoked)));
         let founder = |state: &State| state.cluster_ca().map(|ca| ca.admin);
         let saved =
             founder(at.backup).into_iter().chain(at.backup.roll().into_iter().flat_map(|row| row.admins.clone()));

@@ -238,7 +238,7 @@ impl State {
             }
         }
         if !matches!(**action, Action::Report { .. }) {
-            self.edit_roll(|_, roll| roll.version += 1);
+            self.announce_change();
         }
         tables(self).rotation.insert(Key::from(""), row);
         Ok(true)
@@ -303,6 +303,7 @@ impl State {
         for accessor in admins.into_iter().filter(|accessor| *accessor != kept) {
             self.change_acl(&acl::Change::DropToken(accessor), step)?;
         }
+        self.announce_change();
         Ok(true)
     }
 
@@ -335,10 +336,18 @@ impl State {
             // The leader makes another, so no backup with the former secrets can rebuild a cluster that hosts follow.
             self.edit_roll(|row, roll| (row.rebuild_secret, roll.rebuild_key) = (None, None));
         }
-        if row.replaces(RotatedSecret::Ca) && row.replaces(RotatedSecret::Hosts) {
+        if row.replaces(RotatedSecret::Ca) && row.replaces(RotatedSecret::Hosts) && !row.has_leaked {
             self.edit_roll(|row, _| row.lost = None);
         }
         Ok(())
+    }
+
+    /// A backup has no gossip key, and no CA that does not sign yet.
+    pub(in crate::state) fn forget_next_secrets(&mut self) {
+        let mut row = RotationRow::of(self);
+        if (row.plan.gossip_key.take(), row.plan.ca.take()) != (None, None) {
+            tables(self).rotation.insert(Key::from(""), row);
+        }
     }
 
     /// A rebuilt cluster continues the overlap of the backup's CAs, because clients may still trust only a former one.
@@ -350,7 +359,7 @@ impl State {
         }
         saved.distrust_stolen_cas();
         tables(self).rotation.insert(Key::from(""), RotationRow { former: saved.former, ..own });
-        self.edit_roll(|_, roll| roll.version += 1);
+        self.announce_change();
     }
 }
 

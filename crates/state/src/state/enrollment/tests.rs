@@ -115,10 +115,12 @@ fn a_recovered_cluster_repeats_each_missed_revocation_once() {
     apply(state, join("token", client.clone())).unwrap();
     // A crash can repeat the recovery.
     (0..2).for_each(|_| state.recover_roll(&[server], 0).unwrap());
-    let repeat = |version| RollChange::Repeat(Revocations { version, ids: vec![client.row.id, server] }).into();
+    let repeat =
+        |version| RollChange::Repeat(Revocations { version, ids: vec![client.row.id, server, Uuid::max()] }).into();
     let recovered = state.roll().unwrap().roll.version;
     assert!(!run(state, repeat(1)) && !run(state, repeat(recovered)), "the survivor has these versions");
     assert!(run(state, repeat(2)) && state.enrolled_host("a").is_none() && state.enrolled_host("first").is_some());
+    assert!(state.roll().unwrap().roll.revocation(Uuid::max()).is_some(), "the survivor has missed its join too");
     apply(state, join("token", client.clone())).unwrap();
     assert!(run(state, repeat(3)) && state.enrolled_host("a").is_some(), "the readmission stays");
 }

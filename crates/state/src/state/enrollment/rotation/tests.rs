@@ -50,3 +50,10 @@ fn a_theft_locks_out_the_hosts_without_a_key() {
     assert_eq!(Vec::from_iter(state.enrolled_hosts().map(|host| &*host.name)), ["first"]);
     assert_eq!((state.join_tokens().count(), state.acl.all_tokens().count()), (0, 1));
 }
+
+#[test]
+fn a_backup_lacks_the_next_gossip_key() {
+    let state = &mut cluster();
+    assert!(apply(state, command("next key").1) && RotationRow::of(state).plan.gossip_key.is_some());
+    assert_eq!(RotationRow::of(&state.backup()).plan.gossip_key, None);
+}
