@@ -342,6 +342,7 @@ pub async fn recovery_from_a_survivor_that_missed_revocations(t: &Testbed) -> Ch
 pub async fn refreshed_join_tokens_readmit_nobody(t: &Testbed) -> Checked {
     let cluster = Cluster::init(t, INIT).await?;
     let restart_with = async |token: JoinToken| {
+        t.remove_file("a1", "join-token").await;
         t.write_file("a1", "join-token", token.encode().unwrap()).await;
         t.start("a1", &[]).await?;
         t.sleep(15.0).await;
@@ -379,8 +380,8 @@ pub async fn lost_servers_learn_of_a_recovery_that_has_revoked_them(t: &Testbed)
     }
     t.sleep(30.0).await;
     for server in ["s2", "s3"] {
-        let again = t.start(server, &[]).await;
-        ensure!(again.as_ref().is_err_and(|why| why.contains("recovered without this server")), "{again:?}")?;
+        let cause = t.read_file(server, "refused").await;
+        ensure!(cause.contains("recovered without this server"), "{server} has not stopped: {cause}")?;
     }
     Ok(())
 }
