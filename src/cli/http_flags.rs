@@ -141,21 +141,35 @@ impl HttpFlags {
             saved.client_key = Some(read_text(cx, &path).await?);
         }
         saved.token = self.given_token(cx).await?;
+        ensure!(saved.token.is_some() || self.token_file.is_none(), "the token file is empty: put the token there");
+        if let Some(text) = self.http_addr.as_ref().filter(|text| !text.contains("://")) {
+            let has_tls = address.as_ref().is_some_and(|address| address.tls.is_some());
+            ensure!(
+                has_tls || (saved.ca.is_none() && saved.client_cert.is_none()),
+                "a certificate is given, but {text} would get the token without TLS: write https://{text}, or \
+                 http://{text} if you mean that"
+            );
+        }
         Ok((address.map(|address| address.variable()), saved))
     }
 
-    /// If the token of this command comes from a context, replaces or removes it in every context that has it. Returns
-    /// the names of these contexts.
+    /// If the token of this command comes from a context, replaces or removes it in every context that has it for the
+    /// same address. Returns the names of these contexts. Another address can be another cluster with the same token, as
+    /// after a restore.
     ///
     /// # Errors
     /// If their file cannot be written.
     pub(super) async fn replace_saved_token(&self, cx: &Context, new: Option<&str>) -> anyhow::Result<Vec<String>> {
-        let Some(old) = self.saved_token(cx).await? else { return Ok(Vec::new()) };
+        let (Some(old), Some(chosen)) = (self.saved_token(cx).await?, self.chosen(cx).await?) else {
+            return Ok(Vec::new());
+        };
         Box::pin(file::update(cx, |file| {
             let mut names = Vec::new();
-            for (name, saved) in file.contexts.iter_mut().filter(|(_, saved)| saved.token.as_ref() == Some(&old)) {
-                saved.token = new.map(String::from);
-                names.push(name.clone());
+            for (name, saved) in &mut file.contexts {
+                if saved.token.as_ref() == Some(&old) && saved.address == chosen.saved.address {
+                    saved.token = new.map(String::from);
+                    names.push(name.clone());
+                }
             }
             Ok(names)
         }))

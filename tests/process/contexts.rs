@@ -58,6 +58,20 @@ fn a_context_reaches_a_cluster_with_its_ca_and_its_token() {
     assert_eq!(stdout(&run(&["kv", "get", "from"])), "child\n");
     let listed = [run(&["context", "list"]), run(&["context", "list", "-format=json"])].map(|output| stdout(&output));
     assert!(listed.iter().all(|text| text.contains("prod") && !text.contains(token)), "{listed:?}");
+
+    // A cluster that was restored from a backup of this one has the same token.
+    assert!(run(&["context", "add", "-http-addr=https://127.0.0.1:1", "-token", token, "copy"]).status.success());
+    assert!(run(&["snapshot", "save", &path("old.snap")]).status.success());
+    let rotated = stderr(&run(&["rotate", "admin"]));
+    assert!(rotated.contains("prod has the new token") && rotated.contains("copy still has the old"), "{rotated}");
+    let file: Value = serde_json::from_slice(&fs::read(path(".config/quorate/contexts.json")).unwrap()).unwrap();
+    assert_eq!(file["Contexts"]["copy"]["Token"], token);
+
+    // A restore keeps the administrator's new token, and does not bring back the old one.
+    let output = run(&["snapshot", "restore", "-dry-run", "-format=json", &path("old.snap")]);
+    let plan: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    let tokens = plan["Data"].as_array().unwrap().iter().find(|kind| kind["Name"] == "tokens").unwrap();
+    assert_eq!([&tokens["Deleted"], &tokens["Added"]].map(Value::as_u64), [Some(0); 2], "{plan}");
 }
 
 #[test]
@@ -82,6 +96,12 @@ fn the_token_of_a_context_goes_to_no_other_address() {
         format!("{}; {}", std::mem::take(&mut *heads.lock().unwrap()).join(","), stderr(&output))
     };
     let (elsewhere, given) = ([("CONSUL_HTTP_ADDR", other.as_str())], [("CONSUL_HTTP_TOKEN", "given")]);
+    // None of these changes the context.
+    let repeated = run_at(home.path(), &[elsewhere[0], given[0]], &["context", "add", "prod"]);
+    assert!(repeated.status.success() && stderr(&repeated).ends_with("ignored: CONSUL_HTTP_TOKEN\n"), "{repeated:?}");
+    assert!(stderr(&run(&["context", "add", "-token-file=/dev/null", "prod"])).contains("the token file is empty"));
+    let plain = run(&["context", "add", "-http-addr", &own, "-ca-file=tests/process/certificates/ca.crt", "prod"]);
+    assert!(stderr(&plain).contains("would get the token without TLS"), "{plain:?}");
     assert_eq!(put(&[], &[]), "own saved; ");
     assert_eq!(put(&given, &[]), "own given; ");
     assert_eq!(put(&elsewhere, &[]), "other none; ");

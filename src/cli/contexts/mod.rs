@@ -45,7 +45,7 @@ pub enum Contexts {
 /// Saves a context, or changes its CA or its token
 ///
 /// The command saves the settings of the HTTP flags and the CONSUL_* variables. Of a file, it saves the content. If the
-/// context exists, the settings that you omit keep their values, and the address must stay the same.
+/// context exists, only flags change it: the other settings keep their values, and the address must stay the same.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate context add -http-addr=https://10.0.0.1:8501 -ca-file=ca.pem -token-file=my.token prod\n  \
@@ -167,6 +167,18 @@ async fn add(cx: &mut Context, Add { name, http }: &Add) -> anyhow::Result<()> {
         "{name:?} is no valid name: use up to {} letters, digits, dots, - and _, and begin with a letter or a digit",
         limits::CONTEXT_NAME
     );
+    // The variables can be those of another cluster, and the context can have the only copy of its token.
+    if file::read(cx).await?.contexts.contains_key(name) {
+        let set = Vec::from_iter(SETTING_VARIABLES.into_iter().filter(|name| (cx.var)(name).is_some())).join(", ");
+        if !set.is_empty() {
+            writeln!(
+                cx.err,
+                "Warning: only flags change a context that exists, so these variables are ignored: {set}"
+            )?;
+        }
+        let all = std::mem::replace(&mut cx.var, Box::new(|_: &str| None));
+        cx.var = Box::new(move |name: &str| all(name).filter(|_| !is_setting(name)));
+    }
     let (address, given) = Box::pin(http.to_save(cx)).await?;
     given.certificates().context("nothing was saved")?;
     let save = |file: &mut ContextFile| -> anyhow::Result<Shown> {
@@ -174,12 +186,12 @@ async fn add(cx: &mut Context, Add { name, http }: &Add) -> anyhow::Result<()> {
             address: address.clone().unwrap_or_else(|| DEFAULT_ADDRESS.into()),
             ..Saved::default()
         });
-        // Variables of another cluster would otherwise replace the token, or send it there.
+        // The token would otherwise go to another cluster.
         if let Some(address) = &address {
             ensure!(
                 *address == old.address,
-                "the context {name} has the address {0}, and not {address}. To change its other settings, give \
-                 -http-addr={0}. To change the address, first run: quorate context remove {name}",
+                "the context {name} has the address {}, and not {address}. To change its other settings, leave out \
+                 -http-addr. To change the address, first run: quorate context remove {name}",
                 clean(&old.address)
             );
         }
@@ -204,6 +216,11 @@ async fn add(cx: &mut Context, Add { name, http }: &Add) -> anyhow::Result<()> {
             writeln!(out, "To use it for all commands, run: quorate context use {name}")
         }
     })
+}
+
+/// Whether a variable gives something that a context saves.
+fn is_setting(variable: &str) -> bool {
+    variable.starts_with("CONSUL_") || ADDRESS_VARIABLES.contains(&variable)
 }
 
 fn warn_of_variables(cx: &mut Context) -> std::io::Result<()> {

@@ -12,6 +12,7 @@ use uuid::Uuid;
 use super::send;
 use crate::api::rotation::AdminToken;
 use crate::cli::context::Context;
+use crate::cli::contexts;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::http::Http;
 use crate::limits;
@@ -34,9 +35,11 @@ pub(super) async fn rotate(
     http: &HttpFlags,
     old: &Http,
 ) -> anyhow::Result<(Http, Uuid)> {
+    // Before a token file gets the new token.
+    let token = Box::pin(http.token(cx)).await.ok().flatten();
     let file = match &flags.env_file {
         Some(path) => Some((path.clone(), read(cx, path).await?)),
-        None => own_file(cx, http).await,
+        None => own_file(cx, token.as_deref()).await,
     };
     let new: AdminToken = send(old, Method::PUT, ADMIN, Vec::new()).await?;
     let advice = match file {
@@ -70,6 +73,18 @@ pub(super) async fn rotate(
         }
     };
     writeln!(cx.err, "==> {outcome}")?;
+    if new.replaces_caller && token.is_some() {
+        // The rotation does not depend on that file.
+        let all = Box::pin(contexts::file::read(cx)).await.unwrap_or_default().contexts;
+        for (name, _) in all.iter().filter(|(_, saved)| saved.token == token) {
+            let name = name.escape_debug();
+            writeln!(
+                cx.err,
+                "==> The context {name} still has the old token. If it is for this cluster, run: quorate context add \
+                 -token-file=FILE {name}"
+            )?;
+        }
+    }
     Ok((client, new.accessor_id))
 }
 
@@ -83,9 +98,9 @@ async fn read(cx: &Context, path: &Path) -> anyhow::Result<String> {
 }
 
 /// The file of `-init` with its text, if it has the token in use. It names `tls/ca.pem` of its own directory.
-async fn own_file(cx: &Context, http: &HttpFlags) -> Option<(PathBuf, String)> {
+async fn own_file(cx: &Context, token: Option<&str>) -> Option<(PathBuf, String)> {
     let path = Path::new(&(cx.var)("CONSUL_CACERT")?).parent()?.parent()?.join("admin.env");
-    let (text, token) = (read(cx, &path).await.ok()?, http.token(cx).await.ok()??);
+    let (text, token) = (read(cx, &path).await.ok()?, token?);
     text.contains(&format!("{VARIABLE}'{token}'")).then_some((path, text))
 }
 

@@ -2,7 +2,7 @@
 //!
 //! It downloads a backup of the cluster, which needs the same permission as a restore, and compares the two states.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,9 +10,11 @@ use anyhow::ensure;
 use bytes::Bytes;
 use quorate_agent::backup::Decoder;
 use quorate_state::internal::KEPT_TOKEN_VERSION;
+use quorate_state::internal::roll::RollExt;
 use quorate_state::state::restore::unpack;
 use quorate_state::state::{Key, Mismatch, State};
 use serde::Serialize;
+use uuid::Uuid;
 
 use super::Restore;
 use crate::api::duration::GoDuration;
@@ -110,7 +112,9 @@ struct Ends {
 
 pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<()> {
     let (http, path) = (&restore.http, &restore.source.file);
-    let client = http.client(cx).await?;
+    // A token file can be a pipe, which can be read only once.
+    let token = http.token(cx).await?;
+    let client = http.client_with(cx, token.as_deref()).await?;
     let mut input = restore.source.open(cx).await?;
     let cluster = Box::pin(download(cx, &client, http.datacenter.as_deref())).await?;
     let capacity = cluster.as_ref().map_or_else(Capacity::default, |cluster| Capacity::of(&cluster.state));
@@ -143,12 +147,14 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
     };
     let named = time_in_name(path, backup.meta.own.revision);
     let created = cx.world.disk.created(path).await.ok().flatten().filter(|_| !is_pipe).map(|time| time.0);
-    let token = http.token(cx).await?;
 
     let empty = Box::<State>::default();
     let now = cluster.as_ref().map_or(&*empty, |cluster| &cluster.state);
     let origin = if report.is_some() { Origin::Consul } else { origin(cluster.as_deref(), &backup) };
     let keeps_token = restore.keep_token || (now.cluster_ca().is_some() && now.cluster_version() >= KEPT_TOKEN_VERSION);
+    let mut untouched = untouched_tokens(now, &backup.state);
+    let caller = token.as_deref().filter(|_| keeps_token).and_then(|secret| now.acl().borne(secret));
+    untouched.extend(caller.map(|(accessor, _)| accessor));
     let plan = Plan {
         restored: false,
         cluster: target,
@@ -160,7 +166,7 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
             age_seconds: named.or(created).map(|time| cx.world.clock.wall().0.saturating_sub(time) / 1000),
             age_is_exact: named.is_some(),
         },
-        data: kinds(cluster.as_deref(), now, &backup),
+        data: kinds(cluster.as_deref(), now, &backup, &untouched),
         ends: ends(now, &backup.state, origin == Origin::Same),
         caller_deleted: !keeps_token && token.is_some_and(|secret| loses_token(now, &backup.state, &secret)),
     };
@@ -213,7 +219,27 @@ fn loses_token(now: &State, backup: &State, secret: &str) -> bool {
     has_tokens && now.acl().borne(secret).is_some() && backup.acl().borne(secret).is_none()
 }
 
-fn kinds(cluster: Option<&Archive>, now: &State, backup: &Archive) -> Vec<Kind> {
+/// The accessors of the tokens that a restore neither deletes nor brings back, in a cluster created with `-init`. Follows
+/// `State::merge_hosts` and `State::keep_roll`.
+fn untouched_tokens(now: &State, backup: &State) -> BTreeSet<Uuid> {
+    let Some(own) = now.cluster_ca() else { return BTreeSet::new() };
+    let saved = backup.cluster_ca();
+    let has_same_admin = saved.is_some_and(|saved| saved.admin == own.admin);
+    let is_rebuilt = !has_same_admin && saved.is_some_and(|saved| saved.certificate == own.certificate);
+    let mut all = BTreeSet::from([own.admin]);
+    for (state, with_hosts, with_admins) in [(now, true, true), (backup, !is_rebuilt, has_same_admin)] {
+        for host in state.enrolled_hosts().filter(|_| with_hosts) {
+            all.insert(host.accessor);
+            all.extend(state.host_key(host.id).and_then(|row| row.former_token));
+        }
+        if let Some(roll) = state.roll().filter(|_| with_admins) {
+            all.extend(roll.admins.iter().copied());
+        }
+    }
+    all
+}
+
+fn kinds(cluster: Option<&Archive>, now: &State, backup: &Archive, untouched: &BTreeSet<Uuid>) -> Vec<Kind> {
     let mut all = BTreeMap::<String, Kind>::new();
     for share in cluster.map(Archive::kinds).unwrap_or_default() {
         all.entry(share.name).or_default().now = share.count;
@@ -222,6 +248,10 @@ fn kinds(cluster: Option<&Archive>, now: &State, backup: &Archive) -> Vec<Kind> 
         all.entry(share.name).or_default().backup = share.count;
     }
     now.compare_with(&backup.state, &mut |difference| {
+        let is_of_token = ["ACLToken", "ACLExtension", "ACLIdentity"].contains(&difference.kind);
+        if is_of_token && difference.name.parse::<Uuid>().is_ok_and(|accessor| untouched.contains(&accessor)) {
+            return;
+        }
         let kind = all.entry(difference.kind.into()).or_default();
         match difference.mismatch {
             Mismatch::Added => kind.deleted += 1,
