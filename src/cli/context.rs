@@ -27,6 +27,8 @@ pub struct Context {
     /// Whether standard error is a terminal, so that a progress bar makes sense.
     pub watched: bool,
     pub colours: bool,
+    /// Whether standard output is a terminal.
+    pub(super) is_terminal: bool,
     /// The environment variables.
     pub var: Variables,
     /// Waits until this process has to end.
@@ -44,13 +46,16 @@ type Variables = Box<dyn Fn(&str) -> Option<String> + Send>;
 impl Context {
     /// The surroundings of this process.
     pub fn real(world: World) -> Context {
+        let is_terminal = io::stdout().is_terminal();
+        let is_plain = std::env::var_os("NO_COLOR").is_some() || std::env::var("TERM").is_ok_and(|name| name == "dumb");
         Context {
             world,
             out: Box::new(io::BufWriter::new(io::stdout())),
             err: Box::new(io::stderr()),
             input: Box::new(io::stdin()),
             watched: io::stderr().is_terminal(),
-            colours: io::stdout().is_terminal() && io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none(),
+            colours: is_terminal && io::stderr().is_terminal() && !is_plain,
+            is_terminal,
             var: Box::new(|name| std::env::var(name).ok().filter(|value| !value.is_empty() || name == JOIN_TOKEN)),
             hidden: Some(Arc::default()),
             json: None,

@@ -16,6 +16,7 @@ use serde_json::Value;
 use serde_json::ser::{PrettyFormatter, Serializer};
 
 use super::context::Context;
+use super::status::text::is_unsafe;
 
 /// The commands that do not get the flag, each with the reason.
 const EXCEPTIONS: &[(&str, &str)] = &[
@@ -85,6 +86,29 @@ impl Write for SharedWriter {
     }
 }
 
+/// JSON for a terminal. Of the characters that control one, serde_json escapes only those below the space.
+struct Escaping(Box<dyn Write + Send>);
+
+impl Write for Escaping {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        for chunk in bytes.utf8_chunks() {
+            for c in chunk.valid().chars() {
+                // JSON has such a character only in a string.
+                match c > '~' && is_unsafe(c) {
+                    true => write!(self.0, "\\u{:04x}", u32::from(c))?,
+                    false => write!(self.0, "{c}")?,
+                }
+            }
+            self.0.write_all(chunk.invalid())?;
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}
+
 impl Context {
     /// Applies the flag of a whole command line.
     pub(super) fn choose_format(&mut self, mut matches: &ArgMatches) {
@@ -95,7 +119,10 @@ impl Context {
             let stderr = std::mem::replace(&mut self.err, Box::new(io::sink()));
             let stderr = SharedWriter(Arc::new(Mutex::new(stderr)));
             self.err = Box::new(stderr.clone());
-            let stdout = std::mem::replace(&mut self.out, Box::new(stderr));
+            let mut stdout = std::mem::replace(&mut self.out, Box::new(stderr));
+            if self.is_terminal {
+                stdout = Box::new(Escaping(stdout));
+            }
             self.json = Some(JsonOutput { stdout, sink: io::sink(), has_begun: false });
         }
     }
@@ -207,6 +234,7 @@ mod tests {
         let mut cx = Context {
             out: Box::new(out.clone()),
             err: Box::new(err.clone()),
+            is_terminal: true,
             ..Context::real(Fake::default().world())
         };
         cx.choose_format(&Cli::command().try_get_matches_from(words).unwrap());
@@ -231,6 +259,13 @@ mod tests {
             cx.print_line(&json!({ "Numbers": [number] }), |out| writeln!(out, "{number}")).unwrap();
         }
         assert_eq!(out.text(), "{\"Numbers\":[1]}\n{\"Numbers\":[2]}\n");
+    }
+
+    #[test]
+    fn json_does_not_control_a_terminal() {
+        let (mut cx, out, _) = context(&["quorate", "members", "--format=json"]);
+        cx.print_json("é\u{1b}\u{7f}\u{9b}\u{202e}").unwrap();
+        assert_eq!(out.text(), "\"é\\u001b\\u007f\\u009b\\u202e\"\n");
     }
 
     #[test]

@@ -72,6 +72,7 @@ impl Terminal {
             input: Box::new(io::Cursor::new(std::mem::take(&mut self.input))),
             watched: false,
             colours: false,
+            is_terminal: false,
             hidden: Some(Default::default()),
             json: None,
             var: Box::new(move |name| vars.iter().find(|(n, _)| n == name).map(|(_, value)| value.clone())),

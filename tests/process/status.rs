@@ -39,7 +39,8 @@ fn failing_services_come_first_and_hidden_ones_are_not_well() {
     let agent = with_default_deny();
     assert!(stdout(&agent.run(&["status", "-token=root"])).starts_with("Everything is well in dc1.\n"));
     for (node, status) in [("a", "passing"), ("b", "critical")] {
-        let check = json!({"Name": "port", "ServiceID": "web", "Status": status, "Output": "no\u{1b}[2J\nroute"});
+        let mut check = json!({"Name": "port", "ServiceID": "web", "Status": status, "Output": "no\u{1b}[2J\nroute"});
+        check["Definition"] = json!({"HTTP": "http://127.0.0.9/", "Header": {"Authorization": ["hunter2"]}});
         let service = json!({"Service": "web", "Port": 80});
         put(
             &agent,
@@ -57,9 +58,14 @@ fn failing_services_come_first_and_hidden_ones_are_not_well() {
         passing   web      web  a     127.0.0.9:80\n\n2 instances, 1 failing\n";
     assert_eq!(stdout(&agent.run(&["services", "health", "-token=root", "web"])), expected);
     let all = agent.run(&["services", "health", "-token=root", "-format=json"]);
+    assert!(!stdout(&all).contains("hunter2"), "{all:?}");
     let all: Value = serde_json::from_slice(&all.stdout).unwrap();
     assert_eq!((&all[0]["Node"], &all[0]["Checks"][0]["Output"]), (&json!("b"), &json!("no\u{1b}[2J\nroute")));
     assert_eq!(agent.run(&["services", "health", "-token=root", "nothing"]).status.code(), Some(1));
+
+    let anonymous = agent.run(&["status", "-token="]);
+    assert!(stdout(&anonymous).contains("unknown  Services      0 passing; without a token"), "{anonymous:?}");
+    assert!(stderr(&agent.run(&["services", "health", "-token="])).contains("results may be hidden"));
 
     let limited = token_with(&agent, r#"node_prefix "" { policy = "read" } service "consul" { policy = "read" }"#);
     let status = agent.run(&["status", &limited, "-format=json"]);

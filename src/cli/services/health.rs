@@ -5,7 +5,8 @@ use std::io::{self, Write};
 use anyhow::ensure;
 use clap::Args;
 use futures_util::future::try_join_all;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
+use serde_json::json;
 
 use super::health_of;
 use crate::api::catalog::{Check, ServiceEntry};
@@ -48,7 +49,19 @@ struct Instance {
     node: String,
     address: String,
     port: u16,
+    #[serde(serialize_with = "without_definitions")]
     checks: Vec<Check>,
+}
+
+/// The definition of an external check can have passwords in its URL and its headers, and the text does not show it.
+fn without_definitions<S: Serializer>(checks: &[Check], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(checks.iter().map(|check| {
+        let mut fields = json!(check);
+        if let Some(fields) = fields.as_object_mut() {
+            fields.retain(|name, _| name != "Definition");
+        }
+        fields
+    }))
 }
 
 impl Instance {
@@ -80,14 +93,19 @@ impl Instance {
 }
 
 pub async fn run(cx: &mut Context, health: Health) -> anyhow::Result<()> {
-    let (client, options) = (health.http.client(cx).await?, health.http.read_options());
+    // Only a client without a token warns that results may be hidden.
+    let token = health.http.token(cx).await?.filter(|token| !token.is_empty());
+    let (client, options) = (health.http.client_with(cx, token.as_deref()).await?, health.http.read_options());
     let names = match &health.name {
         Some(name) => vec![name.clone()],
         None => Vec::from_iter(client.catalog_services(&Filter::default(), &options).await?.data.into_keys()),
     };
     let shares = names.chunks(names.len().div_ceil(limits::HEALTH_READS).max(1));
     let lists = try_join_all(shares.map(|names| Box::pin(read(client.another(), names, &options)))).await?;
-    let mut instances = Vec::from_iter(lists.into_iter().flatten());
+    if health.http.stale && lists.iter().any(|(_, has_leader)| !*has_leader) {
+        writeln!(cx.err, "Warning: the server has no leader, so the health may be out of date")?;
+    }
+    let mut instances = Vec::from_iter(lists.into_iter().flat_map(|(instances, _)| instances));
     if let Some(name) = &health.name {
         ensure!(!instances.is_empty(), "found no instance of {name:?}: see the names with quorate catalog services");
     }
@@ -98,14 +116,15 @@ pub async fn run(cx: &mut Context, health: Health) -> anyhow::Result<()> {
     cx.print(&instances, |out| print(out, &instances, has_colours))
 }
 
-/// Reads these services one after the other, on one connection.
-async fn read(client: Http, names: &[String], options: &ReadOptions) -> crate::error::Result<Vec<Instance>> {
-    let mut instances = Vec::new();
+/// Reads these services one after the other, on one connection. Also returns whether the server always knew a leader.
+async fn read(client: Http, names: &[String], options: &ReadOptions) -> crate::error::Result<(Vec<Instance>, bool)> {
+    let (mut instances, mut has_leader) = (Vec::new(), true);
     for name in names {
-        let entries = client.health_instances(name, &Filter::default(), options).await?.data;
-        instances.extend(entries.into_iter().map(Instance::of));
+        let answer = client.health_instances(name, &Filter::default(), options).await?;
+        has_leader &= answer.known_leader;
+        instances.extend(answer.data.into_iter().map(Instance::of));
     }
-    Ok(instances)
+    Ok((instances, has_leader))
 }
 
 fn print(out: &mut dyn Write, instances: &[Instance], has_colours: bool) -> io::Result<()> {

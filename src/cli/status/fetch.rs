@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
-use quorate_client::hidden::HiddenResults;
+use quorate_client::hidden::{ANONYMOUS, HiddenResults};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -95,7 +96,10 @@ pub async fn read_all(http: &Http) -> Result<Readings> {
 async fn read<T: DeserializeOwned>(http: &Http, path: &str, deadline: Instant) -> Result<Reading<T>> {
     let hidden = Arc::<HiddenResults>::default();
     let (client, world) = (http.another().noting_hidden(hidden.clone()), http.world());
-    let sending = Box::pin(client.send(Request::new(Method::GET, path.into())));
+    let mut request = Request::new(Method::GET, path.into());
+    // The client asks this only without a token, but the agent also takes an empty one for none.
+    request.headers.insert(ANONYMOUS, HeaderValue::from_static("true"));
+    let sending = Box::pin(client.send(request));
     let late = || Error::Retry(format!("{} has not responded within {:?}", http.address(), limits::STATUS_WAIT));
     let reply = world.timeout(deadline.since(world.clock.now()), sending).await.ok_or_else(late)??;
     // Autopilot describes unhealthy servers with the status 429. A rate limit sends a text.

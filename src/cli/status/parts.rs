@@ -13,6 +13,7 @@ use super::fetch::{Instances, Reading, Readings, Service, reason};
 use super::text::{Level, aligned, clip, counted, span};
 use crate::api::agent::{Member, STATUS};
 use crate::api::autopilot::{Health, ServerHealth};
+use crate::api::phrase::NO_LEADER;
 use crate::api::problem::{CertificateExpiry, Diagnosis, Problem};
 use crate::api::time::unix_millis;
 use crate::error::Error;
@@ -95,13 +96,20 @@ fn leader(read: &Readings) -> Part {
         Err(error) if error.http_status() == Some(500) => return Part::new(Level::Error, reason(error), json!({})),
         Err(error) => return Part::unknown(error),
     };
-    if let Ok(health) = &read.servers {
-        return quorum(address, &health.data);
-    }
+    let failure = match &read.servers {
+        Ok(health) => return quorum(address, &health.data),
+        Err(error) => error,
+    };
     let voters = read.voters.as_ref().ok().map(|voters| &voters.data);
     let facts = json!({ "Address": address, "Voters": voters.map(Vec::len) });
     if !address.is_empty() {
-        return Part::new(Level::Ok, format!("the server at {address}"), facts);
+        // An agent names its leader for some time after that server has lost its quorum.
+        let (level, doubt) = match failure {
+            error if error.is_permission_denied() => (Level::Ok, ""),
+            error if error.to_string().contains(NO_LEADER) => (Level::Error, " has no quorum, or cannot be reached"),
+            _ => (Level::Unknown, " has not confirmed that it leads"),
+        };
+        return Part::new(level, format!("the server at {address}{doubt}"), facts);
     }
     let members = read.members.as_ref().ok().filter(|members| members.doubt.is_none());
     let cause = match (voters, members) {
@@ -219,9 +227,11 @@ fn services(read: &Readings) -> Part {
     }));
     let facts = json!({ "Total": list.total, "FailingCount": list.failing, "Failing": failing });
     let level = if list.rows.iter().any(is_down) { Level::Error } else { Level::Warning };
+    let is_leaderless = read.leader.as_ref().is_ok_and(|leader| leader.data.is_empty());
+    let command = if is_leaderless { "quorate services health -stale" } else { "quorate services health" };
     let part = match list.failing {
         0 => Part::new(Level::Ok, format!("{} passing", list.total), facts),
-        count => Part::new(level, format!("{count} of {} failing; see quorate services health", list.total), facts),
+        count => Part::new(level, format!("{count} of {} failing; see {command}", list.total), facts),
     };
     part.with_lines(aligned(&rows)).doubted(doubt)
 }

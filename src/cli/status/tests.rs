@@ -135,6 +135,20 @@ fn without_a_leader_gossip_shows_the_lost_quorum() {
 }
 
 #[test]
+fn a_leader_that_does_not_respond_is_not_well() {
+    let level = |error: &str| {
+        let readings = Readings { servers: Err(Error::Retry(error.into())), ..healthy() };
+        parts::judge(&readings, WallTime(DAY))[0].1.level
+    };
+    let errors = [
+        "h1:8500 answered 500: No cluster leader",
+        "h1:8500 has not responded",
+        "h1:8500 answered 403: Permission denied",
+    ];
+    assert_eq!(errors.map(level), [Level::Error, Level::Unknown, Level::Ok]);
+}
+
+#[test]
 fn hosts_of_an_earlier_release_are_unknown() {
     let text = shown(&Readings { diagnosis: read(json!({"Nodes": 3})), ..healthy() }, false).1;
     assert!(text.starts_with("Cannot tell whether everything is well in dc1. Unknown: backup, certificates.\n"));

@@ -41,9 +41,13 @@ impl Level {
     }
 }
 
-/// Makes one line of a text, without control characters and without those that change the direction of writing.
+/// Whether it is a control character, or one that changes the direction of writing.
+pub fn is_unsafe(c: char) -> bool {
+    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Makes one line of a text, without unsafe characters.
 pub fn clean(text: &str) -> String {
-    let is_unsafe = |c: char| c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     text.replace(is_unsafe, " ")
 }
 
