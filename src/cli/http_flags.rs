@@ -154,8 +154,8 @@ impl HttpFlags {
     }
 
     /// If the token of this command comes from a context, replaces or removes it in every context that has it for the
-    /// same address. Returns the names of these contexts. Another address can be another cluster with the same token, as
-    /// after a restore.
+    /// same address. Returns the names of these contexts. Another address can be another cluster with the same token,
+    /// as after a restore.
     ///
     /// # Errors
     /// If their file cannot be written.

@@ -219,8 +219,8 @@ fn loses_token(now: &State, backup: &State, secret: &str) -> bool {
     has_tokens && now.acl().borne(secret).is_some() && backup.acl().borne(secret).is_none()
 }
 
-/// The accessors of the tokens that a restore neither deletes nor brings back, in a cluster created with `-init`. Follows
-/// `State::merge_hosts` and `State::keep_roll`.
+/// The accessors of the tokens that a restore neither deletes nor brings back, in a cluster created with `-init`.
+/// Follows `State::merge_hosts` and `State::keep_roll`.
 fn untouched_tokens(now: &State, backup: &State) -> BTreeSet<Uuid> {
     let Some(own) = now.cluster_ca() else { return BTreeSet::new() };
     let saved = backup.cluster_ca();
