@@ -44,6 +44,11 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("kv rollback", "kv rollback -to=$REVISION old/ && quorate kv get old/a", "first"),
     ("lock", "lock job echo held", "held"),
     ("members", "members", "s2"),
+    ("members -status=failed", "members -status=failed; echo exit $?", "exit 2"),
+    ("catalog services", "catalog services", "consul"),
+    ("services health", "services health", "passing"),
+    ("services health -stale", "services health -stale", "passing"),
+    ("operator autopilot state", "operator autopilot state", "Healthy"),
     ("members -wan", "members -wan", "s1.dc1"),
     ("operator cluster set -await-restore=false", "operator cluster set -await-restore=false", "updated"),
     ("operator cluster set -enforce-agent-tokens=true", "operator cluster set -enforce-agent-tokens=true", "updated"),
@@ -74,9 +79,17 @@ const INIT_ROWS: &[(&str, &str, &str)] = &[
     ("join-token enable", "join-token enable", "admits only hosts"),
     ("join-token enforce", "join-token enforce", "admits only hosts"),
     ("join-token hosts", "join-token hosts", "founder"),
+    ("join-token list", "join-token list", "unlimited"),
+    ("context add", "context add prod", "prod"),
+    ("context add -ca-file", "context add -ca-file=tls/ca.pem prod", "prod"),
+    ("context add -token-file", "context add -token-file=/dev/stdin prod <<END\n$CONSUL_HTTP_TOKEN\nEND", "prod"),
+    ("context use", "context use prod", "Commands now use the context prod"),
+    ("context list", "context list", "prod"),
+    ("context remove", "context remove prod", "Removed the context prod"),
     ("rotate gossip", "rotate gossip", "Replaced the gossip key."),
     ("rotate ca", "rotate ca", "older join tokens, work until"),
     // The next row needs the new token in admin.env.
+    ("rotate all", "rotate all -compromised", "Replaced"),
     ("rotate all -compromised", "rotate all -compromised", "These servers have the new secrets: founder."),
     // The result depends on the disk and the limits of the machine.
     ("doctor", "doctor | grep problem", "problem"),
@@ -239,9 +252,11 @@ fn each_suggested_command_works_in_a_cluster_of_init() {
     let ports = "-hcl=ports { https = -1, etcd = -1, zookeeper = -1, serf_wan = -1 }";
     let _agent = Agent::spawn(&["-init", "-node=founder", "-bind=127.0.0.1", &data_dir, &server_port, ports]);
     wait_until("admin.env", || dir.path().join("admin.env").exists());
-    for (_, line, expected) in INIT_ROWS {
-        let script = format!(r#". ./admin.env && "$0" {line}"#);
+    for rows in INIT_ROWS.chunk_by(|a, b| a.1 == b.1) {
+        let line = rows[0].1;
+        let script = format!(r#". ./admin.env && export QUORATE_CONTEXTS="$PWD/contexts.json" && "$0" {line}"#);
         let output = Command::new("/bin/sh").args(["-c", &script]).arg(program()).current_dir(&dir).output().unwrap();
-        assert!(output.status.success() && stdout(&output).contains(expected), "quorate {line}: {output:?}");
+        let is_expected = rows.iter().all(|(_, _, expected)| stdout(&output).contains(expected));
+        assert!(output.status.success() && is_expected, "quorate {line}: {output:?}");
     }
 }
