@@ -1,7 +1,7 @@
 //! A cluster that the last release has made with `-init` can revoke, rotate and restore after a rolling upgrade.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use crate::support::datacenter::{retry, wait_for};
@@ -24,9 +24,14 @@ impl Host {
         Host { agent: Agent::spawn_by(Command::new(release()), &flags, port), flags }
     }
 
-    fn restart(&mut self, program: PathBuf) {
-        stop(&mut self.agent);
-        self.agent = Agent::spawn_by(Command::new(program), &self.flags, self.agent.http.port());
+    /// With this version of the program.
+    fn restart(self) -> Host {
+        let Host { mut agent, flags } = self;
+        let port = agent.http.port();
+        stop(&mut agent);
+        // That removes the log, which the next process has too.
+        drop(agent);
+        Host { agent: Agent::spawn_by(Command::new(program()), &flags, port), flags }
     }
 
     fn status(&self, path: &str, token: &str) -> u16 {
@@ -67,10 +72,12 @@ fn a_cluster_of_init_revokes_rotates_and_restores_after_the_upgrade() {
     run(dir, "kv put k before");
     run(dir, "snapshot save old.snap");
 
-    for host in &mut hosts {
-        host.restart(program());
+    let mut staying = Vec::new();
+    for host in hosts.into_iter().map(Host::restart) {
         wait_until("its return", || host.status(READ, &old_token) == 200);
+        staying.push(host);
     }
+    let revoked = staying.split_off(3);
     let has_roll = |name| fs::read_to_string(dir.join(name).join("credentials")).unwrap().contains(r#""roll":""#);
     wait_until("the roll", || ["s1", "s2", "s3", "a1", "a2"].into_iter().all(has_roll));
     for name in ["s3", "a2"] {
@@ -81,14 +88,13 @@ fn a_cluster_of_init_revokes_rotates_and_restores_after_the_upgrade() {
     run(dir, "snapshot restore old.snap");
     run(dir, "kv put later secret");
 
-    let (token, (staying, revoked)) = (admin_token(dir), hosts.split_at_mut(3));
-    revoked.iter_mut().for_each(|host| host.restart(program()));
-    for host in &*revoked {
+    let token = admin_token(dir);
+    for host in revoked.into_iter().map(Host::restart) {
         wait_until("the refusal", || host.agent.log().contains("this host was revoked"));
         assert_ne!(host.status("/v1/kv/later?stale", &old_token), 200);
         assert_ne!(host.status(READ, &token), 200);
     }
-    for host in &*staying {
+    for host in &staying {
         wait_until("the new token", || host.status(READ, &token) == 200);
         assert_eq!(host.status(READ, &old_token), 403);
     }
