@@ -218,7 +218,13 @@ class Page {
 
   async click(name) {
     await this.#settled();
-    const place = await this.#place(name);
+    // A late answer can still move the element.
+    let place = null;
+    await until(`${name} to rest`, async () => {
+      const before = place;
+      place = await this.#place(name);
+      return before?.x === place.x && before?.y === place.y;
+    });
     for (const type of ['mousePressed', 'mouseReleased']) {
       await this.call('Input.dispatchMouseEvent', { type, ...place, button: 'left', clickCount: 1 });
     }
