@@ -376,12 +376,11 @@ pub async fn lost_servers_learn_of_a_recovery_that_has_revoked_them(t: &Testbed)
     t.kill("s2").await;
     t.remove_file("s2", "raft/peers.json").await;
     for server in ["s2", "s3"] {
-        let _ = t.start(server, &[]).await;
+        t.start(server, &[]).await?;
     }
-    t.sleep(30.0).await;
     for server in ["s2", "s3"] {
-        let cause = t.read_file(server, "refused").await;
-        ensure!(cause.contains("recovered without this server"), "{server} has not stopped: {cause}")?;
+        let cause = t.failure(server).await?;
+        ensure!(cause.contains("recovered without this server"), "{server}: {cause}")?;
     }
     Ok(())
 }

@@ -254,6 +254,15 @@ impl Testbed {
         Ok(())
     }
 
+    /// Waits until a node stops by itself, and returns why.
+    pub async fn failure(&self, name: &'static str) -> Checked<String> {
+        let host = self.host(name);
+        let mut node = host.node.take().expect("it runs");
+        let failed = host.world.enter(self.world.timeout(Duration::from_secs(30), Box::pin(node.stopped()))).await;
+        host.node.replace(Some(node));
+        failed.map(|error| error.to_string()).ok_or(format!("{name} still runs"))
+    }
+
     pub async fn kill(&self, name: &'static str) {
         let host = self.host(name);
         host.machine.kill();
