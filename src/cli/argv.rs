@@ -12,7 +12,7 @@ use clap::{Arg, ArgAction, Command};
 pub use crate::api::weak::parse_bool as go_bool;
 
 /// The commands whose flags can also follow the argument: Consul lacks them, and the argument never begins with a dash.
-const LATE_FLAGS: &[&str] = &["context add", "context remove", "context use", "services health"];
+pub const LATE_FLAGS: &[&str] = &["context add", "context remove", "context use", "services health"];
 
 /// A command line for clap, and what the user has typed for it.
 pub struct Line {

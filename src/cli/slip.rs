@@ -170,7 +170,8 @@ mod tests {
                 let typed = format!("{path} word -{flag}=hunter2");
                 let outcome = checked(&root, &typed);
                 assert!(!format!("{outcome:?}").contains("hunter2"), "{outcome:?}");
-                let expected = if program == Some(0) { Some(0) } else { (!SECRET.contains(&flag)).then_some(1) };
+                let is_no_slip = program == Some(0) || argv::LATE_FLAGS.contains(&&*path);
+                let expected = if is_no_slip { Some(0) } else { (!SECRET.contains(&flag)).then_some(1) };
                 assert_eq!(outcome.ok().map(|warnings| warnings.len()), expected, "{typed}");
             }
             assert_eq!(checked(&root, &format!("{path} -- word -token=hunter2")), Ok(Vec::new()), "{path}");
