@@ -270,6 +270,15 @@ fn each_refusal_for_load_is_reported_or_is_the_fault_of_its_client() {
     assert!(undecided.is_empty(), "list each Error::Busy here, and report it if it can hit others: {undecided:#?}");
 }
 
+/// A server that lags has an old version, and would drop what a newer one allows.
+#[test]
+fn handlers_let_the_leader_confirm_an_old_cluster_version() {
+    let handlers = files("crates/node/src/http/v1", ".rs");
+    let forbidden = ["here(State::cluster_version)", "here(|state| state.cluster_version()"].map(String::from);
+    assert!(handlers.len() > 20);
+    assert_eq!(mentions(handlers, &forbidden), [""; 0], "use `ServerCall::version_for`");
+}
+
 #[test]
 fn every_index_counts_its_visits() {
     for (file, text) in product_files() {

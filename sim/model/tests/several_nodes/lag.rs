@@ -7,7 +7,7 @@ use quorate_model::{JWT, PUBLIC_KEY, number, ok, status, text};
 use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
-use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed};
+use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed, ip};
 use crate::{Checked, ensure};
 
 const KEYS: &str = r#"key_prefix "" { policy = "write" }"#;
@@ -299,4 +299,22 @@ pub async fn users_at_a_server_that_lags(t: &Testbed) -> Checked {
         }
     }
     Ok(())
+}
+
+/// The request arrives before the server has any entry, and so before it knows the cluster version.
+pub async fn option_of_a_newer_version_at_a_new_server(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    t.at("s1").put("/v1/kv/f/a", "1".into()).await?;
+    t.at("s1").put("/v1/folder/report/f/", json!({"Host": "h", "Revision": 1, "Error": "why"})).await?;
+    t.cut(&["s1"], &["s2"]);
+    t.start("s2", &[]).await?;
+    let (new, path) = (t.at("s2"), "/v1/folder/report/f/?host=h&retire");
+    let joins = async {
+        t.sleep(0.2).await;
+        t.heal();
+        new.put(&format!("/v1/agent/join/{}", ip("s1")), Value::Null).await
+    };
+    let (retired, joined) = join(new.delete(path), joins).await;
+    retired.and(joined)?;
+    t.at("s1").shows("/v1/folder/rollout/f/", json!({"Hosts": []})).await.map(drop)
 }

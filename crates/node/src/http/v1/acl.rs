@@ -37,8 +37,8 @@ use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::acl::{
-    ANONYMOUS, Change, Extension, Grants, Identity, IdentityChange, Link, NodeIdentity, Owner, Policy, Role,
-    ServiceIdentity, Token, TokenRow,
+    ANONYMOUS, Change, Extension, Grants, IDENTITY_VERSION, Identity, IdentityChange, Link, NodeIdentity, Owner,
+    Policy, Role, ServiceIdentity, Token, TokenRow,
 };
 use crate::state::refusal::TypedResponse;
 use crate::state::{Acl, Command, GuardedOrigin, Reply, State, Subject};
@@ -239,7 +239,7 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     // Only a client that has chosen the secret can repeat the request. Otherwise a request id would be enough to get it.
     let request = call.request_id()?.filter(|_| secret.is_some());
     let secret = secret.map_or_else(|| Ok(world.entropy.uuid().to_string()), |secret| new_secret(&secret))?;
-    let accessor = if request.is_some() { call.new_id()? } else { world.entropy.uuid() };
+    let accessor = if request.is_some() { call.new_id().await? } else { world.entropy.uuid() };
     let dir = &call.edge.config.data_dir;
     let token = acl::manager(Secret(secret.clone()), "Bootstrap Token (Global Management)", world.clock.wall().0);
     let reset = tokens::reset(world, dir).await;
@@ -389,7 +389,7 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
     };
     let id = match named {
         Some(id) => id,
-        None if asked.accessor_id.is_empty() => call.new_id()?,
+        None if asked.accessor_id.is_empty() => call.new_id().await?,
         None => accessor(&asked.accessor_id)?,
     };
     if named.is_none() && call.store.unchecked().here(|state| publishes_a_secret(state.acl(), id, &token.secret.0)) {
@@ -397,7 +397,7 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
             "An AccessorID is public, and must not be the SecretID of any token: choose another",
         ));
     }
-    let version = call.store.unchecked().here(State::cluster_version);
+    let version = call.version_for(IDENTITY_VERSION).await?;
     let change = match named {
         Some(_) => Change::SetToken { accessor: id, new: false, token, life }.extended(extension),
         None => create_token(version, (id, &asked.accessor_id), token, life, extension),
@@ -412,7 +412,7 @@ fn publishes_a_secret(acl: &Acl, accessor: Uuid, secret: &str) -> bool {
 
 async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
     let api::Copied { description } = body::json(call, &read_bytes(call, body).await?, Unknown::Ignored)?;
-    let (world, id) = (&call.edge.world, call.new_id()?);
+    let (world, id) = (&call.edge.world, call.new_id().await?);
     let find = |acl: &Acl| (acl.token(of).cloned(), acl.extension(Owner::Token(of)).cloned(), acl.principal(of));
     let (row, extension, principal) = resolve(call, find).await?;
     let (row, extension) = (row.ok_or_else(no_token)?, extension.as_deref().cloned().unwrap_or_default());
@@ -430,7 +430,7 @@ async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
     });
     let identity = Identity::new(principal, String::new());
     let change = IdentityChange::CreateToken { accessor: id, token, life, extension, identity };
-    store_token(call, change.for_version(call.store.unchecked().here(State::cluster_version)), id).await
+    store_token(call, change.for_version(call.version_for(IDENTITY_VERSION).await?), id).await
 }
 
 async fn store_token(call: &ServerCall, change: Change, id: Uuid) -> Outcome {
@@ -486,7 +486,7 @@ fn storable(rules: String) -> Result<String, String> {
 pub async fn set_policy(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
     let asked: api::Policy = read(&call, body).await?;
-    let (id, new) = id_to_set(&call, POLICY, &asked.id)?;
+    let (id, new) = id_to_set(&call, POLICY, &asked.id).await?;
     fine_name("policy", &asked.name, "/-_")?;
     let rules = call.store.run_parser(&call.caller, asked.rules.len(), move || storable(asked.rules)).await?;
     let rules = rules.map_err(|why| Failure::internal(format!("The rules cannot be read: {why}")))?;
@@ -546,7 +546,7 @@ pub async fn set_role(call: ServerCall, body: Body) -> Outcome {
     if extension.auth_method.is_some() {
         return Err(Failure::bad_request("A role has no AuthMethod: a binding rule gives it to logins"));
     }
-    let (id, new) = id_to_set(&call, ROLE, &asked.id)?;
+    let (id, new) = id_to_set(&call, ROLE, &asked.id).await?;
     fine_name("role", &asked.name, "-_")?;
     let links = api::Token {
         policies: asked.policies,
@@ -665,11 +665,11 @@ fn named(call: &Call, route: &str, what: &str) -> Result<String, Failure> {
 }
 
 /// The id of the policy or role to store, and whether it is new.
-fn id_to_set(call: &ServerCall, route: &str, asked: &str) -> Result<(Uuid, bool), Failure> {
+async fn id_to_set(call: &ServerCall, route: &str, asked: &str) -> Result<(Uuid, bool), Failure> {
     match extract::rest(&call.head.uri, route)? {
         path if !path.is_empty() && (asked.is_empty() || asked == path) => Ok((accessor(&path)?, false)),
         path if !path.is_empty() => Err(Failure::bad_request("The id in the path differs from that in the body")),
-        _ if asked.is_empty() => Ok((call.new_id()?, true)),
+        _ if asked.is_empty() => Ok((call.new_id().await?, true)),
         _ => Err(Failure::bad_request("A new policy or role gets its ID from the cluster: leave it out")),
     }
 }

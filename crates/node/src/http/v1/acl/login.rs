@@ -215,7 +215,7 @@ async fn try_issue_token(
     };
     let extension = Extension { auth_method: Some(method.name.clone()), templates: bound.templates };
     let change = IdentityChange::CreateToken { accessor: id, token, life, extension, identity };
-    write_unchecked(call, change.for_version(call.store.unchecked().here(State::cluster_version))).await?;
+    write_unchecked(call, change.for_version(call.version_for(IDENTITY_VERSION).await?)).await?;
     answer(call, &made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?).map(Issued::Token)
 }
 
@@ -314,7 +314,7 @@ async fn set_method(call: ServerCall, body: Body) -> Outcome {
         ));
     }
     // An older server could not finish a login.
-    if method.kind == "oidc" && call.store.unchecked().here(State::cluster_version) < IDENTITY_VERSION {
+    if method.kind == "oidc" && call.version_for(IDENTITY_VERSION).await? < IDENTITY_VERSION {
         return Err(invalid_method(format!("oidc needs cluster version {IDENTITY_VERSION}: finish the upgrade first")));
     }
     crate::login::check(&method).map_err(invalid_method)?;
@@ -377,7 +377,7 @@ async fn rule(call: ServerCall) -> Outcome {
 async fn set_rule(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
     let asked: api::BindingRule = read(&call, body).await?;
-    let ((id, new), mut rule) = (id_to_set(&call, RULE, &asked.id)?, BindingRule::from(asked));
+    let ((id, new), mut rule) = (id_to_set(&call, RULE, &asked.id).await?, BindingRule::from(asked));
     let find = |acl: &Acl| {
         let old = acl.binding_rule(id).map(|row| &row.value.auth_method).filter(|_| rule.auth_method.is_empty());
         acl.auth_method(old.unwrap_or(&rule.auth_method)).cloned()

@@ -187,13 +187,13 @@ pub async fn report(call: ServerCall, body: Body) -> Outcome {
     let api::Report { host, revision, draft, mut error } = body::json(&call, &body, Unknown::Refused)?;
     // A refusal would hide that the host has failed.
     error.truncate(error.floor_char_boundary(limits::MAX_REPORT_ERROR));
-    change(&call, report_of(&call, host, Some(Report { revision, draft, error }))?).await
+    change(&call, report_of(&call, host, Some(Report { revision, draft, error })).await?).await
 }
 
 /// Stores or removes a report. During an upgrade it counts without its instance, because a refusal would hide the host.
-fn report_of(call: &ServerCall, host: String, report: Option<Report>) -> Result<FolderChange, Failure> {
+async fn report_of(call: &ServerCall, host: String, report: Option<Report>) -> Result<FolderChange, Failure> {
     let prefix = prefix(call)?;
-    let knows_instances = call.store.unchecked().here(|state| state.cluster_version()) >= INSTANCE_VERSION;
+    let knows_instances = call.query.has("instance") && call.version_for(INSTANCE_VERSION).await? >= INSTANCE_VERSION;
     match (call.query.precondition("instance")?, call.query.precondition("previous")?) {
         (Some(0), _) | (None, Some(_)) => Err(Failure::bad_request("Invalid instance: send a random number above 0")),
         (Some(instance), previous) if knows_instances => {
@@ -209,8 +209,8 @@ pub async fn delete_report(call: ServerCall) -> Outcome {
     let host = required(&call, "host")?;
     call.query.check_exclusive(&["retire", "instance"])?;
     // Below that version, rollouts remember nothing of a host without a report.
-    let retires = call.query.switch("retire")?
-        && call.store.unchecked().here(|state| state.cluster_version()) >= ISOLATION_VERSION;
-    let removal = if retires { FolderChange::RetireHost { prefix, host } } else { report_of(&call, host, None)? };
+    let retires = call.query.switch("retire")? && call.version_for(ISOLATION_VERSION).await? >= ISOLATION_VERSION;
+    let removal =
+        if retires { FolderChange::RetireHost { prefix, host } } else { report_of(&call, host, None).await? };
     change(&call, removal).await
 }
