@@ -119,7 +119,7 @@ impl HttpFlags {
         ensure!(self.context.is_none(), "give the name of the context as the last argument, without -context");
         ensure!(
             self.datacenter.as_deref().is_none_or(str::is_empty) && !self.stale,
-            "a context does not save -datacenter or -stale: give them to each command"
+            "-datacenter and -stale are not saved in a context: give them to each command"
         );
         let address = self.given_address(cx)?.map(|(_, address)| with_scheme(cx, address)).transpose()?;
         let Files { ca_file, ca_path, cert_file, key_file } = self.files(cx);

@@ -134,7 +134,7 @@ fn every_command_refuses_another_datacenter() {
             ["intention", "match"] => &["a"],
             ["intention", "create" | "check" | "get" | "delete"] => &["a", "b"],
             ["exec"] => &["true"],
-            ["force-leave" | "rtt"] | ["kv", "get" | "put" | "delete"] => &["a"],
+            ["force-leave" | "rtt"] | ["context", "add"] | ["kv", "get" | "put" | "delete"] => &["a"],
             ["join"] => &["127.0.0.1:1"],
             ["join-token", "revoke"] => &["-host=a"],
             ["keyring"] => &["-list"],
