@@ -26,7 +26,7 @@ pub struct WriteBack {
     /// Whether the operator has given a login, which the next run can have too.
     has_login: bool,
     has_random_login: bool,
-    /// The final access lists of the nodes that have a widened one for now.
+    /// The final access lists of the nodes whose lists are widened.
     widened: BTreeMap<String, Acl>,
     /// The nodes whose new lists may forbid the writes below them, and whether their data have changed too. The data wait
     /// for the list that protects them.
