@@ -28,6 +28,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "lru",
             "visits",
             "opaque",
+            "probe",
             "internal",
         ],
     ),

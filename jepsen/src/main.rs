@@ -45,18 +45,8 @@ const SPAN: Duration = Duration::from_secs(60);
 
 /// Faults that this engine cannot make: it cannot reach the tasks, memory and checkpoint of a real process, and
 /// the kernel keeps its connections.
-const IMPOSSIBLE: &[Kind] = &[
-    Kind::Call,
-    Kind::Point,
-    Kind::Slow,
-    Kind::Late,
-    Kind::Memory,
-    Kind::Checkpoint,
-    Kind::Reset,
-    Kind::Joint,
-    Kind::Checkpointed,
-    Kind::Installing,
-];
+const IMPOSSIBLE: &[Kind] =
+    &[Kind::Call, Kind::Point, Kind::Slow, Kind::Late, Kind::Memory, Kind::Checkpoint, Kind::Reset, Kind::Trap];
 
 /// Faults after which a checkpoint may fail.
 const BAD_DISKS: &[Kind] = &[Kind::Eio, Kind::Fsync, Kind::Full, Kind::Rot, Kind::Misdirect];

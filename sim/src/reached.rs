@@ -1,4 +1,4 @@
-//! What a run has reached: rare situations, fault points, and the routes and parameters of its requests.
+//! What a run has reached: probes, fault points, and the routes and parameters of its requests.
 //!
 //! A check proves nothing about a situation that never happens, so sweeps count them. Each run has its own thread, so the
 //! counts belong to the thread.
@@ -10,77 +10,18 @@ use hyper::Method;
 use quorate::http::parameters::COMMON;
 use quorate::http::routes::{self, Route};
 use quorate::world::FaultPoint;
+use quorate_base::internal::Probe;
 
-/// Declares the situations. A row has words for people, and may have the line of the product's log that shows it.
-macro_rules! situations {
-    ($($name:ident $words:literal $(, $logged:literal)?;)+) => {
-        /// Something that a sweep must reach now and then.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum Situation {
-            $(#[doc = $words] $name,)+
-        }
-
-        const SITUATIONS: &[(Situation, &str)] = &[$((Situation::$name, $words),)+];
-        const LOGGED: &[(Situation, &str)] = &[$($((Situation::$name, $logged),)?)+];
-    };
-}
-
-situations! {
-    Snapshot "a server catches up by a snapshot", "receiving a snapshot";
-    SlowCatchUp "a snapshot and the log after it pass a slow link";
-    JointLeftOver "a leader finishes another's change of the voters", "that another leader began";
-    Removal "autopilot removes a dead server", "autopilot a server is removed";
-    NewAddress "a server returns at a new address", "a server has a new address";
-    TornWrite "a server finds a torn write in its log", "a crash has interrupted the last batch";
-    CheckpointRetry "a checkpoint succeeds after failures", "checkpoint written after all";
-    Resignation "a leader hands over because of its disk or its network", "is not fit to lead, and hands over";
-    Failover "a leader that refuses connections is replaced at once", "so it is replaced at once";
-    DamageRefused "a server refuses damaged or old data";
-    Upgrade "a server of an earlier release is upgraded";
-    Restore "a backup is restored", "a backup was restored";
-    Recovery "a minority recovers the cluster", "recovered the cluster with this server's data";
-    RecoveryJoined "a survivor joins a recovered cluster", "another server has recovered the cluster";
-    NewCluster "a client agent follows new servers", "this agent follows them";
-    NoServer "a client agent logs that it knows no server", "this agent has no server";
-    SyncRefused "the cluster refuses an agent's sync", "the cluster refuses a registration";
-    IdConflict "a node logs that another host has its id", "node id conflict";
-    KeyRotation "the gossip key is changed under faults";
-    ServerRevoked "a server is revoked";
-    AgentRevoked "a client agent is revoked";
-    Rotation "the secrets of a cluster of init are rotated under faults";
-    LongOutage "an outage outlasts tombstones, request ids and caches";
-    Bystander "a node keeps its session while another one fails";
-    OldCachedAnswer "a cache answers without a server";
-    Delta "a client agent applies a delta to its view", "receives the deltas of watched lists";
-    WaitOverSnapshot "a blocking query spans a snapshot";
-    WaitOverRestore "a blocking query spans a restore";
-    ExpiredToken "a token expires";
-    StreamOvertaken "a reader falls behind the history";
-    EtcdCompacted "an etcd watch resumes at a compacted revision";
-    EtcdProgress "an etcd watch hears of progress";
-    EtcdNoLeader "a server without a leader ends an etcd watch";
-    EtcdExpiry "an etcd lease runs out";
-    EtcdLockRepeated "a repeated call is granted an etcd lock";
-    ImportCutover "an import is cut over";
-    ImportCancelled "an import is cancelled";
-    ZooKeeperResumed "a ZooKeeper session moves with its watches";
-    ZooKeeperExpiry "a ZooKeeper session expires with its lock";
-    OldCopy "a copy of another datacenter is more than 5 s old";
-    Promotion "a secondary datacenter is promoted, and the first one again";
-    EmptyRebuild "a datacenter is rebuilt empty";
-    RebuildFromBackup "a datacenter is rebuilt from its backup";
-    SecondRebuild "one backup founds a second cluster";
-    FullQuota "the storage quota refuses a write";
-    SemaphoreOverRestore "a restore ends the session of a semaphore's holder";
-    WrongConfiguration "a server without access control in its file refuses";
-    Isolation "clients work while others revoke their permissions";
-    LostUpdate "a write without a fence loses an update";
-}
+// The probes that the simulator asks for by name.
+pub const SNAPSHOT: &str = "a server catches up by a snapshot";
+pub const RESTORE: &str = "a backup is restored";
+pub const JOINT: &str = "a server is between the two steps of a change of the voters";
+pub const SLOW_CATCH_UP: &str = "a snapshot and the log after it pass a slow link";
 
 /// The counts of one run, or of many.
 #[derive(Debug, Clone, Default)]
 pub struct Reached {
-    situations: BTreeMap<Situation, u64>,
+    probes: BTreeMap<&'static str, u64>,
     fired: BTreeMap<FaultPoint, u64>,
     /// By the position of the route and the name of a parameter, which is empty for the route itself.
     requests: BTreeMap<(usize, &'static str), u64>,
@@ -90,24 +31,19 @@ thread_local! {
     static REACHED: RefCell<Reached> = RefCell::default();
 }
 
-/// A situation has happened.
-pub fn note(situation: Situation) {
-    REACHED.with_borrow_mut(|reached| *reached.situations.entry(situation).or_default() += 1);
+/// Counts a pass of a probe, and returns how many this run has had.
+pub fn passed(probe: &'static Probe) -> u64 {
+    REACHED.with_borrow_mut(|reached| *reached.probes.entry(probe.name).and_modify(|count| *count += 1).or_insert(1))
 }
 
-/// How often it has happened in this run.
-pub fn count(situation: Situation) -> u64 {
-    REACHED.with_borrow(|reached| reached.count(situation))
+/// How often this run has passed a probe.
+pub fn count(probe: &str) -> u64 {
+    REACHED.with_borrow(|reached| reached.count(probe))
 }
 
 /// A fault was injected at this point.
 pub fn fired(point: FaultPoint) {
     REACHED.with_borrow_mut(|reached| *reached.fired.entry(point).or_default() += 1);
-}
-
-/// A node has written this line to its log.
-pub fn logged(line: &str) {
-    LOGGED.iter().filter(|(_, words)| line.contains(words)).for_each(|(situation, _)| note(*situation));
 }
 
 /// A node has answered a request for this path and query.
@@ -149,19 +85,19 @@ fn route_of(method: &Method, path: &str) -> Option<(usize, &'static Route)> {
 impl Reached {
     /// Adds the counts of another run.
     pub fn add(&mut self, other: &Reached) {
-        other.situations.iter().for_each(|(situation, count)| *self.situations.entry(*situation).or_default() += count);
+        other.probes.iter().for_each(|(probe, count)| *self.probes.entry(probe).or_default() += count);
         other.fired.iter().for_each(|(point, count)| *self.fired.entry(*point).or_default() += count);
         other.requests.iter().for_each(|(request, count)| *self.requests.entry(*request).or_default() += count);
     }
 
-    /// How often a situation has happened.
-    pub fn count(&self, situation: Situation) -> u64 {
-        self.situations.get(&situation).copied().unwrap_or(0)
+    /// How often a probe was passed.
+    pub fn count(&self, probe: &str) -> u64 {
+        self.probes.get(probe).copied().unwrap_or(0)
     }
 
-    /// All situations in words, with their counts.
-    pub fn situations(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        SITUATIONS.iter().map(|(situation, words)| (*words, self.count(*situation)))
+    /// The names of all probes, with their counts.
+    pub fn probes(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        Probe::all().into_iter().map(|probe| (probe.name, self.count(probe.name)))
     }
 
     /// The names of all fault points, and how often each has fired.
@@ -172,7 +108,7 @@ impl Reached {
     /// All counts, as `cargo sim coverage` reads them.
     pub fn table(&self) -> String {
         let mut text: String =
-            self.situations().map(|(words, count)| format!("{count}\tsituations\t{words}\t\n")).collect();
+            self.probes().map(|(words, count)| format!("{count}\tsituations\t{words}\t\n")).collect();
         for (position, route) in routes::all().enumerate() {
             for name in [""].into_iter().chain(parameters(route)) {
                 let count = self.requests.get(&(position, name)).unwrap_or(&0);
@@ -186,6 +122,14 @@ impl Reached {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_name_belongs_to_one_probe() {
+        let all = Probe::all();
+        for name in all.iter().map(|probe| probe.name).chain([SNAPSHOT, RESTORE, JOINT, SLOW_CATCH_UP]) {
+            assert_eq!(all.iter().filter(|probe| probe.name == name).count(), 1, "{name}");
+        }
+    }
 
     #[test]
     fn a_request_counts_for_its_route_and_its_declared_parameters() {

@@ -166,8 +166,6 @@ impl Subscriber for ToTrace {
         let mut fields = Fields(String::new());
         log.record(&mut fields);
         let (level, line) = (*log.metadata().level(), format!("{}{}", log.metadata().target(), fields.0));
-        crate::nemesis::moments::logged(&line, &host());
-        crate::reached::logged(&line);
         event(level.as_str(), format_args!("{line}"));
         if level <= Level::WARN {
             WARNINGS.with_borrow_mut(|warnings| warnings.push((host(), line)));

@@ -108,6 +108,10 @@ class Api:
         roots = {crate: self.item(crate, document["root"]) for crate, document in self.documents.items()}
         # First for all crates, because one crate can export the root of another.
         self.internal = {crate: root.names.pop(Name("items", INTERNAL), Export(root)) for crate, root in roots.items()}
+        for root in roots.values():
+            # Rust exports a macro only at the root of its crate, so an internal macro says that in its name.
+            for name in [name for name in root.names if name.word.startswith(f"{INTERNAL}_")]:
+                del root.names[name]
         for crate, root in roots.items():
             self.visit(root, crate)
         for item in self.reachable:

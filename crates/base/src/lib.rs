@@ -16,6 +16,7 @@ pub mod lru;
 pub mod meter;
 #[doc(hidden)]
 pub mod opaque;
+mod probe;
 pub mod seats;
 pub mod secret;
 pub mod sync;

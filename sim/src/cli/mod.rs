@@ -228,7 +228,7 @@ fn many<E: Engine>(args: &Args, options: &Options, count: u64) -> io::Result<boo
         None if args.hash => print!("{}", totals.hashes()),
         None => println!("{}\n\n{}", totals.table(), totals.verdict()),
     }
-    let missing = totals.reached.situations().filter(|(_, count)| args.require_situations && *count == 0);
+    let missing = totals.reached.probes().filter(|(_, count)| args.require_situations && *count == 0);
     let missing = missing.inspect(|(words, _)| println!("FAILED: in none of the seeds, {words}.")).count();
     let unfired = totals.reached.fault_points().filter(|(_, count)| args.require_situations && *count == 0);
     let unfired = unfired.inspect(|(name, _)| println!("FAILED: the fault point {name} never fired.")).count();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::guarantees;
 use super::text::{Took, count};
-use crate::reached::Situation;
+use crate::reached;
 use crate::record::evidence::Alarm;
 use crate::run::Report;
 
@@ -74,7 +74,7 @@ fn checks(report: &Report, verbose: bool) -> String {
         _ => "reads and writes were in the order of their revisions",
     };
     let workloads = report.scene.workloads.iter().map(|one| (one.about().verdict, one.counts().first().copied()));
-    let catch_ups = ("snapshot", report.reached.count(Situation::SlowCatchUp));
+    let catch_ups = ("snapshot", report.reached.count(reached::SLOW_CATCH_UP));
     let workloads = workloads.chain([("a follower caught up over a slow link", Some(catch_ups))]);
     let mut rows = Vec::from_iter(workloads.chain([(registers, Some(("operations", report.operations.all as u64)))]));
     rows.retain(|(claim, evidence)| !claim.is_empty() && evidence.is_none_or(|(_, number)| number > 0));

@@ -142,7 +142,7 @@ impl Totals {
             ("of these, per virtual second under faults", (self.in_storm as f64 / storm) as u64),
         ];
         section("clients", rows(registers.into_iter().chain(self.counts.iter().copied())));
-        section("rare situations", rows(self.reached.situations()));
+        section("rare situations", rows(self.reached.probes()));
         section(
             "faults injected at each fault point",
             rows(self.reached.fault_points().filter(|(_, count)| *count > 0)),

@@ -98,7 +98,7 @@ pub fn summary(report: &Report, took: Took) -> String {
         line(std::mem::take(&mut title), format!("at {point}: {count}"));
     }
     let mut title = "rare";
-    for (words, count) in report.reached.situations().filter(|(_, count)| *count > 0) {
+    for (words, count) in report.reached.probes().filter(|(_, count)| *count > 0) {
         line(std::mem::take(&mut title), format!("{words}: {count}"));
     }
     text.trim_end().to_owned()

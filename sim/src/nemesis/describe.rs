@@ -10,7 +10,7 @@ impl Kind {
     pub fn category(self) -> &'static str {
         match self {
             Kind::Power | Kind::Brownout | Kind::Outage => "power failure",
-            Kind::Joint | Kind::Checkpointed | Kind::Installing => "power failure",
+            Kind::Trap => "sprung trap",
             Kind::Kill => "crash",
             Kind::Restart | Kind::Move | Kind::Upgrade => "restart",
             Kind::Pause | Kind::Slow | Kind::Late => "process stall",
@@ -94,9 +94,7 @@ impl fmt::Display for Fault {
             Kind::Rollback => format!("the disk of {node} will be rolled back to now"),
             Kind::Leave => format!("{node} leaves the cluster, and stays away"),
             Kind::Outage => "all nodes have no power".into(),
-            Kind::Joint => format!("in the middle of a membership change, {node} has no power"),
-            Kind::Checkpointed => format!("just after a checkpoint, {node} has no power"),
-            Kind::Installing => format!("while it installs a snapshot, {node} has no power"),
+            Kind::Trap => "a fault waits for the next node that passes one of its probes".into(),
             Kind::Upgrade => format!("{node} restarts with the current version"),
         };
         write!(f, "{:<13}{words}", self.kind.to_string())

@@ -8,7 +8,7 @@
 
 mod affected;
 mod describe;
-pub(crate) mod moments;
+mod trap;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -17,6 +17,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use quorate::world::FaultPoint;
 
+pub use self::trap::Trap;
 use crate::rng::Rng;
 
 /// The longest round trip between servers that count as connected (R9).
@@ -93,12 +94,8 @@ pub enum Kind {
     Leave,
     /// All nodes lose power at once, and are started again at once
     Outage,
-    /// The next server that is between the two steps of a change of the voters loses power
-    Joint,
-    /// The next server that has just written a checkpoint loses power
-    Checkpointed,
-    /// The next server that installs a snapshot loses power
-    Installing,
+    /// The next node that passes one of some probes loses power, is killed, is cut off or is paused
+    Trap,
     /// A process of an older version is told to stop, and the current version starts in its place
     Upgrade,
     /// Every message on some links takes the same long time
@@ -170,7 +167,7 @@ impl Kind {
             // How long the machine is away.
             Kind::Brownout => spec(Node, 4_000, (10, 2_000)),
             Kind::Replace | Kind::Destroy | Kind::Rot | Kind::Misdirect => spec(Server, 1, (10, 3_000)),
-            Kind::Joint | Kind::Checkpointed | Kind::Installing => spec(Server, 1, (10, 2_000)),
+            Kind::Trap => spec(Node, 1, (0, 0)),
             // To this server, or to anyone.
             Kind::Transfer => spec(Server, 1, (0, 1)),
             Kind::Grow => spec(Everyone, 1, (0, 0)),
@@ -197,11 +194,6 @@ impl Kind {
         use Kind::{Copy, Destroy, Grow, Misdirect, Replace, Restore, Rollback, Rot, Transfer};
         matches!(self, Transfer | Replace | Destroy | Rot | Misdirect | Grow | Restore | Copy | Rollback)
             || matches!(self, Kind::Join | Kind::Revoke | Kind::Rotate)
-    }
-
-    /// Whether it waits until a server reaches its moment, and strikes that server.
-    pub fn is_aimed(self) -> bool {
-        matches!(self, Kind::Joint | Kind::Checkpointed | Kind::Installing)
     }
 
     fn possible(self, size: &Size) -> bool {
@@ -258,12 +250,14 @@ pub struct Fault {
     pub size: i64,
     /// The links that it strikes, each in one direction. Of a partition, none: whoever leads when it begins is alone.
     pub cuts: Vec<(Host, Host)>,
+    /// Only of [`Kind::Trap`].
+    pub trap: Option<Trap>,
 }
 
 impl Fault {
     /// A fault without a size, at a node or a site.
     pub fn of(kind: Kind, place: usize) -> Self {
-        Fault { kind, place, size: 0, cuts: Vec::new() }
+        Fault { kind, place, size: 0, cuts: Vec::new(), trap: None }
     }
 
     /// Nobody reaches whoever leads when it begins, nor is reached.
@@ -289,7 +283,7 @@ impl Fault {
 
     /// A fault of the links between those of so many nodes for which it is so.
     pub fn of_links(kind: Kind, size: i64, nodes: usize, struck: &dyn Fn(usize, usize) -> bool) -> Self {
-        Fault { kind, place: 0, size, cuts: pairs(nodes, struck) }
+        Fault { kind, place: 0, size, cuts: pairs(nodes, struck), trap: None }
     }
 
     /// So many of a thousand passes of a point meet a fault, and less than all.
@@ -305,7 +299,7 @@ impl Fault {
 
     /// This server's syncs take so long.
     pub fn slow_sync(place: usize, time: Duration) -> Self {
-        Fault { kind: Kind::Sync, place, size: time.as_millis() as i64, cuts: Vec::new() }
+        Fault { kind: Kind::Sync, place, size: time.as_millis() as i64, cuts: Vec::new(), trap: None }
     }
 
     /// Whether it strikes whoever leads when it begins, if anybody is known to.
@@ -468,7 +462,7 @@ fn draw_fault(kind: Kind, size: &Size, rng: &mut Rng) -> Fault {
     let place = among.start + rng.below(among.len() as u64) as usize;
     let drawn = least + rng.below((most - least + 1) as u64) as i64;
     let cuts = if kind == Kind::Partition { partition(size, rng) } else { Vec::new() };
-    Fault { kind, place, size: drawn, cuts }
+    Fault { kind, place, size: drawn, cuts, trap: (kind == Kind::Trap).then(|| Trap::draw(rng)) }
 }
 
 /// The pairs of nodes for which it is so.
@@ -532,6 +526,11 @@ impl Nemesis {
     pub fn new(plan: Vec<Planned>) -> Self {
         let mut plan = plan.into_iter();
         Nemesis { next: plan.next(), plan, running: Vec::new() }
+    }
+
+    /// A fault that was not planned has begun, and ends at this time.
+    pub fn end_at(&mut self, until: Duration, fault: Fault) {
+        self.running.push((until, fault));
     }
 
     /// What is due by now, on this many nodes. `leader` says which of them leads, as far as is known; who that is takes

@@ -9,10 +9,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use hyper::Method;
+use quorate_base::internal::probe;
 use serde_json::Value;
 
 use super::isolation;
-use crate::reached::{self, Situation};
+use crate::reached;
 use crate::trace;
 use crate::workload::http::{Reply, mismatch};
 use crate::workload::{Calm, Client, Switch};
@@ -48,7 +49,7 @@ pub async fn audit(calm: &Calm) -> Result<(), String> {
 /// The follower has caught up when it is at most a second behind.
 async fn write_until_caught_up(calm: &Calm, writer: &mut Client, follower: SocketAddr) -> Result<(), String> {
     let began = trace::now();
-    let earlier_snapshots = reached::count(Situation::Snapshot);
+    let earlier_snapshots = reached::count(reached::SNAPSHOT);
     let mut reader = calm.client_of(follower);
     loop {
         let round = trace::now();
@@ -62,7 +63,7 @@ async fn write_until_caught_up(calm: &Calm, writer: &mut Client, follower: Socke
         let read = format!("{marker}?stale");
         // A longer wait would pause the writes.
         let reply = reader.send(Method::GET, &read, "", Duration::from_millis(250)).await;
-        let snapshots = reached::count(Situation::Snapshot) - earlier_snapshots;
+        let snapshots = reached::count(reached::SNAPSHOT) - earlier_snapshots;
         let waited = trace::now() - began;
         if snapshots > 1 || waited > DEADLINE {
             let details = mismatch(&format!("GET {read}"), "200, after at most one snapshot", reply);
@@ -73,7 +74,7 @@ async fn write_until_caught_up(calm: &Calm, writer: &mut Client, follower: Socke
         }
         if matches!(reply, Reply::Answer { status: 200, .. }) {
             if snapshots == 1 {
-                reached::note(Situation::SlowCatchUp);
+                probe!("a snapshot and the log after it pass a slow link");
             }
             return Ok(());
         }

@@ -11,12 +11,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::limits;
+use quorate_base::internal::probe;
 
+use super::traps::{self, Sprung};
 use crate::event;
-use crate::nemesis::moments;
 use crate::nemesis::{Fault, Host, Kind, Nemesis, Planned, Revoked, Size, Step};
 use crate::node::{Exit, Node, RESPAWN};
-use crate::reached::{self, Situation};
 use crate::record::player::Player;
 use crate::scene::Scene;
 use crate::workload::{Shared, Switch};
@@ -112,8 +112,8 @@ pub struct Cluster {
     wires: Arc<Wires>,
     cuts: BTreeMap<(IpAddr, IpAddr), u32>,
     nemesis: Nemesis,
-    /// Faults that wait for their moment.
-    aimed: BTreeMap<Kind, Fault>,
+    /// When the calm phase begins.
+    span: Duration,
     shared: Arc<Shared>,
     usual_latency: Duration,
     /// Faults that came to pass, by kind.
@@ -145,7 +145,7 @@ impl Cluster {
             shared,
             cuts: BTreeMap::new(),
             nemesis: Nemesis::new(plan),
-            aimed: BTreeMap::new(),
+            span: scene.span,
             usual_latency,
             happened: BTreeMap::new(),
             happenings: Vec::new(),
@@ -170,21 +170,15 @@ impl Cluster {
         }
         self.wires.step(now);
         super::warnings::judge(&self.shared, now);
+        traps::take_sprung().iter().for_each(|sprung| self.spring(hosts, now, sprung));
         let leader = || leader(&self.shared, &self.nodes);
         for step in self.nemesis.due(now, self.nodes.len(), leader) {
             match step {
-                Step::Begin(fault, _) if fault.kind.is_aimed() => drop(self.aimed.insert(fault.kind, fault)),
+                Step::Begin(Fault { trap: Some(trap), .. }, _) => {
+                    traps::set(trap, self.nodes.iter().map(|node| node.machine.clone()).collect());
+                }
                 Step::Begin(fault, until) => self.begin(hosts, now, &fault, until),
                 Step::End(fault) => self.end(hosts, now, &fault),
-            }
-        }
-        for (kind, host) in moments::take() {
-            if let Some(place) = self.nodes.iter().position(|node| node.machine.name == *host)
-                && self.status[place] == Status::Up
-                && let Some(fault) = self.aimed.remove(&kind)
-            {
-                let until = now + fault.time();
-                self.begin(hosts, now, &Fault { place, ..fault }, until);
             }
         }
         for fault in self.shared.errands.take_done() {
@@ -213,7 +207,7 @@ impl Cluster {
             node.machine.gate.set_paused(false);
             self.wires.thaw(node.ip, Which::All, now, Duration::ZERO, 0);
         }
-        self.aimed.clear();
+        traps::clear();
         self.wires.calm();
         self.set_latency(hosts, self.usual_latency);
     }
@@ -234,7 +228,7 @@ impl Cluster {
     pub fn repeat_goodbyes(&self) {
         let lossy =
             [Kind::Partition, Kind::Power, Kind::Brownout, Kind::Replace, Kind::Destroy, Kind::Reset, Kind::Outage];
-        if self.happened.keys().any(|kind| lossy.contains(kind) || kind.is_aimed()) {
+        if self.happened.keys().any(|kind| lossy.contains(kind)) {
             self.nodes.iter().for_each(|node| self.wires.reset(node.ip));
         }
     }
@@ -305,7 +299,7 @@ impl Cluster {
             node.machine.checkpoint.end_process();
             self.status[place] = Status::Down(again);
             if refused {
-                reached::note(Situation::DamageRefused);
+                probe!("a server refuses damaged or old data");
                 // What it says is what the operator does.
                 self.damaged[place] = None;
                 node.replace_machine();
@@ -333,6 +327,16 @@ impl Cluster {
         }
     }
 
+    fn spring(&mut self, hosts: &mut dyn Hosts, now: Duration, Sprung { trap, probe, place }: &Sprung) {
+        let (fault, until) = (trap.fault(*place, self.nodes.len()), now.saturating_add(trap.duration).min(self.span));
+        if self.status[*place] == Status::Up {
+            *self.happened.entry(Kind::Trap).or_default() += 1;
+            self.note(now, None, format!("{:<13}at {}, {}", "trap", Host::Node(*place), probe.name));
+            self.begin(hosts, now, &fault, until);
+            self.nemesis.end_at(until, fault);
+        }
+    }
+
     fn begin(&mut self, hosts: &mut dyn Hosts, now: Duration, fault: &Fault, until: Duration) {
         if !self.applies(fault) {
             return;
@@ -347,18 +351,17 @@ impl Cluster {
         self.note(now, fault.kind.lasts().then_some(until), fault.to_string());
         self.happens(fault);
         if until.saturating_sub(now) > limits::TOMBSTONE_TTL && fault.kind != Kind::Freeze {
-            reached::note(Situation::LongOutage);
+            probe!("an outage outlasts tombstones, request ids and caches");
         }
         let place = fault.place;
         match fault.kind {
             Kind::Power | Kind::Kill => self.drop_process(hosts, place, until, fault.kind),
-            kind if kind.is_aimed() => self.drop_process(hosts, place, until, Kind::Power),
             Kind::Restart => {
                 self.status[place] = Status::Stopping(until);
                 self.nodes[place].stop(false);
             }
             Kind::Upgrade => {
-                reached::note(Situation::Upgrade);
+                probe!("a server of an earlier release is upgraded");
                 self.nodes[place].set_old(false);
                 if self.status[place] == Status::Up {
                     self.status[place] = Status::Stopping(until);
@@ -420,7 +423,7 @@ impl Cluster {
                 self.sites[fault.place].players.iter().for_each(|(machine, _)| machine.gate.set_paused(on));
             }
             Kind::Power | Kind::Kill | Kind::Restart | Kind::Move | Kind::Partition | Kind::Latency => {}
-            Kind::Leave | Kind::Outage | Kind::Upgrade | Kind::Joint | Kind::Checkpointed | Kind::Installing => {}
+            Kind::Leave | Kind::Outage | Kind::Upgrade | Kind::Trap => {}
             Kind::Reset | Kind::Hold | Kind::Fsync | Kind::Rot | Kind::Misdirect | Kind::Transfer | Kind::Point => {}
             Kind::Replace | Kind::Destroy | Kind::Grow | Kind::Restore | Kind::Copy | Kind::Rollback => {}
             Kind::Join | Kind::Revoke | Kind::Rotate => {}

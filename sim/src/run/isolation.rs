@@ -14,12 +14,12 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join_all};
 use quorate::api::operator::RaftConfiguration;
 use quorate::state::{FACTS_VERSION, SETTINGS_VERSION};
+use quorate_base::internal::probe;
 use quorate_model::ISOLATION_VERSION;
 use serde_json::{Value, json};
 
 use self::tenant::Tenant;
 use crate::event;
-use crate::reached::{self, Situation};
 use crate::trace;
 use crate::workload::{Calm, Client};
 
@@ -48,7 +48,7 @@ pub async fn audit(calm: &Calm) -> Result<(), String> {
     }
     let failures = Vec::from_iter(join_all(tasks).await.into_iter().filter_map(Result::err));
     if version >= ISOLATION_VERSION {
-        reached::note(Situation::Isolation);
+        probe!("clients work while others revoke their permissions");
     }
     if failures.is_empty() { Ok(()) } else { Err(violation(failures.join("\n  "))) }
 }

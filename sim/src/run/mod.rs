@@ -14,12 +14,15 @@ pub mod probe;
 mod rest;
 pub mod stage;
 mod tamper;
+mod traps;
 mod truncation;
 mod warnings;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+use quorate_base::internal::Probe;
 
 use self::cluster::Happening;
 use self::engine::Engine;
@@ -137,6 +140,7 @@ pub fn play<E: Engine>(
         E::enter(seed);
         trace::start(sink(), E::now);
         syscall::enter(seed);
+        Probe::observe(traps::observe);
         let outcome = E::run(scene);
         let trace = trace::finish();
         (outcome.map(|stage| report(stage, trace)), PANIC.take())

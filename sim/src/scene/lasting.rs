@@ -72,7 +72,7 @@ fn spare_the_majority(scene: &mut Scene, faulty: &BTreeSet<usize>, from: Duratio
         let affected = fault.affected(&size);
         match fault.kind {
             // Nobody knows when these end, or whom they strike.
-            kind if kind.is_errand() || kind.is_aimed() => return false,
+            kind if kind.is_errand() || kind == Kind::Trap => return false,
             Kind::Upgrade => (*at, *until) = ((*at).min(end), (*at).min(end)),
             // Of a partition, the plan says only roughly whom it affects.
             _ if fault.kind != Kind::Partition

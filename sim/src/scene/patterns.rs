@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use quorate::limits;
+use quorate_base::internal::Probe;
 
 use super::Scene;
-use crate::nemesis::{Fault, Kind, Planned};
+use crate::nemesis::{Fault, Kind, Planned, Trap};
+use crate::reached;
 use crate::rng::Rng;
 
 /// The time before and after a long outage.
@@ -117,8 +119,10 @@ pub fn missed_joins(scene: &mut Scene) {
 /// change of one voter has only one step.
 pub fn joint_change(scene: &mut Scene) {
     let at = Duration::from_secs(1);
-    let outlasts_an_election = Fault { size: 3_000, ..Fault::of(Kind::Joint, 0) };
-    scene.draw.plan.retain(|planned| !planned.fault.kind.is_errand() && planned.fault.kind != Kind::Joint);
+    let probes = Vec::from_iter(Probe::all().into_iter().filter(|probe| probe.name == reached::JOINT));
+    let trap = Some(Trap { probes, effect: Kind::Power, duration: Duration::from_secs(3) });
+    let outlasts_an_election = Fault { trap, ..Fault::of(Kind::Trap, 0) };
+    scene.draw.plan.retain(|planned| !planned.fault.kind.is_errand() && planned.fault.kind != Kind::Trap);
     let faults = [outlasts_an_election, Fault::of(Kind::Grow, 0)];
     scene.draw.plan.splice(..0, faults.map(|fault| Planned { at, until: at, fault }));
 }

@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use super::{About, Calm, Client, Workload, crowd};
-use crate::reached::{self, Situation};
 use crate::trace;
 use crate::world::hold;
 
@@ -106,7 +106,7 @@ impl Bystanders {
                     shared.contradict("N5", format!("{name} has lost its session {id}, and no fault has affected it"));
                 }
                 Some(_) if !failed.is_empty() && !self.beside_failure.swap(true, Ordering::Relaxed) => {
-                    reached::note(Situation::Bystander);
+                    probe!("a node keeps its session while another one fails");
                 }
                 Some(_) => {}
                 None => {

@@ -15,13 +15,13 @@ use hyper::Method;
 use quorate::api::kv::KvEntry;
 use quorate::api::session::Created;
 use quorate::world::Instant;
+use quorate_base::internal::probe;
 
 use super::http::Reply;
 use super::locks;
 use super::{About, Client, Workload};
 use crate::check::{self, Report};
 use crate::event;
-use crate::reached::{self, Situation};
 use crate::record::book::{Book, Grant};
 use crate::record::evidence::Evidence;
 use crate::rng::Rng;
@@ -213,7 +213,7 @@ impl Counter<'_> {
         if status == 200 && !hold(&self.of.tally).left.insert((key.into(), count, generation)) {
             if condition.is_empty() {
                 hold(&self.of.tally).lost += 1;
-                reached::note(Situation::LostUpdate);
+                probe!("a write without a fence loses an update");
             } else {
                 let sentence =
                     format!("{}: {key} was set to {count} twice, each time under a fence", self.client.player);

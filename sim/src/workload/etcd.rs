@@ -20,12 +20,12 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::Method;
 use quorate::state::State;
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use self::ledger::{Event, Ledger};
 use super::{About, Calm, Client, Workload};
 use crate::node::{ETCD, Setup};
-use crate::reached::{self, Situation};
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -189,7 +189,7 @@ async fn hold_lease(client: &mut Client) -> Result<(), String> {
                 break;
             }
             Ok((false, _)) => {
-                reached::note(Situation::EtcdExpiry);
+                probe!("an etcd lease runs out");
                 break;
             }
             Err(_) => client.turn(),

@@ -13,13 +13,14 @@ use async_trait::async_trait;
 use futures_util::future::{join, join_all};
 use hyper::Method;
 use quorate::state::State;
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use super::http::Reply;
 use super::{About, Calm, Client, Shared, Workload, dns};
 use crate::event;
 use crate::node::Setup;
-use crate::reached::{self, Situation};
+use crate::reached;
 use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
@@ -194,13 +195,13 @@ impl Freshness {
                 if client.player.nth > WAITERS {
                     client.pause(0, 200).await;
                 }
-                let rare = [Situation::Snapshot, Situation::Restore].map(reached::count);
+                let rare = [reached::SNAPSHOT, reached::RESTORE].map(reached::count);
                 index = self.read(client, mode, Some((index, wait))).await?;
-                if reached::count(Situation::Snapshot) > rare[0] {
-                    reached::note(Situation::WaitOverSnapshot);
+                if reached::count(reached::SNAPSHOT) > rare[0] {
+                    probe!("a blocking query spans a snapshot");
                 }
-                if reached::count(Situation::Restore) > rare[1] {
-                    reached::note(Situation::WaitOverRestore);
+                if reached::count(reached::RESTORE) > rare[1] {
+                    probe!("a blocking query spans a restore");
                 }
             }
             Some(())
@@ -236,7 +237,7 @@ impl Freshness {
         let Reply::Answer { status: 200, index, contact, age, body, .. } = reply else { return None };
         let by = format!("{path} at {node}, with the contact {contact:?} and the age {:?}", age.unwrap_or_default());
         if age.is_some_and(|age| !age.is_zero()) {
-            reached::note(Situation::OldCachedAnswer);
+            probe!("a cache answers without a server");
         }
         let is_too_old = match mode {
             Mode::MaxStale(most) => contact > most,

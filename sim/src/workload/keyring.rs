@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyper::Method;
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use super::{About, Calm, Client, Workload};
 use crate::node::{KEY, Setup};
-use crate::reached::{self, Situation};
 use crate::rng::Rng;
 
 const PATH: &str = "/v1/operator/keyring";
@@ -58,7 +58,7 @@ impl Workload for Keyring {
                 }
             }
         }
-        reached::note(Situation::KeyRotation);
+        probe!("the gossip key is changed under faults");
     }
 
     async fn audit(&self, calm: &Calm) -> Result<(), String> {

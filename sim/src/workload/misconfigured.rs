@@ -10,12 +10,12 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use hyper::Method;
 use quorate::state::FACTS_VERSION;
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use super::http::Reply;
 use super::{About, Calm, Client, Workload};
 use crate::node::{Node, Setup};
-use crate::reached::{self, Situation};
 
 /// The name of the workload, and of its feature.
 pub const NAME: &str = "wrong-configuration";
@@ -144,7 +144,7 @@ async fn intrude(client: &Client, server: &Node, token: &str) -> Result<(), Stri
     });
     match join_all(requests).await.swap_remove(0) {
         Reply::Answer { status: 403, .. } => {
-            reached::note(Situation::WrongConfiguration);
+            probe!("a server without access control in its file refuses");
             Ok(())
         }
         reply => Err(format!("A6: {} answers a read without rights with {reply}", server.machine.name)),

@@ -8,12 +8,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyper::Method;
 use quorate::state::{FACTS_VERSION, QUOTA_EXCEEDED, State};
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use super::semaphores::Semaphore;
 use super::{About, Calm, Client, Workload};
 use crate::node::Setup;
-use crate::reached::{self, Situation};
 use crate::trace;
 
 /// The name of the workload, and of its feature.
@@ -133,7 +133,7 @@ async fn add_key(client: &mut Client) -> Result<(), String> {
     let path = format!("/v1/kv/quota/{}", client.rng.u64());
     let added = client.put(&path, Value::Null).await;
     if added.as_ref().is_err_and(|why| why.contains(QUOTA_EXCEEDED)) {
-        reached::note(Situation::FullQuota);
+        probe!("the storage quota refuses a write");
     }
     added.map(drop)
 }

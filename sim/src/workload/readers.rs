@@ -15,12 +15,13 @@ use quorate::client::kv::Pair;
 use quorate::client::stream::follow::{Follower, Step};
 use quorate::client::stream::{Event, WatchOptions};
 use quorate::world::{Instant, World};
+use quorate_base::internal::probe;
 
 use super::registers::Clerk;
 use super::{About, Calm, Client, Shared, Workload, display};
 use crate::check::{self, Checker, Report};
 use crate::event;
-use crate::reached::{self, Situation};
+use crate::reached;
 use crate::record::evidence::Evidence;
 use crate::record::history::Outcome;
 use crate::record::player::Player;
@@ -235,7 +236,7 @@ impl Reader<'_> {
                     );
                     self.shared.contradict("R5", sentence);
                 }
-                reached::note(Situation::StreamOvertaken);
+                probe!("a reader falls behind the history");
                 tapes.begin(self.player, self.prefix, oldest);
                 return Some(oldest);
             }

@@ -15,13 +15,13 @@ use hyper::Method;
 use quorate::client::lock::SEMAPHORE_FLAGS;
 use quorate::state::{FACTS_VERSION, QUOTA_EXCEEDED};
 use quorate::world::Instant;
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use super::http::Reply;
 use super::{About, Calm, Client, Workload};
 use crate::check::{self, Checker, Report};
 use crate::event;
-use crate::reached::{self, Situation};
 use crate::record::book::Claim;
 use crate::record::evidence::Evidence;
 use crate::rng::Rng;
@@ -121,7 +121,7 @@ impl Semaphores {
             event!("claim", "{claim}");
             hold(&self.claims).push(claim);
             if client.shared.restored_since(born) {
-                reached::note(Situation::SemaphoreOverRestore);
+                probe!("a restore ends the session of a semaphore's holder");
             }
         }
         if releases { self.semaphore.release(client, &lease.session).await } else { Ok(()) }

@@ -14,12 +14,12 @@ use async_trait::async_trait;
 use hyper::Method;
 use quorate::limits;
 use quorate::state::FACTS_VERSION;
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use super::http::Reply;
 use super::{About, Calm, Client, Workload, display, dns};
 use crate::node::Setup;
-use crate::reached::{self, Situation};
 use crate::rng::Rng;
 use crate::trace;
 
@@ -116,7 +116,7 @@ impl Workload for Tokens {
             all_answer(calm, &secret, true).await?;
             calm.world.sleep(life.mul_f64(1.02)).await;
             all_answer(calm, &secret, false).await.map_err(|why| format!("A3: a token has expired, and {why}"))?;
-            reached::note(Situation::ExpiredToken);
+            probe!("a token has expired after the faults");
         }
         Ok(())
     }
@@ -164,7 +164,7 @@ async fn use_expiring_token(mut client: Client) {
         let wrong = format!("{node} answers {path} with {status}, and its token ends at about {expired_from:?}");
         match status {
             200 if sent > expired_from => shared.contradict("A3", wrong),
-            403 if sent > expired_from => reached::note(Situation::ExpiredToken),
+            403 if sent > expired_from => probe!("a token expires"),
             403 if trace::now() < valid_until && path.ends_with("token/self") && !is_undone() => {
                 shared.contradict("A1", wrong)
             }

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use quorate::world::World;
+use quorate_base::internal::probe;
 pub use quorate_testkit::disk;
 pub(crate) use quorate_testkit::hold;
 
@@ -28,9 +29,7 @@ use self::entropy::{Limits, SimEntropy};
 use self::fault_points::FaultPoints;
 use self::primitives::Primitives;
 use self::spawn::{Gate, SimSpawn};
-use crate::nemesis::{Kind, moments};
 use crate::rng::Rng;
-use crate::trace;
 
 /// One machine.
 pub struct Machine {
@@ -114,9 +113,8 @@ impl Machine {
 
 /// Lets a fault that waits for this step of a checkpoint strike.
 fn report_moment(step: Step) {
-    let kind = match step {
-        Step::Installing => Kind::Installing,
-        Step::Synced => Kind::Checkpointed,
-    };
-    moments::reached(kind, trace::host());
+    match step {
+        Step::Installing => probe!("a checkpoint store installs a snapshot"),
+        Step::Synced => probe!("a checkpoint is on disk, and its server does not know that yet"),
+    }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::alias::SnapshotOf;
 use openraft::async_runtime::WatchReceiver;
+use quorate_base::internal::probe;
 use quorate_state::internal::MemoryPlan;
 use uuid::Uuid;
 
@@ -156,6 +157,7 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     let (vote, meta) = head.check(peer, committed)?;
     terms.believe(&vote)?;
     tracing::info!(from = %peer, at = ?meta.last_log_id, "receiving a snapshot");
+    probe!("a server catches up by a snapshot");
     let mut loading = Large::new(world, State::loader());
     while let Some(chunk) = next(&mut incoming).await? {
         server.admit_snapshot_rows()?;

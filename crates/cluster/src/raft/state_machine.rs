@@ -12,6 +12,7 @@ use std::{io, mem};
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use quorate_base::internal::probe;
 use quorate_state::internal::StateExt;
 
 use super::checkpointer::Checkpointer;
@@ -131,6 +132,7 @@ impl StateMachine {
             Payload::Membership(membership) => {
                 if membership.get_joint_config().len() > 1 {
                     tracing::info!(index = log_id.index, "the first step of a change of the voters is committed");
+                    probe!("a server is between the two steps of a change of the voters");
                 }
                 self.view.membership = StoredMembership::new(Some(log_id), membership);
                 self.unchanged()

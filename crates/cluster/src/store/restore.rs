@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use quorate_api::internal::{RestoreReport, RevivedToken};
+use quorate_base::internal::probe;
 use quorate_state::internal::KEPT_TOKEN_VERSION;
 use uuid::Uuid;
 
@@ -130,6 +131,7 @@ impl Store {
         let before = if self.here(has_logins) { Some(self.newest_credentials().await) } else { None };
         let revision = self.advance(id, Stage::Switch).await?;
         tracing::warn!(revision, from = %cluster, "a backup was restored: all content is what it was then");
+        probe!("a backup is restored");
         let Some(before) = before else { return Ok((revision, RestoreReport::default())) };
         let now = world.clock.wall().0;
         let compared = match before.zip(self.newest_credentials().await) {

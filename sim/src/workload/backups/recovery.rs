@@ -8,10 +8,10 @@ use bytes::Bytes;
 use hyper::Method;
 use quorate::api::operator::RaftConfiguration;
 use quorate::state::FACTS_VERSION;
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use super::{PATIENCE, restore_into};
-use crate::reached::{self, Situation};
 use crate::workload::http::Reply;
 use crate::workload::semaphores::Semaphore;
 use crate::workload::{Calm, Client, Switch, display};
@@ -86,7 +86,7 @@ pub async fn rebuild(calm: &Calm, backup: Bytes, version: u8) -> Result<(), Stri
                 display::listed(second)
             ));
         }
-        reached::note(Situation::SecondRebuild);
+        probe!("one backup founds a second cluster");
     }
     Ok(())
 }

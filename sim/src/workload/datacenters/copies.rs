@@ -12,11 +12,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::Method;
 use quorate::state::State;
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use super::host::Settings;
 use super::{HOME, SOON};
-use crate::reached::{self, Situation};
 use crate::trace;
 use crate::workload::http::Reply;
 use crate::workload::{Calm, Client, display, rows};
@@ -103,7 +103,7 @@ async fn complete_until(client: &mut Client, is_of_keys: bool) -> Option<Duratio
     // Its clock may be slow, and each host's time moves in steps.
     let lag = Duration::from_secs_f64(replica["LagSeconds"].as_f64()? * 1.02 + 0.02);
     if lag > OLD {
-        reached::note(Situation::OldCopy);
+        probe!("a copy of another datacenter is more than 5 s old");
     }
     asked.checked_sub(lag)
 }

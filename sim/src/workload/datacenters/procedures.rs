@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use hyper::Method;
 use quorate::state::FACTS_VERSION;
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use super::copies::{create_token, version, works};
 use super::{Datacenters, HOME, SOON, connect};
 use crate::event;
 use crate::node::{Edit, MANAGEMENT, Node};
-use crate::reached::{self, Situation};
 use crate::rng::Rng;
 use crate::workload::backups::{restore_into, save};
 use crate::workload::{Calm, Client, Switch};
@@ -93,7 +93,7 @@ impl Operator<'_> {
                 promoted.map_err(|why| format!("after the promotion of {new}: {why}"))?;
             }
             self.all_follow().await.map_err(|why| format!("after two promotions: {why}"))?;
-            reached::note(Situation::Promotion);
+            probe!("a secondary datacenter is promoted, and the first one again");
         }
         if let Some(lost) = procedures.lost {
             let rebuilt = self.rebuild(lost, procedures.from_backup).await;
@@ -203,7 +203,8 @@ impl Operator<'_> {
             let (mut client, retry) = (calm.client_of(*node), calm.retry(SOON));
             while retry.again(client.put("/v1/agent/token/agent", json!({"Token": ""})).await).await? {}
         }
-        reached::note(if from_backup { Situation::RebuildFromBackup } else { Situation::EmptyRebuild });
+        probe!(from_backup, "a datacenter is rebuilt from its backup");
+        probe!(!from_backup, "a datacenter is rebuilt empty");
         Ok(())
     }
 

@@ -12,11 +12,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use quorate::state::migration::Protocol;
+use quorate_base::internal::probe;
 
 use self::importer::{Ending, Importer};
 use super::{Etcd, SOON};
 use crate::node::Setup;
-use crate::reached::{self, Situation};
 use crate::rng::Rng;
 use crate::workload::{About, Calm, Client, Workload};
 
@@ -71,9 +71,9 @@ impl Workload for Imports {
         let mut number = 0;
         while client.goes_on() {
             number += 1;
-            let (ending, situation, count) = match client.rng.chance(500) {
-                true => (Ending::Cutover, Situation::ImportCutover, &self.cutovers),
-                false => (Ending::Cancel, Situation::ImportCancelled, &self.cancellations),
+            let (ending, count) = match client.rng.chance(500) {
+                true => (Ending::Cutover, &self.cutovers),
+                false => (Ending::Cancel, &self.cancellations),
             };
             let ended = match client.player.nth {
                 1 => Box::pin(keys::import(&mut client, number, ending)).await,
@@ -81,7 +81,8 @@ impl Workload for Imports {
             };
             if ended.is_some() {
                 count.fetch_add(1, Ordering::Relaxed);
-                reached::note(situation);
+                probe!(matches!(ending, Ending::Cutover), "an import is cut over");
+                probe!(!matches!(ending, Ending::Cutover), "an import is cancelled");
             }
             client.turn();
             client.pause(100, 1_000).await;

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyper::Method;
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use super::stream::Lines;
 use super::{SOON, call, decode, encode, number, of_servers, report, revision};
 use crate::node::Setup;
-use crate::reached::{self, Situation};
 use crate::rng::Rng;
 use crate::trace;
 use crate::workload::http::Reply;
@@ -180,7 +180,7 @@ async fn acquire(client: &mut Client, lease: &Lease) -> Option<Value> {
             client.send(Method::POST, path, request.to_string(), timeout).await
         {
             if attempt > 0 {
-                reached::note(Situation::EtcdLockRepeated);
+                probe!("a repeated call is granted an etcd lock");
             }
             return serde_json::from_slice(&body).ok();
         }

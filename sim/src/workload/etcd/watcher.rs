@@ -3,11 +3,11 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use super::stream::Lines;
 use super::{ALL, Etcd, call, decode, encode, list, number, report, revision};
-use crate::reached::{self, Situation};
 use crate::trace;
 use crate::workload::Client;
 use crate::world::hold;
@@ -64,7 +64,7 @@ impl Watcher<'_> {
             let line = line?;
             heard = trace::now();
             if line["error"]["message"] == "etcdserver: no leader" {
-                reached::note(Situation::EtcdNoLeader);
+                probe!("a server without a leader ends an etcd watch");
             }
             let message = Some(&line["result"]).filter(|message| message.is_object())?;
             if let Some(last) = overdue.filter(|last| revision(message) > *last) {
@@ -75,7 +75,7 @@ impl Watcher<'_> {
                 return None;
             }
             if message["canceled"] == true {
-                reached::note(Situation::EtcdCompacted);
+                probe!("an etcd watch resumes at a compacted revision");
                 self.position = number(&message["compact_revision"]).checked_sub(1)?;
                 return None;
             } else if message["created"] != true {
@@ -90,7 +90,7 @@ impl Watcher<'_> {
         let events = Vec::from_iter(list(&message["events"]));
         self.workload.events.fetch_add(events.len() as u64, Ordering::Relaxed);
         if events.is_empty() {
-            reached::note(Situation::EtcdProgress);
+            probe!("an etcd watch hears of progress");
             return report(client, "E3", self.move_to(client, revision(message), false));
         }
         let revision = |event: &Value| number(&event["kv"]["mod_revision"]);

@@ -10,12 +10,12 @@ use std::time::Duration;
 use hyper::Method;
 use quorate::api::operator::RaftConfiguration;
 use quorate::config::JoinToken;
+use quorate_base::internal::probe;
 use serde_json::{Value, json};
 
 use super::{PATIENCE, PAUSE};
 use crate::nemesis::{Fault, Kind, Revoked};
 use crate::node::{DATA, MANAGEMENT, Node};
-use crate::reached::{self, Situation};
 use crate::record::secrets::Secret;
 use crate::trace;
 use crate::workload::Client;
@@ -76,7 +76,7 @@ impl Admin {
             _ => {
                 let (secrets, compromised) = fault.rotated();
                 if self.rotate(secrets, compromised).await.is_ok() {
-                    reached::note(Situation::Rotation);
+                    probe!("the secrets of a cluster of init are rotated under faults");
                     self.0.shared.errands.done(fault);
                 }
             }
@@ -133,7 +133,8 @@ impl Admin {
                 _ => self.go_on().await,
             }
         }
-        reached::note(if node.is_server() { Situation::ServerRevoked } else { Situation::AgentRevoked });
+        probe!(node.is_server(), "a server is revoked");
+        probe!(!node.is_server(), "a client agent is revoked");
         let mut secrets = hold(&shared.secrets);
         secrets.revoked.insert(fault.place, trace::now());
         secrets.retired.extend(token);

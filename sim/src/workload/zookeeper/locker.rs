@@ -2,10 +2,10 @@
 
 use quorate::state::zookeeper::Code;
 use quorate::zookeeper::wire::opcode;
+use quorate_base::internal::probe;
 
 use super::ZooKeeper;
 use super::session::{Broken, Connected, Connection, Session, report};
-use crate::reached::{self, Situation};
 use crate::trace;
 use crate::workload::Client;
 use crate::world::hold;
@@ -46,7 +46,7 @@ async fn contend(
                 (session.receive(client, connection).await?, session.receive(client, connection).await?);
             *holds = found.fields().stat().is_ok_and(|stat| stat.ephemeral_owner == session.id());
             if created.error == 0 && was_taken && hold(&run.belief).is_some() {
-                reached::note(Situation::ZooKeeperExpiry);
+                probe!("a ZooKeeper session expires with its lock");
             }
             was_taken = created.error == Code::NodeExists as i32;
         } else if client.rng.chance(60) {

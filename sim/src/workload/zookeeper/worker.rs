@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use quorate::state::zookeeper::{Code, EventKind};
 use quorate::zookeeper::client::Reply;
 use quorate::zookeeper::wire::{EVENT, opcode};
+use quorate_base::internal::probe;
 
 use super::ZooKeeper;
 use super::ledger::{Claim, DIRECTORY, Event, Subject};
 use super::session::{Broken, Connected, Connection, Session, report};
-use crate::reached::{self, Situation};
 use crate::workload::Client;
 use crate::world::hold;
 
@@ -130,7 +130,7 @@ impl Worker<'_> {
         // Such a watch misses a node that was created and deleted meanwhile.
         self.watches.values_mut().filter(|watch| watch.is_missing).for_each(|watch| watch.since = None);
         if !self.watches.is_empty() {
-            reached::note(Situation::ZooKeeperResumed);
+            probe!("a ZooKeeper session moves with its watches");
         }
         Ok(())
     }

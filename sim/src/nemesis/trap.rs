@@ -1,0 +1,51 @@
+//! Faults that wait for a probe of the product. A fault at a random time seldom hits the short moment after a rare step.
+
+use std::time::Duration;
+
+use quorate_base::internal::Probe;
+
+use super::{Fault, Kind};
+use crate::rng::Rng;
+
+/// Of a thousand probes, a trap waits for so many. A run passes only a few of them.
+const PROBES_PER_MILLE: u64 = 150;
+/// Of a thousand traps, so many have an effect until the calm phase.
+const LASTING_PER_MILLE: u64 = 150;
+/// Otherwise an effect lasts up to this long, which is longer than an election.
+const LONGEST: Duration = Duration::from_secs(4);
+
+/// What happens to the next node that passes one of some probes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Trap {
+    pub probes: Vec<&'static Probe>,
+    /// A power failure, a crash, a partition or a pause.
+    pub effect: Kind,
+    /// The calm phase ends it in any case.
+    pub duration: Duration,
+}
+
+impl Trap {
+    pub(super) fn draw(rng: &mut Rng) -> Self {
+        // Each probe draws for itself, so a new one changes few seeds.
+        let (stream, mut probes) = (rng.u64(), Probe::all());
+        probes.retain(|probe| Rng::named(stream, probe.name).chance(PROBES_PER_MILLE));
+        let effect = *rng.pick(&[Kind::Power, Kind::Power, Kind::Kill, Kind::Partition, Kind::Pause]);
+        let duration = if rng.chance(LASTING_PER_MILLE) { Duration::MAX } else { rng.within(LONGEST) };
+        Trap { probes, effect, duration }
+    }
+
+    /// Whether it springs at the `nth` pass of a probe in a run. It lets most passes of a frequent probe go by, because
+    /// these would leave no trap for the rare ones.
+    pub fn springs(&self, probe: &Probe, nth: u64) -> bool {
+        nth <= 16 && nth.is_power_of_two() && self.probes.contains(&probe)
+    }
+
+    /// Its effect on this one of so many nodes. A lone node has no link to cut, so it pauses.
+    pub fn fault(&self, place: usize, nodes: usize) -> Fault {
+        match self.effect {
+            Kind::Partition if nodes == 1 => Fault::of(Kind::Pause, place),
+            Kind::Partition => Fault::alone(place, nodes),
+            effect => Fault::of(effect, place),
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! The traps that are set in this thread's run.
+//!
+//! A node that springs one is paused at once, so it gets no further than the next `await` that has to wait. The cluster
+//! carries out the fault before the engine's next step.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use quorate_base::internal::Probe;
+
+use crate::nemesis::Trap;
+use crate::world::Machine;
+use crate::{reached, trace};
+
+/// A trap, with the probe and the place of the node that has sprung it.
+pub struct Sprung {
+    pub trap: Trap,
+    pub probe: &'static Probe,
+    pub place: usize,
+}
+
+#[derive(Default)]
+struct Traps {
+    nodes: Vec<Arc<Machine>>,
+    set: Vec<Trap>,
+    sprung: Vec<Sprung>,
+}
+
+thread_local! {
+    static TRAPS: RefCell<Traps> = RefCell::default();
+}
+
+/// Sets a trap for these nodes.
+pub fn set(trap: Trap, nodes: Vec<Arc<Machine>>) {
+    TRAPS.with_borrow_mut(|traps| {
+        traps.nodes = nodes;
+        traps.set.push(trap);
+    });
+}
+
+/// Removes all traps.
+pub fn clear() {
+    TRAPS.take();
+}
+
+/// The running task has passed a probe.
+pub fn observe(probe: &'static Probe) {
+    let nth = reached::passed(probe);
+    TRAPS.with_borrow_mut(|Traps { nodes, set, sprung }| {
+        if let Some(position) = set.iter().position(|trap| trap.springs(probe, nth))
+            && let Some(place) = nodes.iter().position(|node| node.name == *trace::host() && !node.gate.is_paused())
+        {
+            nodes[place].gate.set_paused(true);
+            sprung.push(Sprung { trap: set.remove(position), probe, place });
+        }
+    });
+}
+
+/// The traps that have sprung since the last call. Their nodes are no longer paused.
+pub fn take_sprung() -> Vec<Sprung> {
+    TRAPS.with_borrow_mut(|Traps { nodes, sprung, .. }| {
+        sprung.iter().for_each(|sprung| nodes[sprung.place].gate.set_paused(false));
+        std::mem::take(sprung)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::nemesis::Kind;
+    use crate::world::entropy::Limits;
+
+    #[test]
+    fn a_trap_stops_the_first_node_that_passes_its_probe_and_no_other() {
+        let (wanted, other) = (Probe::all()[0], Probe::all()[1]);
+        let nodes = Vec::from(["n1", "n2"].map(|name| Machine::new(1, name, Limits::Real)));
+        set(Trap { probes: vec![wanted], effect: Kind::Kill, duration: Duration::ZERO }, nodes.clone());
+        for (host, probe) in [("n1", other), ("c1", wanted), ("n2", wanted), ("n1", wanted), ("n1", wanted)] {
+            let _host = trace::on(&host.into());
+            observe(probe);
+        }
+        assert_eq!([nodes[0].gate.is_paused(), nodes[1].gate.is_paused()], [false, true]);
+        assert_eq!(Vec::from_iter(take_sprung().iter().map(|sprung| (sprung.place, sprung.probe))), [(1, wanted)]);
+        assert!(!nodes[1].gate.is_paused());
+    }
+}
