@@ -115,7 +115,9 @@ impl Serial {
         }
         let is_indexed = request.method == "GET" && answer.index.is_some() && !name.contains("at=");
         match is_indexed.then(|| self.indexed.insert(name.clone(), answer.clone())).flatten() {
-            Some(old) if old.index >= answer.index && old.body != answer.body => {
+            Some(old)
+                if old.index >= answer.index && without_heartbeats(&old.body) != without_heartbeats(&answer.body) =>
+            {
                 let violation = Violation::new("R4", "a response changes, and its index does not rise");
                 Err(violation.exchange(request, old, &answer).to_string())
             }
@@ -139,6 +141,14 @@ impl Serial {
         let token = self.call("PUT /v1/acl/token", json!({"Policies": [{"ID": policy["ID"]}]})).await?;
         Ok(text(&token["SecretID"]).into())
     }
+}
+
+/// A host that only repeats its report renews the report's time, and takes no revision.
+fn without_heartbeats(body: &Value) -> Value {
+    let mut body = body.clone();
+    let hosts = body.get_mut("Hosts").and_then(Value::as_array_mut).into_iter().flatten();
+    hosts.filter_map(Value::as_object_mut).for_each(|host| drop(host.remove("Time")));
+    body
 }
 
 /// One error for all rows of a table that are wrong.

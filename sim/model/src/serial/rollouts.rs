@@ -1,6 +1,7 @@
 //! A rollout accounts for every host that followed its folder at the push, whatever the hosts do then (C6).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -55,5 +56,21 @@ pub async fn run(s: &mut Serial) -> Checked {
             s.call(&format!("{publish}&force={has_failed}"), Value::Null).await?;
         }
     }
-    Ok(())
+    repeat_report(s).await
+}
+
+/// A repeated report has a new time, and must not wake those who wait for the rollout.
+async fn repeat_report(s: &mut Serial) -> Checked {
+    let read = "GET /v1/folder/rollout/heartbeat/";
+    let mut seen = Vec::new();
+    for _ in 0..2 {
+        s.call("PUT /v1/folder/report/heartbeat/", json!({"Host": "h", "Revision": 1})).await?;
+        let time = s.call(read, Value::Null).await?["Hosts"][0]["Time"].clone();
+        seen.push((time, s.send(&s.request(read, Value::Null)).await.index));
+        s.world.sleep(Duration::from_millis(1_100)).await;
+    }
+    if seen[0].0 == seen[1].0 || seen[0].1 != seen[1].1 {
+        return Err(format!("R4: a repeated report must change its time and keep its index: {seen:?}"));
+    }
+    s.call("DELETE /v1/folder/report/heartbeat/?host=h&retire", Value::Null).await.map(drop)
 }
