@@ -18,10 +18,12 @@ pub const ENGINES: &[&Engine] = &[
     &Engine { name: "madsim", package: "quorate-sim-madsim" },
 ];
 
+/// The allocator gives memory back after a second, which in there is soon over, and then asks for it again.
+pub const ENVIRONMENT: [(&str, &str); 1] = [("MIMALLOC_PURGE_DELAY", "-1")];
+
 /// An engine that was built, to be given arguments and run.
 pub fn program(programs: &Path, engine: &Engine) -> Command {
     let mut program = Command::new(programs.join(engine.package));
-    // The allocator gives memory back after a second, which in there is soon over, and then asks for it again.
-    program.env("MIMALLOC_PURGE_DELAY", "-1");
+    program.envs(ENVIRONMENT);
     program
 }

@@ -9,7 +9,7 @@ mod copy;
 mod coverage;
 mod engines;
 mod fixes;
-mod groups;
+mod hunt;
 mod mutants;
 mod parallel;
 mod patch;

@@ -21,7 +21,7 @@ use crate::engines::{self, ENGINES, Engine};
 use crate::fixes;
 use crate::parallel::check_all;
 use crate::patch::Sources;
-use crate::seeds::Seeds;
+use crate::seeds::{Find, Run, Seeds};
 use crate::sweep;
 use crate::workspace::{self, Profile, Workspace};
 
@@ -59,7 +59,7 @@ pub struct Bug {
 /// One hunt's end.
 #[derive(Clone)]
 pub struct Outcome {
-    /// The seed that fails, and the checker that says so.
+    /// The seed that fails, and the workload and the checker that say so.
     pub found: Option<(u64, String)>,
     pub runs: u64,
     /// CPU time.
@@ -90,11 +90,11 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     let profile = Profile::take(&mut arguments, Profile::Optimized)?;
     if arguments.iter().any(|argument| argument == "--sweep") {
         arguments.retain(|argument| argument != "--sweep");
-        let seconds = crate::take_number(&mut arguments, "--seconds", sweep::SECONDS)?;
+        let count = crate::take_number(&mut arguments, "--seeds", crate::hunt::SEEDS)?;
         let from = crate::take_number(&mut arguments, "--from", 1)?;
         let chosen = choose(&bugs, &arguments)?;
         let programs = make_copy(&sources)?.engines(profile, &ENGINES[..1])?;
-        return sweep::main(&programs, &chosen, from, seconds);
+        return sweep::main(&programs, profile, &chosen, from..from + count, seeds);
     }
     let seconds = crate::take_number(&mut arguments, "--seconds", SECONDS)?;
     let starts = crate::take_number(&mut arguments, "--starts", 1)?.max(1);
@@ -102,7 +102,7 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     let chosen = choose(&bugs, &arguments)?;
     let programs = make_copy(&sources)?.engines(profile, &wanted)?;
 
-    println!("{:<30} {:<8} {:<15} {:>6} {:>8} {:>7}  after", "bug", "engine", "found by", "seeds", "seconds", "seed");
+    println!("{:<30} {:<8} {:<28} {:>6} {:>8} {:>7}  after", "bug", "engine", "found by", "seeds", "seconds", "seed");
     // A hunt of all bugs also tests the product itself, in every kind of run that the bugs ask for.
     let kinds: BTreeSet<&[String]> =
         chosen.iter().filter(|_| arguments.is_empty()).map(|bug| bug.arguments.as_slice()).collect();
@@ -115,12 +115,21 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     if !is_sound {
         return Ok(false);
     }
-    let chosen = Vec::from_iter(chosen.into_iter().map(|bug| (bug, seeds.first(&bug.name))));
+    let chosen = Vec::from_iter(chosen.into_iter().map(|bug| (bug, seeds.get(&bug.name))));
     let seeds = Mutex::new(seeds);
-    let runs = chosen.iter().flat_map(|&(bug, first)| wanted.iter().map(move |engine| (bug, first, engine)));
-    check_all(runs, |(bug, first, engine)| {
+    let runs = chosen.iter().flat_map(|(bug, last)| wanted.iter().map(move |engine| (bug, last, engine)));
+    check_all(runs, |(bug, last, engine)| {
+        if last.run == Run::Sweep && starts == 1 {
+            let again = prove(&bug.name, last.seed, 0, |planted, from, seconds| {
+                hunt(planted, engine, &programs, &[], from, seconds)
+            })?;
+            if again.found.is_some() {
+                row(&bug.name, engine, &[again], "the default sweep finds it");
+                return Ok(true);
+            }
+        }
         let hunts = (0..starts).map(|start| {
-            prove(&bug.name, first + start * 100_000, seconds, |planted, from, seconds| {
+            prove(&bug.name, last.seed + start * 100_000, seconds, |planted, from, seconds| {
                 hunt(planted, engine, &programs, &bug.arguments, from, seconds)
             })
         });
@@ -128,9 +137,10 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
         row(&bug.name, engine, &outcomes, &format!("{}: {}", bug.after, bug.what));
         // A seed is another run on each engine. The file has those of the default engine.
         if *engine == ENGINES[0]
-            && let Some((seed, _)) = outcomes.iter().find_map(|outcome| outcome.found.as_ref())
+            && let Some((seed, checker)) = outcomes.iter().find_map(|outcome| outcome.found.as_ref())
         {
-            seeds.lock().unwrap_or_else(PoisonError::into_inner).record(&bug.name, *seed)?;
+            let find = Find { run: Run::Hinted, seed: *seed, checker: checker.clone() };
+            seeds.lock().unwrap_or_else(PoisonError::into_inner).record(&bug.name, find)?;
         }
         Ok(outcomes.iter().all(|outcome| outcome.found.is_some()))
     })
@@ -180,7 +190,7 @@ fn row(name: &str, engine: &Engine, outcomes: &[Outcome], about: &str) {
     let seed = found.map_or_else(|| "-".into(), |(seed, _)| seed.to_string());
     let runs = median(outcomes.iter().map(|outcome| outcome.runs).collect());
     let seconds = median(outcomes.iter().map(|outcome| outcome.seconds as u64).collect());
-    println!("{name:<30} {:<8} {by:<15} {runs:>6} {seconds:>8} {seed:>7}  {about}", engine.name);
+    println!("{name:<30} {:<8} {by:<28} {runs:>6} {seconds:>8} {seed:>7}  {about}", engine.name);
 }
 
 /// Hunts a bug, and runs the failing seed again without the bug. The bug counts as missed if this run fails, too.
@@ -225,13 +235,13 @@ pub fn outcome(output: &Output, from: u64, began: Instant) -> Outcome {
     let time = |place: usize| words.get(place).and_then(|word| word.parse().ok()).unwrap_or(0.0);
     match words.first() {
         Some(&"found") => {
-            let checker = words.get(4).copied().unwrap_or_default().to_owned();
+            let checker = words.get(4..).unwrap_or_default().join(" ");
             Outcome { found: Some((number(1), checker)), runs: number(2), seconds: time(3) }
         }
         Some(&"missed") => Outcome { found: None, runs: number(1), seconds: time(2) },
         // A bug may take the engine's whole process with it: that is found, too.
         _ => {
-            let checker = format!("died ({})", output.status);
+            let checker = format!("engine died ({})", output.status);
             Outcome { found: Some((from, checker)), runs: 0, seconds: began.elapsed().as_secs_f64() }
         }
     }
@@ -269,17 +279,17 @@ fn plant(bugs: &[Bug]) -> io::Result<Sources> {
         let text = format!("{} known bugs cannot be planted any more:{}", refused.len(), refused.concat());
         return Err(io::Error::other(text));
     }
-    add_switch(&mut sources, "switch.rs")?;
+    add_switch(&mut sources)?;
     Ok(sources)
 }
 
-/// Makes a file of `sim/planted` the module `planted` of all crates.
+/// Makes the switch the module `planted` of all crates.
 ///
 /// # Errors
 /// If a file cannot be read.
-pub fn add_switch(sources: &mut Sources, file: &str) -> io::Result<()> {
-    let module = format!("#[path = \"../../../sim/planted/{file}\"]\npub mod planted;\n");
-    sources.append("crates/base/src/lib.rs", &module)?;
+pub fn add_switch(sources: &mut Sources) -> io::Result<()> {
+    let module = "#[path = \"../../../sim/planted/switch.rs\"]\npub mod planted;\n";
+    sources.append("crates/base/src/lib.rs", module)?;
     CRATES.iter().try_for_each(|folder| sources.append(&format!("{folder}/src/lib.rs"), IMPORT))
 }
 

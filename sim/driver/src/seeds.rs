@@ -1,4 +1,4 @@
-//! The file `planted/seeds.txt`: the seed at which the hunt for each planted bug begins.
+//! The file `planted/seeds.txt`: the seed and the checker that have last found each planted bug. A hunt begins there.
 //!
 //! A slow machine might not reach a failing seed from the first one. Many changes of the product change which seeds fail,
 //! so the hunt rewrites the file.
@@ -7,11 +7,47 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::{fs, io};
 
-const HEADER: &str = "# The seed at which the hunt for each bug begins. `cargo sim planted` rewrites this file.\n";
+const HEADER: &str = "\
+# Which checker has last found which bug. `cargo sim planted` begins at these seeds, and rewrites this file.
+# A run of `sweep` has the default options, and a `hinted` one has the arguments that `cargo sim list` shows for its bug.
+# bug                                    run     seed  workload and checker
+";
+
+/// The options of a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Run {
+    /// The default ones.
+    Sweep,
+    /// The arguments of a bug.
+    Hinted,
+}
+
+/// How a bug was found.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Find {
+    pub run: Run,
+    pub seed: u64,
+    pub checker: String,
+}
+
+fn parse(line: &str) -> Option<(&str, Find)> {
+    let [bug, run, seed, ref checker @ ..] = Vec::from_iter(line.split_whitespace())[..] else { return None };
+    let run = [Run::Sweep, Run::Hinted].into_iter().find(|known| known.name() == run)?;
+    Some((bug, Find { run, seed: seed.parse().ok()?, checker: checker.join(" ") }))
+}
+
+impl Run {
+    fn name(self) -> &'static str {
+        match self {
+            Run::Sweep => "sweep",
+            Run::Hinted => "hinted",
+        }
+    }
+}
 
 pub struct Seeds {
     file: PathBuf,
-    by_bug: BTreeMap<String, u64>,
+    by_bug: BTreeMap<String, Find>,
 }
 
 impl Seeds {
@@ -22,10 +58,10 @@ impl Seeds {
         let text = fs::read_to_string(&file).map_err(|error| invalid(error.to_string()))?;
         let mut by_bug = BTreeMap::new();
         for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
-            let Some((bug, Ok(seed))) = line.split_once(' ').map(|(bug, seed)| (bug, seed.parse())) else {
-                return Err(invalid(format!("expected the name of a bug and a seed, found {line:?}")));
+            let Some((bug, find)) = parse(line) else {
+                return Err(invalid(format!("expected a bug, a kind of run, a seed and a checker, found {line:?}")));
             };
-            if by_bug.insert(bug.to_owned(), seed).is_some() {
+            if by_bug.insert(bug.to_owned(), find).is_some() {
                 return Err(invalid(format!("{bug} has two lines")));
             }
         }
@@ -33,8 +69,8 @@ impl Seeds {
     }
 
     /// The hunt for a new bug begins at seed 1.
-    pub fn first(&self, bug: &str) -> u64 {
-        self.by_bug.get(bug).copied().unwrap_or(1)
+    pub fn get(&self, bug: &str) -> Find {
+        self.by_bug.get(bug).cloned().unwrap_or(Find { run: Run::Hinted, seed: 1, checker: String::new() })
     }
 
     /// # Errors
@@ -52,13 +88,14 @@ impl Seeds {
     ///
     /// # Errors
     /// If the file cannot be read or written.
-    pub fn record(&mut self, bug: &str, seed: u64) -> io::Result<()> {
+    pub fn record(&mut self, bug: &str, find: Find) -> io::Result<()> {
         // Somebody may have edited the file since the hunt began.
         *self = Seeds::read(self.file.clone())?;
-        if self.by_bug.insert(bug.to_owned(), seed) == Some(seed) {
-            return Ok(());
+        self.by_bug.insert(bug.to_owned(), find);
+        let mut lines = String::new();
+        for (bug, Find { run, seed, checker }) in &self.by_bug {
+            lines += &format!("{bug:<40} {:<6} {seed:>5}  {checker}\n", run.name());
         }
-        let lines: String = self.by_bug.iter().map(|(bug, seed)| format!("{bug} {seed}\n")).collect();
         fs::write(&self.file, format!("{HEADER}{lines}"))
     }
 }
@@ -89,17 +126,18 @@ mod tests {
     #[test]
     fn a_recorded_seed_changes_only_the_line_of_its_bug() {
         let file = TemporaryFile::new("record");
-        let mut seeds = file.with("a 21\nc 5\n").unwrap();
-        assert_eq!(["a", "b"].map(|bug| seeds.first(bug)), [21, 1]);
-        file.with("a 21\nc 6\n").unwrap();
-        seeds.record("b", 1).unwrap();
-        seeds.record("a", 30).unwrap();
-        assert_eq!(fs::read_to_string(&file.0).unwrap(), format!("{HEADER}a 30\nb 1\nc 6\n"));
+        let mut seeds = file.with("a sweep 21 x\nc hinted 5 x\n").unwrap();
+        assert_eq!(["a", "b"].map(|bug| seeds.get(bug).seed), [21, 1]);
+        let edited = file.with("a sweep 21 x\nc hinted 6 x\n").unwrap();
+        let find = Find { run: Run::Hinted, seed: 30, checker: "locks L1".into() };
+        seeds.record("a", find.clone()).unwrap();
+        let written = Seeds::read(file.0.clone()).unwrap();
+        assert_eq!(["a", "c"].map(|bug| written.get(bug)), [find, edited.get("c")]);
     }
 
     #[test]
     fn a_missing_and_a_stale_line_are_named() {
-        let seeds = TemporaryFile::new("check").with("a 1\nb 2\n").unwrap();
+        let seeds = TemporaryFile::new("check").with("a sweep 1\nb sweep 2\n").unwrap();
         seeds.check(&["a", "b"]).unwrap();
         assert!(seeds.check(&["a", "b", "c"]).unwrap_err().to_string().contains("\nc has no line"));
         assert!(seeds.check(&["a"]).unwrap_err().to_string().contains("\nb is no bug"));
@@ -108,7 +146,9 @@ mod tests {
     #[test]
     fn a_malformed_or_repeated_line_is_refused() {
         let file = TemporaryFile::new("read");
-        for (text, why) in [("a", "found \"a\""), ("a none", "found \"a none\""), ("a 1\na 2", "a has two lines")] {
+        for (text, why) in
+            [("a", "found \"a\""), ("a none", "found \"a none\""), ("a sweep 1\na sweep 2", "a has two lines")]
+        {
             assert!(file.with(text).map(drop).unwrap_err().to_string().ends_with(why), "{text}");
         }
     }

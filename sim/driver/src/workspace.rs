@@ -3,7 +3,7 @@
 //! A library is built again if its flags or its features change. So no build here has flags of its own, and none selects
 //! a package: `sim/features` gives the whole workspace the features of the first `cargo run`.
 
-use std::io;
+use std::io::{self, BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -162,12 +162,26 @@ impl Workspace {
         self.build(Profile::Dev, &["--bin", "quorate"])
     }
 
-    /// Builds the program of an integration test; returns where it is.
+    /// Builds an engine, and returns the file and the line of each error of the compiler.
     ///
     /// # Errors
-    /// If it does not build.
-    pub fn test(&self, profile: Profile, name: &str) -> io::Result<PathBuf> {
-        self.build(profile, &["--test", name])
+    /// If cargo cannot be started.
+    pub fn errors(&self, profile: Profile, engine: &Engine) -> io::Result<Vec<(String, usize)>> {
+        let mut build = self.cargo(&[], "build");
+        build.args(["--workspace", "--message-format=short", "--color=never", "--profile", profile.name()]);
+        let mut cargo = build.args(["--bin", engine.package]).stderr(Stdio::piped()).spawn()?;
+        let mut errors = Vec::new();
+        for line in cargo.stderr.take().into_iter().flat_map(|output| BufReader::new(output).lines()) {
+            let line = line?;
+            eprintln!("{line}");
+            if let [file, number, _, level, ..] = Vec::from_iter(line.split(':'))[..]
+                && level.starts_with(" error")
+            {
+                errors.extend(number.parse().map(|number| (file.to_owned(), number)));
+            }
+        }
+        cargo.wait()?;
+        Ok(errors)
     }
 
     /// Returns the last program that cargo has built.

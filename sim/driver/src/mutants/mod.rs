@@ -1,62 +1,54 @@
-//! `cargo sim mutants`: which small changes of the product does the simulator miss?
+//! `cargo sim mutants`: which small changes of the product does the default sweep miss?
 //!
-//! It draws mutants from all that the rules allow, and builds one copy of the sources with a switch for each. Then it
-//! runs the model's tests, on one node and on several, and the default sweep. A mutant is only in the runs in which it
-//! would compute another value than the product. It runs alone at first, and then with all others that have survived.
+//! It draws mutants from all that `rules.rs` allows, builds one copy of the sources with a switch for each, and hunts them.
 
+mod changes;
 mod rules;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
 
-use self::rules::{Mutation, NUMBER};
-use crate::engines::{self, ENGINES};
-use crate::groups::Groups;
+use self::changes::Changes;
+use self::rules::{Mutation, NAME};
+use crate::engines::ENGINES;
 use crate::patch::Sources;
-use crate::planted::{self, Outcome};
 use crate::workspace::{self, Profile};
-use crate::{copy, parallel, take, take_number};
+use crate::{copy, hunt, planted, take, take_number};
 
 const HELP: &str = "\
-Makes mutants of the product by rule, and lists those that no seed finds.
+Makes mutants of the product by rule, and lists those that the default sweep does not find.
 
-  --draw N    another number draws other mutants, and builds again (1). A draw has 1,500
-  --count N   how many of them to run (100)
-  --skip N    begins after so many, for a sample that you have not looked at (0)
-  --model N   seeds of the scenario `model` (8)
-  --seeds N   seeds of the default sweep (60)
-  --in PATH   only files whose path contains this
-  --build dev shares the build of `cargo run`, and runs more slowly
-  --list      prints the mutants, and builds nothing
+  --since COMMIT  mutates only the lines that have changed since then
+  --in PATH       mutates only the files whose path contains this
+  --count N       draws at most so many mutants (200)
+  --draw N        another number draws other mutants (1)
+  --only A,B      runs only these mutants of the draw, such as its survivors
+  --seeds N       the seeds of the sweep (300)
+  --build dev     shares the libraries of `cargo run`, and runs more slowly
+  --list          prints the mutants, and builds nothing
 
-Example: cargo sim mutants --in state/queue.rs --count 20 --seeds 20";
+Examples:
+  cargo sim mutants --since HEAD~3
+  cargo sim mutants --in state/queue.rs --count 20 --seeds 50";
 
-/// Files and folders below `crates/`. The last three are anti-entropy.
-const AREAS: [&str; 9] = [
-    "state/src/state",
-    "state/src/acl",
-    "cluster/src/store",
-    "cluster/src/leader",
-    "agent/src/replication",
-    "agent/src/forward",
-    "agent/src/agent/tell.rs",
-    "agent/src/agent/resync.rs",
-    "agent/src/agent/sync_service.rs",
+/// What the simulator replaces, or does not contain.
+const NOT_SIMULATED: [&str; 4] = [
+    "src/",
+    "crates/world/src/world/real/",
+    "crates/cluster/src/storage/checkpoint/fjall",
+    "crates/cluster/src/storage/checkpoint/verify",
 ];
-/// The mutants of one build, as in `planted/mutant.rs`.
-const BUILT: usize = 1_500;
-/// A run that takes longer is in an endless loop, which counts as found.
-const TIMEOUT: Duration = Duration::from_secs(150);
-/// The model's test with several nodes.
-const CASES: &str = "several_nodes";
+/// It is no part of a server, so only `--since` and `--in` draw from it.
+const CLIENT: &str = "crates/client/";
+/// So many more mutants are built, in place of those that do not compile.
+const SPARE: usize = 20;
 
 struct Mutant {
+    /// A hash of the path and the change, so it outlasts other changes of the sources.
+    name: String,
     path: String,
     mutation: Mutation,
 }
@@ -65,237 +57,183 @@ impl Mutant {
     fn position(&self) -> (&str, usize) {
         (&self.path, self.mutation.bytes.start)
     }
+
+    fn overlaps(&self, other: &Mutant) -> bool {
+        let (own, others) = (&self.mutation.bytes, &other.mutation.bytes);
+        self.path == other.path && others.start < own.end && own.start < others.end
+    }
 }
 
-#[derive(Default)]
-struct Progress {
-    /// The number of runs that have begun.
-    begun: usize,
-    /// How many runs have reached each mutant.
-    reached: BTreeMap<String, u64>,
-    /// The mutants whose own run has begun, and those that have survived it.
-    claimed: BTreeSet<String>,
-    tried: BTreeSet<String>,
-    /// The checker and the arguments that have found each mutant.
-    found: BTreeMap<String, String>,
-    /// Whether a seed fails without a mutant.
-    fails: bool,
-}
-
-/// Returns whether all seeds pass without a mutant. Survivors are no failure: many change nothing for a client.
+/// Returns whether no seed has failed without a mutant. Survivors are no failure: some change no behaviour.
 ///
 /// # Errors
 /// If an argument is unknown, a file cannot be read, or the copy does not build.
 pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
-    let mut number = |flag, default| take_number(&mut arguments, flag, default);
-    let (count, draw) = (number("--count", 100)? as usize, number("--draw", 1)?);
-    let skip = number("--skip", 0)? as usize;
-    let (of_model, of_sweep) = (number("--model", 8)?, number("--seeds", 60)?);
+    let count = take_number(&mut arguments, "--count", 200)? as usize;
+    let draw = take_number(&mut arguments, "--draw", 1)?;
+    let seeds = take_number(&mut arguments, "--seeds", hunt::SEEDS)?;
     let profile = Profile::take(&mut arguments, Profile::Optimized)?;
-    let within = take(&mut arguments, "--in").unwrap_or_default();
-    if !arguments.is_empty() && arguments != ["--list"] {
+    let [since, within, only] = ["--since", "--in", "--only"].map(|flag| take(&mut arguments, flag));
+    let lists = arguments == ["--list"];
+    if !arguments.is_empty() && !lists {
         println!("{HELP}");
         return Ok(arguments == ["--help"]);
     }
-    let mutants = choose(all(&within)?, draw);
-    let mut sample = Vec::from_iter((0..mutants.len()).skip(skip).take(count));
-    sample.sort_by_key(|number| mutants[*number].position());
-    let row = |number: usize, result: &str| {
-        let Mutant { path, mutation } = &mutants[number];
-        println!("{number:>4}  {result:<42} {path}:{}  {}", mutation.line, mutation.what);
-    };
-    if arguments == ["--list"] {
-        sample.iter().for_each(|number| row(*number, ""));
-        return Ok(true);
-    }
-    let copy = copy::make("mutants", &mutate(&mutants)?, &[])?;
-    let programs = Programs { engines: copy.engines(profile, &ENGINES[..1])?, cases: copy.test(profile, CASES)? };
-    let cases = programs.list_cases()?.into_iter();
-    let with_access = |seed: u64| if seed.is_multiple_of(4) { "--disable acl " } else { "" };
-    let alone = (1..=of_model).map(|seed| format!("--scenario model {}--from {seed}", with_access(seed)));
-    let runs = Vec::from_iter(alone.chain(cases).chain((1..=of_sweep).map(|seed| format!("--from {seed}"))));
-    let wanted = sample.iter().map(usize::to_string).collect();
-    let Progress { reached, found, fails, .. } =
-        Hunt { programs, runs, wanted, groups: Groups::default(), progress: Mutex::default() }.finish()?;
-
-    for number in sample.iter().copied() {
-        match (found.get(&number.to_string()), reached.get(&number.to_string())) {
-            (Some(how), _) => row(number, how),
-            (None, Some(runs)) => row(number, &format!("SURVIVED {runs} runs")),
-            (None, None) => row(number, "NOT REACHED"),
+    let mut mutants = choose(candidates(since.as_deref(), within.as_deref())?, draw, count.saturating_add(SPARE));
+    let programs = if lists || mutants.is_empty() { None } else { Some(build(&mut mutants, profile)?) };
+    mutants.truncate(count);
+    if let Some(only) = only {
+        if let Some(unknown) = only.split(',').find(|name| mutants.iter().all(|mutant| mutant.name != *name)) {
+            return Err(io::Error::other(format!("this draw has no mutant {unknown:?}: `--list` shows its mutants")));
         }
+        mutants.retain(|mutant| only.split(',').any(|name| name == mutant.name));
     }
-    let (survived, missed) = (reached.len() - found.len(), sample.len() - reached.len());
-    println!("\n{} mutants were found, {survived} survived, and {missed} were not reached", found.len());
-    Ok(!fails)
+    mutants.sort_by(|one, other| one.position().cmp(&other.position()));
+    let Some(programs) = programs else {
+        mutants.iter().for_each(|mutant| print_row(mutant, ""));
+        return Ok(true);
+    };
+
+    let names = Vec::from_iter(mutants.iter().map(|mutant| mutant.name.clone()));
+    let (fates, is_sound) = hunt::hunt(&names, 1..seeds + 1, &|seed, on| hunt::run(&programs, profile, seed, on))?;
+    mutants.iter().for_each(|mutant| print_row(mutant, &format!("{:<36}", fates[&mutant.name])));
+    let found = fates.values().filter(|fate| fate.found.is_some()).count();
+    let survived = fates.values().filter(|fate| fate.found.is_none() && fate.survived > 0).count();
+    let [least, most] = wilson_interval(found, names.len());
+    println!(
+        "\n{found} mutants were found, {survived} survived, and {} were not reached.",
+        names.len() - found - survived
+    );
+    println!("With 95 % confidence, these seeds find {least:.0} to {most:.0} % of such mutants.");
+    Ok(is_sound)
+}
+
+fn print_row(Mutant { name, path, mutation }: &Mutant, fate: &str) {
+    println!("{name}  {fate} {path}:{}  {}", mutation.lines.start(), mutation.what);
+}
+
+/// The confidence interval of a share, in percent.
+fn wilson_interval(found: usize, all: usize) -> [f64; 2] {
+    const Z: f64 = 1.96;
+    let (found, all) = (found as f64, all.max(1) as f64);
+    let spread = Z * (found * (all - found) / all + Z * Z / 4.0).sqrt();
+    [-spread, spread].map(|offset| 100.0 * (found + Z * Z / 2.0 + offset) / (all + Z * Z))
+}
+
+/// The mutants that the options select, and that a simulation can run.
+fn candidates(since: Option<&str>, within: Option<&str>) -> io::Result<Vec<Mutant>> {
+    let changes = since.map(Changes::since).transpose()?;
+    let mut mutants = all(within.unwrap_or_default())?;
+    if mutants.is_empty() {
+        return Err(io::Error::other("--in names no file with code: give a part of a path, such as raft/reads.rs"));
+    }
+    mutants.retain(|Mutant { path, mutation, .. }| match &changes {
+        Some(changes) => changes.touch(path, &mutation.lines),
+        None => within.is_some() || !path.starts_with(CLIENT),
+    });
+    let selected = mutants.len();
+    mutants.retain(|mutant| !NOT_SIMULATED.iter().any(|start| mutant.path.starts_with(start)));
+    let others = selected - mutants.len();
+    eprintln!("There are {} mutants, and {others} more in code that no simulation runs.", mutants.len());
+    Ok(mutants)
 }
 
 /// All mutants of the files whose paths contain a text.
 fn all(within: &str) -> io::Result<Vec<Mutant>> {
-    let (mut paths, mut mutants) = (Vec::from(AREAS.map(|area| format!("crates/{area}"))), Vec::new());
+    let (mut paths, mut mutants) = (vec!["crates".to_owned(), "src".to_owned()], Vec::new());
     while let Some(path) = paths.pop() {
         let file = workspace::root().join(&path);
+        let only_checks = ["tests", "/invariants", "base/src/probe.rs"].iter().any(|part| path.contains(part));
         if file.is_dir() {
             for entry in fs::read_dir(file)? {
                 paths.push(format!("{path}/{}", entry?.file_name().to_string_lossy()));
             }
-        } else if path.ends_with(".rs") && path.contains(within) && !path.contains("/tests") {
-            let found =
-                rules::of(&fs::read_to_string(file)?).map_err(|why| io::Error::other(format!("{path}: {why}")))?;
-            mutants.extend(found.into_iter().map(|mutation| Mutant { path: path.clone(), mutation }));
+        } else if path.ends_with(".rs") && path.contains("src/") && path.contains(within) && !only_checks {
+            let mut twins = BTreeMap::new();
+            let mutations = rules::of(&fs::read_to_string(file)?);
+            for mutation in mutations.map_err(|why| io::Error::other(format!("{path}: {why}")))? {
+                let nth = *twins.entry(mutation.what.clone()).and_modify(|count| *count += 1).or_insert(0_u32);
+                let name = format!("{:08x}", hash(&(&path, &mutation.what, nth)) >> 32);
+                mutants.push(Mutant { name, path: path.clone(), mutation });
+            }
         }
     }
     Ok(mutants)
 }
 
-/// Draws mutants that do not overlap. Their order depends on their texts, so a small change of the sources keeps most.
-fn choose(mut all: Vec<Mutant>, draw: u64) -> Vec<Mutant> {
-    eprintln!("drawing {BUILT} of {} mutants", all.len());
-    all.sort_by_cached_key(|Mutant { path, mutation }| {
-        let mut hasher = DefaultHasher::new();
-        (draw, path, &mutation.what).hash(&mut hasher);
-        hasher.finish()
-    });
+fn hash(value: &impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Draws mutants that do not overlap. Their order depends on their names, so a small change of the sources keeps most.
+fn choose(mut all: Vec<Mutant>, draw: u64, count: usize) -> Vec<Mutant> {
+    all.sort_by_cached_key(|mutant| hash(&(draw, &mutant.name)));
     let mut chosen: Vec<Mutant> = Vec::new();
     for mutant in all {
-        let (path, bytes) = (&mutant.path, &mutant.mutation.bytes);
-        let overlaps = |other: &Mutant| {
-            other.path == *path && other.mutation.bytes.start < bytes.end && bytes.start < other.mutation.bytes.end
-        };
-        if chosen.len() < BUILT && !chosen.iter().any(overlaps) {
+        if chosen.len() < count && !chosen.iter().any(|other| other.overlaps(&mutant) || other.name == mutant.name) {
             chosen.push(mutant);
         }
     }
     chosen
 }
 
+/// Builds the engine, and returns its directory. The rules know no types, so the mutant next to an error is dropped.
+/// A file remembers it, because the next build would otherwise compile its crate twice again.
+fn build(mutants: &mut Vec<Mutant>, profile: Profile) -> io::Result<PathBuf> {
+    let file = workspace::target()?.join("mutants/unviable.txt");
+    let mut unviable = fs::read_to_string(&file).unwrap_or_default();
+    loop {
+        mutants.retain(|mutant| !unviable.contains(&mutant.name));
+        let copy = copy::make("mutants", &mutate(mutants)?, &[])?;
+        let known = unviable.len();
+        for (path, line) in copy.errors(profile, ENGINES[0])? {
+            let of_file = mutants.iter().filter(|mutant| mutant.path == path);
+            if let Some(nearest) = of_file.min_by_key(|mutant| mutant.mutation.lines.start().abs_diff(line)) {
+                print_row(nearest, "DOES NOT COMPILE");
+                unviable += &format!("{}\n", nearest.name);
+            }
+        }
+        if unviable.len() == known {
+            // Only a build that succeeds shows that the errors were those of mutants.
+            let programs = copy.engines(profile, &ENGINES[..1])?;
+            return fs::write(file, unviable).map(|()| programs);
+        }
+    }
+}
+
 /// The sources with these mutants. They are inserted from the end of each file, so that the positions stay right.
 fn mutate(mutants: &[Mutant]) -> io::Result<Sources> {
     let (mut sources, mut texts) = (Sources::new(workspace::root()), BTreeMap::new());
-    let mut numbered = Vec::from_iter(mutants.iter().enumerate());
-    numbered.sort_by_key(|(_, mutant)| mutant.position());
-    for (number, Mutant { path, mutation }) in numbered.into_iter().rev() {
+    let mut sorted = Vec::from_iter(mutants);
+    sorted.sort_by_key(|mutant| mutant.position());
+    for Mutant { name, path, mutation } in sorted.into_iter().rev() {
         let original = fs::read_to_string(sources.root.join(path))?;
-        let code = mutation.code.replace(NUMBER, &number.to_string());
+        let code = mutation.code.replace(NAME, &format!("{name:?}"));
         texts.entry(path).or_insert(original).replace_range(mutation.bytes.clone(), &code);
     }
     texts.into_iter().for_each(|(path, text)| sources.replace(path, &text));
-    planted::add_switch(&mut sources, "mutant.rs")?;
+    planted::add_switch(&mut sources)?;
     Ok(sources)
 }
 
-/// What was built with the mutants.
-struct Programs {
-    /// The directory of the engines.
-    engines: PathBuf,
-    /// The program of [`CASES`].
-    cases: PathBuf,
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-impl Programs {
-    /// Leaves out the tests in modules, which measure costs and judge no response.
-    fn list_cases(&self) -> io::Result<Vec<String>> {
-        let output = Command::new(&self.cases).args(["--list", "--format=terse"]).output()?;
-        let list = String::from_utf8_lossy(&output.stdout);
-        let names = list.lines().filter_map(|line| line.strip_suffix(": test"));
-        let cases = Vec::from_iter(names.filter(|name| !name.contains("::")).map(String::from));
-        if cases.is_empty() { Err(io::Error::other(format!("{CASES} lists no test"))) } else { Ok(cases) }
-    }
-}
-
-struct Hunt {
-    programs: Programs,
-    /// The arguments of each run.
-    runs: Vec<String>,
-    /// The numbers of the mutants to look for.
-    wanted: BTreeSet<String>,
-    groups: Groups,
-    progress: Mutex<Progress>,
-}
-
-impl Hunt {
-    fn progress(&self) -> MutexGuard<'_, Progress> {
-        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    #[test]
+    fn the_interval_is_wilsons() {
+        assert_eq!(wilson_interval(80, 100).map(f64::round), [71.0, 87.0]);
+        assert_eq!(wilson_interval(0, 10).map(f64::round), [0.0, 28.0]);
     }
 
-    fn finish(self) -> io::Result<Progress> {
-        parallel::on_all_cores(&|| {
-            while let Some(arguments) = self.next() {
-                self.hunt(arguments)?;
-            }
-            Ok(())
-        })?;
-        Ok(self.progress.into_inner().unwrap_or_else(PoisonError::into_inner))
-    }
-
-    fn next(&self) -> Option<&str> {
-        let mut progress = self.progress();
-        progress.begun += 1;
-        let arguments = self.runs.get(progress.begun - 1)?;
-        eprintln!("run {} of {}; {} mutants are found", progress.begun, self.runs.len(), progress.found.len());
-        Some(arguments)
-    }
-
-    fn hunt(&self, arguments: &str) -> io::Result<()> {
-        let run = |mutants: &[&str]| run(&self.programs, arguments, mutants);
-        let is_alive = |mutant: &&String| !self.progress().found.contains_key(*mutant);
-        let note = |found: Vec<(&str, String)>| {
-            for (mutant, checker) in found {
-                let how = format!("{checker}: {}", arguments.replace("--from", "--seed"));
-                eprintln!("mutant {mutant} is found by {how}");
-                self.progress().found.entry(mutant.into()).or_insert(how);
-            }
-        };
-        let (plain, mut reached) = run(&[])?;
-        if let Some((_, checker)) = plain.found {
-            println!("{arguments} fails without a mutant ({checker}). Fix the product or the checker first.");
-            self.progress().fails = true;
-            return Ok(());
+    #[test]
+    fn raft_the_log_and_http_have_mutants_and_the_real_world_has_none() {
+        for path in ["raft/reads.rs", "wal/recover.rs", "http/v1/kv.rs"] {
+            assert!(!candidates(None, Some(path)).unwrap().is_empty(), "{path}");
         }
-        let (tried, outcome) = (self.progress().tried.clone(), |mutants: &[&str]| Ok(run(mutants)?.0));
-        let survivors = Vec::from_iter(tried.intersection(&reached).filter(is_alive).map(String::as_str));
-        for group in self.groups.next(&survivors) {
-            note(self.groups.culprits(&group, outcome(&group)?, &outcome)?);
-        }
-        reached.retain(|mutant| self.wanted.contains(mutant));
-        for mutant in &reached {
-            *self.progress().reached.entry(mutant.clone()).or_default() += 1;
-        }
-        for mutant in reached.iter().filter(is_alive) {
-            if !self.progress().claimed.insert(mutant.clone()) {
-                continue;
-            }
-            match run(&[mutant])?.0.found {
-                Some((_, checker)) => note(vec![(mutant, checker)]),
-                None => drop(self.progress().tried.insert(mutant.clone())),
-            }
-        }
-        Ok(())
+        assert!(candidates(None, Some("real/resolver.rs")).unwrap().is_empty());
+        assert!(candidates(None, Some("no such file")).is_err());
     }
-}
-
-/// Runs one seed or case with these mutants. Also returns all mutants that it has reached.
-fn run(programs: &Programs, arguments: &str, mutants: &[&str]) -> io::Result<(Outcome, BTreeSet<String>)> {
-    let is_case = !arguments.starts_with('-');
-    let (mut engine, mode) = match is_case {
-        true => (Command::new(&programs.cases), ["--exact", "--nocapture"]),
-        false => (engines::program(&programs.engines, ENGINES[0]), ["--hunt", "0"]),
-    };
-    engine.env(planted::SWITCH, mutants.join(",")).args(arguments.split(' ')).args(mode);
-    let (mut child, began) = (engine.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?, Instant::now());
-    while child.try_wait()?.is_none() {
-        if began.elapsed() > TIMEOUT {
-            child.kill()?;
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    }
-    let output = child.wait_with_output()?;
-    let errors = String::from_utf8_lossy(&output.stderr);
-    let reached = errors.lines().filter_map(|line| line.strip_prefix("reached ")).map(String::from).collect();
-    let mut outcome = planted::outcome(&output, 0, began);
-    if is_case {
-        outcome.found =
-            (!output.status.success()).then(|| (0, output.status.code().map_or("killed", |_| CASES).into()));
-    }
-    Ok((outcome, reached))
 }

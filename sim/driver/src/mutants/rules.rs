@@ -1,20 +1,20 @@
 //! The rules that make mutants: a condition is forced, a comparison is changed, or a statement is left out.
 //!
-//! Tests, constants and the arguments of macros are not mutated, so neither are assertions and log lines.
+//! Tests, constants, assertions and the arguments of macros are not mutated. A broken assertion would find itself.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 use syn::{BinOp, Expr, Stmt};
 
-/// Stands for the number of the mutant in its code.
-pub const NUMBER: &str = "__MUTANT__";
+/// Stands for the name of the mutant in its code.
+pub const NAME: &str = "__MUTANT__";
 
 /// One change of a file.
 #[derive(Debug, Clone)]
 pub struct Mutation {
-    pub line: usize,
+    pub lines: RangeInclusive<usize>,
     /// The bytes that `code` replaces.
     pub bytes: Range<usize>,
     pub code: String,
@@ -44,8 +44,31 @@ fn binds(condition: &Expr) -> bool {
 }
 
 fn is_for_tests(attributes: &[syn::Attribute]) -> bool {
-    let names_test = |list: &syn::MetaList| list.path.is_ident("cfg") && list.tokens.to_string() == "test";
+    let names_test = |list: &syn::MetaList| list.path.is_ident("cfg") && list.tokens.to_string().contains("test");
     attributes.iter().any(|attribute| attribute.meta.require_list().is_ok_and(names_test))
+}
+
+fn is_assertion(name: &syn::Ident) -> bool {
+    name == "expensive_check" || name.to_string().starts_with("assert_")
+}
+
+/// Whether an expression only serves assertions.
+fn asserts(expression: &Expr) -> bool {
+    match expression {
+        Expr::MethodCall(call) => is_assertion(&call.method) || asserts(&call.receiver),
+        Expr::Call(call) => asserts(&call.func),
+        Expr::Path(function) => {
+            function.path.segments.last().is_some_and(|last| is_assertion(&last.ident) || last.ident == "is_observed")
+        }
+        Expr::If(branch) => asserts(&branch.cond),
+        Expr::Binary(both) => asserts(&both.left),
+        Expr::Macro(own) => own.mac.tokens.to_string() == "debug_assertions",
+        _ => false,
+    }
+}
+
+fn is_mutable(signature: &syn::Signature, attributes: &[syn::Attribute]) -> bool {
+    signature.constness.is_none() && !is_assertion(&signature.ident) && !is_for_tests(attributes)
 }
 
 impl<'a> Finder<'a> {
@@ -55,14 +78,14 @@ impl<'a> Finder<'a> {
 
     fn add(&mut self, node: &impl Spanned, code: String, change: &str) {
         let words = Vec::from_iter(self.source(node).split_whitespace()).join(" ");
-        let (line, bytes) = (node.span().start().line, node.span().byte_range());
-        self.found.push(Mutation { line, bytes, code, what: format!("{change}: {words:.100}") });
+        let (lines, bytes) = (node.span().start().line..=node.span().end().line, node.span().byte_range());
+        self.found.push(Mutation { lines, bytes, code, what: format!("{change}: {words:.100}") });
     }
 
     fn force(&mut self, condition: &Expr, values: &[bool]) {
         let source = self.source(condition);
         for value in values.iter().filter(|_| !binds(condition) && !source.contains("cfg!")) {
-            let code = format!("crate::planted::choose({NUMBER}, {source}, {value})");
+            let code = format!("crate::planted::choose({NAME}, {source}, {value})");
             self.add(condition, code, &format!("always {value}"));
         }
     }
@@ -73,14 +96,21 @@ impl Visit<'_> for Finder<'_> {
         match item {
             syn::Item::Const(_) | syn::Item::Static(_) => {}
             syn::Item::Mod(module) if is_for_tests(&module.attrs) => {}
-            syn::Item::Fn(function) if function.sig.constness.is_some() || is_for_tests(&function.attrs) => {}
+            syn::Item::Fn(function) if !is_mutable(&function.sig, &function.attrs) => {}
+            syn::Item::Impl(block) if is_for_tests(&block.attrs) => {}
             _ => visit::visit_item(self, item),
         }
     }
 
     fn visit_impl_item(&mut self, item: &syn::ImplItem) {
-        if matches!(item, syn::ImplItem::Fn(own) if own.sig.constness.is_none() && !is_for_tests(&own.attrs)) {
+        if matches!(item, syn::ImplItem::Fn(own) if is_mutable(&own.sig, &own.attrs)) {
             visit::visit_impl_item(self, item);
+        }
+    }
+
+    fn visit_expr(&mut self, expression: &Expr) {
+        if !asserts(expression) {
+            visit::visit_expr(self, expression);
         }
     }
 
@@ -97,7 +127,7 @@ impl Visit<'_> for Finder<'_> {
     fn visit_expr_binary(&mut self, both: &syn::ExprBinary) {
         let (left, old, right) = (self.source(&both.left), self.source(&both.op), self.source(&both.right));
         let mut compare = |new: &str| {
-            let choice = format!("crate::planted::choose({NUMBER}, *left {old} *right, *left {new} *right)");
+            let choice = format!("crate::planted::choose({NAME}, *left {old} *right, *left {new} *right)");
             self.add(
                 both,
                 format!("std::convert::identity(match (&({left}), &({right})) {{ (left, right) => {choice} }})"),
@@ -110,7 +140,7 @@ impl Visit<'_> for Finder<'_> {
             BinOp::Gt(_) => compare(">="),
             BinOp::Ge(_) => compare(">"),
             BinOp::Eq(_) | BinOp::Ne(_) => {
-                self.add(both, format!("crate::planted::negate({NUMBER}, {left} {old} {right})"), "negated");
+                self.add(both, format!("crate::planted::negate({NAME}, {left} {old} {right})"), "negated");
             }
             // So the operand no longer counts.
             BinOp::And(_) => [&both.left, &both.right].into_iter().for_each(|operand| self.force(operand, &[true])),
@@ -129,8 +159,10 @@ impl Visit<'_> for Finder<'_> {
             own => is_call(own) || matches!(own, Expr::Binary(_) | Expr::Try(_) | Expr::Await(_)),
         };
         // A value that is not dropped can keep a future from being `Send`.
-        if matches!(statement, Stmt::Expr(own, Some(_)) if has_effect(own)) && !source.starts_with("drop(") {
-            self.add(statement, format!("if crate::planted::negate({NUMBER}, true) {{ {source} }}"), "left out");
+        if matches!(statement, Stmt::Expr(own, Some(_)) if has_effect(own) && !asserts(own))
+            && !source.starts_with("drop(")
+        {
+            self.add(statement, format!("if crate::planted::negate({NAME}, true) {{ {source} }}"), "left out");
         }
         visit::visit_stmt(self, statement);
     }
@@ -143,6 +175,7 @@ mod tests {
     #[test]
     fn each_rule_makes_its_mutants_and_none_is_in_a_test_or_a_pattern() {
         let text = "fn é(a: u8) { if a < 1 { g(); } if let Some(b) = h() && b {} assert!(a > 0); }\n\
+                    fn assert_it() { g(); } fn f() { assert_it(); expensive_check(|| { g(); }); }\n\
                     #[cfg(test)] mod tests { fn t() { g(); } }";
         let found = of(text).unwrap();
         let words = Vec::from_iter(found.iter().map(|mutation| &*mutation.what));
