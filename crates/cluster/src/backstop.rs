@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use quorate_base::internal::{expensive_check, probe};
 use quorate_state::internal::{MemoryPlan, StateExt};
 
 use crate::budget::Budgets;
@@ -50,6 +51,11 @@ async fn watch(world: World, budgets: Arc<Budgets>, authorized: Option<Authorize
         let now = world.clock.now();
         let usage = || format!("{} of {} MiB are in use", used / MIB, limit / MIB);
         if policy.drops_caches(used, now) {
+            probe!("the backstop drops the caches");
+            debug_assert!(
+                Pressure::of(used, limit) >= Pressure::Caches && policy.dropped_caches == Some(now),
+                "caches are dropped without pressure, or without a pause"
+            );
             if let Some(store) = &store {
                 store.raft().request_checkpoint();
             }
@@ -65,7 +71,9 @@ async fn watch(world: World, budgets: Arc<Budgets>, authorized: Option<Authorize
             let evicted = world.blocking(move || evicting.evict(&budgets, used, progress.footprint)).await;
             let evicted = evicted.unwrap_or_default();
             policy.has_evicted(used, world.clock.now());
+            debug_assert!(Pressure::of(used, limit) >= Pressure::Clients, "clients are evicted without pressure");
             for cause in evicted {
+                probe!("the backstop evicts a client");
                 world.problems().report(
                     ProblemKind::LimitReached,
                     "memory of clients",
@@ -143,6 +151,9 @@ impl Policy {
     /// before the leader refuses writes for long.
     fn evict(&self, budgets: &Budgets, used: u64, state: u64) -> Vec<String> {
         let holders = budgets.holders(state);
+        expensive_check(|| {
+            assert!(holders.is_sorted_by(|a, b| a.bytes() >= b.bytes()), "a smaller holder is evicted first")
+        });
         let is_critical = Pressure::of(used, self.limit) >= Pressure::Growth;
         let spared = if is_critical { 0 } else { MemoryPlan::of(self.limit).clients / 2 };
         let held: u64 = holders.iter().map(|holder| holder.bytes()).sum();

@@ -56,6 +56,7 @@ impl Turns {
             }
             let own = Arc::new(Semaphore::new(self.per_client));
             clients.own.insert(client, Arc::downgrade(&own));
+            debug_assert!(clients.own.len() <= 2 * clients.active + 1, "idle clients pile up");
             own
         })
     }

@@ -75,6 +75,7 @@ impl KeptView {
 impl Drop for KeptView {
     fn drop(&mut self) {
         let view = self.budgets.reclaimable.views.locked().remove(&self.ticket);
+        debug_assert!(view.is_some(), "a kept view was not counted");
         drop(view);
     }
 }

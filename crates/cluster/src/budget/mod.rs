@@ -29,6 +29,7 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
+use quorate_base::internal::expensive_check;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
@@ -256,6 +257,7 @@ impl Account {
         struct Queued<'a>(&'a AtomicUsize);
         impl Drop for Queued<'_> {
             fn drop(&mut self) {
+                debug_assert!(self.0.load(Relaxed) > 0, "a queued request is not counted");
                 self.0.fetch_sub(1, Relaxed);
             }
         }
@@ -391,6 +393,7 @@ impl Account {
             }
             ledger.tickets += 1;
             let ticket = ledger.tickets;
+            debug_assert!(!ledger.waiters.contains_key(&ticket), "two waiters have one ticket");
             ledger.waiters.insert(ticket, Waiter { account: self.clone(), amount, grant });
             Leave(budget, ticket)
         };
@@ -413,6 +416,10 @@ impl Account {
 
     fn release(&self, resource: Resource, amount: usize) {
         let mut ledger = self.budget(resource).lock();
+        debug_assert!(
+            ledger.connections.get(&(self.client, self.connection.id)).is_some_and(|held| held.whole >= amount),
+            "a connection gives back more than it holds"
+        );
         ledger.post(self, resource, amount, |held, amount| held - amount);
         charged::record(resource, amount, usize::wrapping_sub);
         if resource.is_memory() {
@@ -457,6 +464,10 @@ impl Drop for Permit {
             None => {}
             Some((account, resource, Charge::Ledger(amount))) => account.release(resource, amount),
             Some((account, resource, Charge::Allowance(amount))) => {
+                debug_assert!(
+                    account.connection.allowed[resource as usize].load(Relaxed) >= amount,
+                    "more of an allowance is given back than was taken"
+                );
                 account.connection.allowed[resource as usize].fetch_sub(amount, Relaxed);
             }
         }
@@ -554,5 +565,27 @@ impl Ledger {
             self.connections.remove(&key);
         }
         account.budget(resource).used.store(self.used, Relaxed);
+        expensive_check(|| self.assert_balanced(account.budget(resource)));
+    }
+
+    /// Every sum equals a recount of what the connections hold.
+    fn assert_balanced(&self, budget: &Budget) {
+        let mut recount = Ledger::default();
+        for ((client, _), held) in &self.connections {
+            assert!(held.whole > 0, "a connection that holds nothing stays in the ledger");
+            let class = usize::from(matches!(client, Client::Anonymous(_)));
+            recount.used += held.shared;
+            recount.anonymous += held.shared * class;
+            if held.shared > 0 {
+                *recount.clients.entry(*client).or_default() += held.shared;
+            }
+            if held.whole > held.shared {
+                *recount.overdrawn[class].entry(*client).or_default() += held.whole - held.shared;
+            }
+        }
+        assert_eq!((self.used, self.anonymous), (recount.used, recount.anonymous), "the use of a budget is wrong");
+        assert_eq!(self.clients, recount.clients, "the sums of the clients are wrong");
+        assert_eq!(self.overdrawn, recount.overdrawn, "the overdrafts are wrong");
+        assert_eq!(budget.used.load(Relaxed), self.used, "the copy of the use is out of date");
     }
 }

@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quorate_base::internal::{expensive_check, probe};
 use uuid::Uuid;
 
 use crate::limits;
@@ -92,6 +93,7 @@ impl Leases {
         I: Iterator<Item = (Uuid, Standing)>,
     {
         let Some(Loading { last }) = self.loading.take() else { return };
+        probe!(last.is_some(), "a leader loads its leases in several steps");
         for (count, (session, standing)) in (1..=most).zip(after(last)) {
             self.learn(session, standing, now);
             self.loading = (count == most).then_some(Loading { last: Some(session) });
@@ -133,6 +135,8 @@ impl Leases {
         if self.term.is_none() {
             return Renewal::Elsewhere;
         }
+        probe!(self.is_ending(session), "a renewal arrives while the end of its session is proposed");
+        probe!(matches!(standing, Standing::Condemned(_)), "a condemned session is not renewed");
         let ttl = match standing {
             Standing::Gone => return Renewal::Gone,
             Standing::Endless => return Renewal::Endless,
@@ -141,6 +145,7 @@ impl Leases {
             Standing::Renewable(ttl) => ttl,
         };
         self.begin(session, ttl, now);
+        debug_assert_eq!(self.left(session, now), Some(ttl), "G1: a renewal grants another time than the lease has");
         Renewal::Granted(ttl)
     }
 
@@ -160,7 +165,19 @@ impl Leases {
             expired.push(Expiry { session, term });
         }
         debug_assert!(self.queue.len() <= self.leases.len(), "a lease that is gone still has a timer");
+        debug_assert!(
+            expired.len() == most || self.next().is_none_or(|next| now < next),
+            "G4: a lease that has run out is passed over"
+        );
+        expensive_check(|| self.assert_timers());
         expired
+    }
+
+    /// Exactly the leases whose end is not proposed have a timer.
+    fn assert_timers(&self) {
+        let running = self.leases.iter().filter(|(_, lease)| !lease.ending);
+        let timers = BTreeSet::from_iter(running.map(|(session, lease)| (lease.until, *session)));
+        assert_eq!(self.queue, timers, "the timers are not those of the leases");
     }
 
     /// The log has decided about an expiry. If the state has kept the session, it gets a new lease.
@@ -169,6 +186,10 @@ impl Leases {
         if let Some(ttl) = ttl.filter(|_| self.term == Some(expiry.term)) {
             self.begin(expiry.session, ttl, now);
         }
+        debug_assert!(
+            self.term != Some(expiry.term) || !self.is_ending(expiry.session),
+            "renewals wait for an expiry that is decided"
+        );
     }
 
     /// When the next lease runs out.
@@ -191,6 +212,7 @@ impl Leases {
 
     /// Gives a session its whole TTL from now on.
     fn begin(&mut self, session: Uuid, ttl: Duration, now: Instant) {
+        debug_assert!(self.term.is_some(), "a server that does not lead begins a lease");
         let lease = Lease { ttl, until: now + ttl, ending: false };
         if let Some(old) = self.leases.insert(session, lease) {
             debug_assert!(old.until <= lease.until, "L6: the lease of session {session} is cut short");

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use quorate_base::internal::{expensive_check, probe};
 use quorate_state::internal::{etcd_timers_after, session_ids_after, zookeeper_timers_after};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
@@ -215,6 +216,10 @@ impl<R: Leased> Lessor<R> {
         }
         let loaded = leases.count();
         let renewal = leases.renew(session, R::standing(state, session), self.world.clock.now());
+        debug_assert!(
+            !matches!(renewal, Renewal::Granted(_)) || matches!(R::standing(state, session), Standing::Renewable(_)),
+            "G1: a session is renewed against the state"
+        );
         if leases.count() > loaded {
             // The renewal has loaded this lease, which may run out before all others.
             self.sooner.notify_one();
@@ -263,8 +268,23 @@ impl<R: Leased> Lessor<R> {
             let (view, now) = (newest(), self.world.clock.now());
             let after = |last| R::ids_after(&view.state, last).map(|id| (id, R::standing(&view.state, id)));
             leases.load(self.world.entropy.portion(limits::LEASES_AT_ONCE), now, after);
+            probe!(leases.count() > 0, "a leader inherits leases");
+            expensive_check(|| Self::assert_matches(leases, &view.state));
             leases.is_loading()
         })
+    }
+
+    /// After loading, exactly the sessions with a TTL have a lease.
+    fn assert_matches(leases: &Leases, state: &State) {
+        if leases.term().is_none() || leases.is_loading() {
+            return;
+        }
+        let has_ttl = |id: &Uuid| matches!(R::standing(state, *id), Standing::Renewable(_) | Standing::Condemned(_));
+        let sessions = Vec::from_iter(R::ids_after(state, None).filter(has_ttl));
+        for id in &sessions {
+            assert!(leases.left(*id, Instant::default()).is_some(), "G4: {:?} {id} would never expire", R::SUBJECT);
+        }
+        assert_eq!(leases.count(), sessions.len(), "a lease has outlived its {:?}", R::SUBJECT);
     }
 
     /// Changes the leases, and sets the timer anew if one of them now runs out first.
@@ -299,7 +319,12 @@ impl<R: Leased> Lessor<R> {
                 (leases.expire(drained, room), leases.next())
             };
             let full = expired.len() == room;
+            probe!(
+                !writable && next.is_some_and(|next| next <= now),
+                "an expiry waits because the log takes no writes"
+            );
             proposed.extend(expired.into_iter().map(|expiry| self.end(raft, expiry)));
+            debug_assert!(proposed.len() <= in_flight, "too many expiries are in flight");
             let due = async {
                 match next {
                     _ if !writable => self.world.sleep(limits::FULL_DISK_RETRY).await,
@@ -319,11 +344,13 @@ impl<R: Leased> Lessor<R> {
     /// same term. That is safe, because renewals of the session wait until the log has decided (G1.4).
     async fn end(&self, raft: &Raft, expiry: Expiry) {
         let Expiry { session, term } = expiry;
+        probe!("a lease has run out, and its end is not proposed yet");
         while let Err(error) = raft.propose_in(term, R::expire(session, term)).await {
             if raft.leads_in() != Some(term) {
                 // The next leader has given the session a new lease.
                 return tracing::debug!(%session, term, %error, "the end of a session is left to the next leader");
             }
+            probe!("the end of a session is proposed again");
             self.world.sleep(limits::EXPIRY_RETRY).await;
         }
         self.hold().decided(expiry, self.world.clock.now());
@@ -338,6 +365,7 @@ impl<R: Leased> Observer for Lessor<R> {
             return;
         }
         let Some(touched) = touched else {
+            probe!("a restore replaces the leases of a leader");
             self.turn(|term| term);
             return self.replaced.notify_one();
         };
@@ -350,6 +378,7 @@ impl<R: Leased> Observer for Lessor<R> {
             let now = self.world.clock.now();
             self.update(|leases| step.into_iter().for_each(|(id, standing)| leases.learn(id, standing, now)));
         }
+        expensive_check(|| Self::assert_matches(&self.hold(), &view.state));
         self.decided.notify_waiters();
     }
 }

@@ -26,6 +26,7 @@ impl Places {
             told.insert(node, at);
             self.news.notify_one();
         }
+        debug_assert!(told.len() <= limits::PLACES_WAITING, "too many coordinates wait");
     }
 
     fn told(&self) -> MutexGuard<'_, BTreeMap<String, Coordinate>> {
@@ -43,6 +44,10 @@ impl Places {
                 next.push((node, at));
             }
         }
+        debug_assert!(
+            next.len() == limits::PLACES_AT_ONCE || told.is_empty(),
+            "an entry has too many coordinates, or leaves some out"
+        );
         next
     }
 

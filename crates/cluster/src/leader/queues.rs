@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::internal::probe;
 use tokio::sync::Notify;
 
 use crate::limits;
@@ -37,6 +38,7 @@ async fn pass(world: &World, raft: &Raft, changed: &Notify, term: Option<u64>) {
         } else if !raft.is_writable() {
             world.sleep(limits::FULL_DISK_RETRY).await;
         } else if let Err(error) = raft.propose_in(term, Command::LockPass).await {
+            probe!("an entry that lets time pass for locks is proposed again");
             tracing::debug!(%error, "cannot let time pass in the queues of locks; trying again");
             world.sleep(limits::EXPIRY_RETRY).await;
         }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use futures_util::future::join_all;
+use quorate_base::internal::probe;
 use quorate_state::internal::instances_after;
 use quorate_state::internal::roll::RollExt;
 use uuid::Uuid;
@@ -76,6 +77,12 @@ impl Registrar {
         let mut commands = Vec::new();
         for server in servers {
             let lives = alive.contains(&server.id) || self.tolerates_silence(server.id, members, catalog, now);
+            debug_assert_eq!(
+                self.silent.contains_key(&server.id),
+                !alive.contains(&server.id),
+                "the silence of a server is not timed, or outlasts its answer"
+            );
+            probe!(!lives && !has_failed(catalog, server.id), "a leader marks a silent server as failed");
             let version = match server.id == own.id {
                 true => Some(own.version.to_string()),
                 false => self.versions.of(server, catalog),
@@ -241,6 +248,7 @@ impl Registrar {
         let began = world.clock.now();
         let due = self.hosts.due_probes(raft.view().state.catalog(), contact.gaps().clock(began));
         let Some(gossip) = self.gossip.as_ref().filter(|_| !due.is_empty()) else { return };
+        probe!("a leader probes a host that only the catalog knows");
         let absent = join_all(due.iter().map(|(_, host)| gossip.confirm_absence(*host))).await;
         // A leader that is cut off finds every host absent.
         if raft.confirmed().await.is_ok() && contact.gaps().last <= began {
@@ -282,6 +290,7 @@ impl Registrar {
         let failure = has_new_failure(&batch.hosts, raft.view().state.catalog());
         // Fast gossip can fail all hosts before this server has missed its majority.
         let connected = !failure || raft.confirmed().await.is_ok();
+        probe!(!connected, "a leader that is cut off doubts the failure of a host");
         let servers = raft.servers(true).await.unwrap_or_default();
         let (now, alive) = (world.clock.now(), raft.alive());
         self.versions.look(raft, &servers, &alive, now).await;

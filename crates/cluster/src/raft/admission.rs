@@ -15,6 +15,7 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use quorate_base::internal::expensive_check;
 use quorate_state::internal::StateExt;
 use tokio::sync::oneshot;
 use uuid::Uuid;
@@ -178,6 +179,7 @@ impl Admission {
             wait = Some(receiver);
             lane.serve(&mut ledger);
         }
+        expensive_check(|| lane.assert_balanced(&ledger));
         Some((Permit { lane: lane.clone(), client, cost, ticket }, wait))
     }
 }
@@ -186,6 +188,24 @@ impl Lane {
     fn has_room(&self, used: Cost, cost: Cost) -> bool {
         let sum = used.zip(cost, usize::saturating_add);
         sum.zip(self.capacity, usize::min) == sum
+    }
+
+    /// The sums equal a recount, and exactly the clients with a waiting write have a turn.
+    fn assert_balanced(&self, Ledger { used, shares, turns, .. }: &Ledger) {
+        assert_eq!(used.zip(self.capacity, usize::min), *used, "a lane exceeds its capacity");
+        assert_eq!(used.work, shares.values().map(|share| share.work).sum::<usize>(), "the admitted work is wrong");
+        assert!(
+            used.work > 0 || (*used == Cost::default() && turns.is_empty()),
+            "an idle lane is charged, or lets a write wait"
+        );
+        for (client, share) in shares {
+            assert!(share.work <= limits::CLIENT_WORK, "{client:?} exceeds its share");
+            assert!(share.work > 0 || !share.queue.is_empty(), "{client:?} is idle, and keeps its share");
+        }
+        let waiting = shares.iter().filter(|(_, share)| !share.queue.is_empty()).map(|(client, _)| client);
+        let mut turns = Vec::from_iter(turns);
+        turns.sort_unstable();
+        assert!(waiting.eq(turns), "the turns are not those of the waiting clients");
     }
 
     /// Admits one write of each client in turn, while there is room.
@@ -233,6 +253,7 @@ impl Drop for Permit {
     fn drop(&mut self) {
         let mut ledger = self.lane.ledger.locked();
         let Ledger { used, shares, turns, .. } = &mut *ledger;
+        debug_assert!(shares.contains_key(&self.client), "a permit has outlived its share");
         let Some(share) = shares.get_mut(&self.client) else { return };
         if share.queue.remove(&self.ticket).is_none() {
             share.work -= self.cost.work;
@@ -245,6 +266,7 @@ impl Drop for Permit {
             shares.remove(&self.client);
         }
         self.lane.serve(&mut ledger);
+        expensive_check(|| self.lane.assert_balanced(&ledger));
     }
 }
 

@@ -37,6 +37,7 @@ impl Backlog {
             return None;
         }
         let place = waiting.last_key_value().map_or(0, |(last, _)| last + 1);
+        debug_assert!(!waiting.contains_key(&place), "two writes have one position in the backlog");
         waiting.insert(place, now);
         Some(Waiting(self, place))
     }
@@ -48,6 +49,7 @@ impl Backlog {
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
+        debug_assert!(self.0.lock().contains_key(&self.1), "a waiting write is not in the backlog");
         self.0.lock().remove(&self.1);
     }
 }

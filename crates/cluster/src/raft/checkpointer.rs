@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use openraft::async_runtime::WatchReceiver;
+use quorate_base::internal::probe;
 use quorate_state::internal::check_loaded_version;
 use tokio::sync::Mutex;
 
@@ -81,6 +82,10 @@ impl Checkpointer {
                 }
                 let state =
                     loaded.recv().await.ok_or_else(|| Error::Bug("the checkpoint's rows were lost".into()))??;
+                probe!(
+                    wal.last().map(|last| last.index) < meta.last_log_id.map(|last| last.index),
+                    "a start finds a checkpoint beyond the end of the log"
+                );
                 View { state, applied: meta.last_log_id, membership: meta.last_membership }
             }
         };
@@ -107,6 +112,7 @@ impl Checkpointer {
             while !self.attempt(view, |meta| self.store.write(meta, Box::new(rows.clone()))).await {
                 // A newer view may fit, because clients delete data. But its changes are right only for the old rows.
                 if self.is_on_disk(&stored).await {
+                    probe!("a failed checkpoint gives way to a newer one");
                     return stored;
                 }
             }
@@ -114,6 +120,7 @@ impl Checkpointer {
             drop((rows, stored));
             self.replace(view).await;
         }
+        debug_assert!(self.stored().applied >= view.applied, "a checkpoint ends without its state");
         self.stored()
     }
 
@@ -132,6 +139,7 @@ impl Checkpointer {
 
     /// Writes the stored state anew, beside the old checkpoint. After an error, the store has the same rows either way.
     pub(super) async fn rewrite(&self) -> Result<()> {
+        debug_assert!(self.turn.try_lock().is_err(), "a rewrite can overlap a checkpoint");
         let view = self.stored();
         self.store.install(self.meta(&view)?, Box::new(Everything(view.state.clone()))).await
     }
@@ -156,6 +164,7 @@ impl Checkpointer {
     }
 
     async fn replace(&self, view: &View) {
+        probe!(self.is_failing.load(Relaxed), "a checkpoint succeeds after failures");
         self.is_failing.store(false, Relaxed);
         self.world.problems().resolve(ProblemKind::WriteFailed, "checkpoint");
         let older = self.stored.swap(Arc::new(view.clone()));
@@ -175,11 +184,14 @@ impl Checkpointer {
     where
         F: Future<Output = Result<()>>,
     {
+        debug_assert!(self.turn.try_lock().is_err(), "two checkpoints can be written at once");
+        assert!(self.stored().applied <= view.applied, "an older checkpoint would overwrite a newer one");
         let result = match self.meta(view) {
             Ok(meta) => write(meta).await,
             Err(error) => Err(error),
         };
         let Err(error) = result else { return true };
+        probe!("a checkpoint fails");
         self.is_failing.store(true, Relaxed);
         self.world.problems().report(ProblemKind::WriteFailed, "checkpoint", format!("checkpoint failed: {error}"));
         self.world.sleep(limits::CHECKPOINT_RETRY).await;
@@ -210,6 +222,10 @@ pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Che
         room.pause(world).await;
         let Some(checkpointer) = checkpointer.upgrade() else { return };
         let snapshot = raft.data_metrics().borrow_watched().snapshot;
+        debug_assert!(
+            snapshot <= checkpointer.stored().applied,
+            "the log is trimmed for a checkpoint that is not on disk"
+        );
         if let Some(checkpoint) = snapshot
             && !trimmer.trim(checkpoint).await
         {
@@ -240,6 +256,7 @@ pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Che
 
         // The content from before a restore stays in memory until the next checkpoint.
         if server.view().state.epoch() != epoch {
+            probe!("a restore causes a checkpoint");
             epoch = server.view().state.epoch();
             server.request_checkpoint();
         }

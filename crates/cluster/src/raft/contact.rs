@@ -111,6 +111,10 @@ impl Contact {
                 fresh.next = Some((index, Instant(news.answered) - silence));
             }
             fresh.applied(self.applied().map(|(_, index)| index));
+            debug_assert!(
+                fresh.since.is_none_or(|since| since <= self.world.clock.now()),
+                "a state counts as fresh in the future"
+            );
         }
     }
 

@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 use async_trait::async_trait;
 use bytes::Bytes;
 use openraft::impls::ProgressResponder;
+use quorate_base::internal::probe;
 
 use super::forward::Leader;
 use super::links::Failed;
@@ -60,6 +61,7 @@ impl Raft {
             if is_final || self.inner.world.clock.now().since(start) >= self.leader_wait() {
                 return Err(failed.harmless());
             }
+            probe!("a request to the leader is repeated");
             self.inner.world.sleep(limits::FORWARD_RETRY).await;
         }
     }

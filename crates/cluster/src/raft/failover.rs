@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
+use quorate_base::internal::probe;
 use tokio::sync::{Notify, RwLock};
 use uuid::Uuid;
 
@@ -76,8 +77,10 @@ impl Inner {
         let (Some(_suspended), Ok(_not_voting)) = (self.grants.suspend(now), self.failover.voting.try_write()) else {
             return;
         };
+        debug_assert!(self.grants.remaining(now).is_zero(), "R1: a server deposes a leader that has its lease");
         let before = self.failover.refused.locked().replace((leader, now));
         if before.is_none_or(|(known, _)| known != leader) {
+            probe!("a leader that refuses connections is replaced at once");
             tracing::info!(leader = %leader.leader_id.voted_for, "the leader refuses connections, so it is replaced at once");
         }
         // A transfer to another server does nothing else. The calls fail only if raft has stopped.

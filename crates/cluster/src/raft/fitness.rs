@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
+use quorate_base::internal::probe;
 use uuid::Uuid;
 
 use super::forward::Leader;
@@ -89,6 +90,7 @@ impl Inner {
     fn is_moving(&self) -> Result<()> {
         let stall = self.wal.stall();
         if stall >= limits::DISK_STALL {
+            probe!("a stalled disk refuses a write");
             return Err(Error::Retry(format!(
                 "write refused: the disk of this server has not finished a write for {} s; see whether it is full or stuck",
                 stall.as_secs()
@@ -112,6 +114,7 @@ impl Inner {
             timers.tick(heartbeats);
             timers.elect(elections);
         }
+        debug_assert!(timers.is_tick_enabled() || !timers.is_elect_enabled(), "a halted server may begin an election");
     }
 
     /// The slowest write that a server may have had lately, to do better than this one with its fault.
@@ -169,6 +172,7 @@ impl Raft {
         }
         // The leader applies the same heavy entries, and a write waits for them at any server.
         if offload.busy_time().saturating_sub(busy) < limits::FORWARD_STALL / 4 {
+            probe!("a forwarded write stalls");
             *fitness.stalled() = Some((leader, world.clock.now()));
         }
         write.await
@@ -224,6 +228,7 @@ impl Raft {
         let survey = self.survey_followers(None).await.within(latency);
         match survey.successor() {
             None if survey.fit().count() > 0 => {
+                probe!("an unfit leader asks whom its followers can reach");
                 self.survey_followers(Some(self.inner.joining.id)).await.within(latency).successor()
             }
             found => found,
@@ -236,13 +241,17 @@ impl Raft {
         let latency = self.inner.successor_latency(why);
         let Some(to) = self.successor(latency).await.filter(|_| self.elected_in() == Some(term)) else {
             if !fitness.stays.swap(true, Relaxed) {
+                probe!("an unfit leader stays, because no other server would do better");
                 tracing::warn!(%why, "this server is not fit to lead, but the others would do no better without it");
             }
             return false;
         };
+        debug_assert!(to != self.inner.joining.id, "an unfit leader is its own successor");
         fitness.stays.store(false, Relaxed);
         fitness.resignations.fetch_add(1, Relaxed);
         tracing::warn!(%why, "this server is not fit to lead, and hands over");
+        probe!(matches!(why, Unfit::Unwritable(_) | Unfit::SlowDisk(_)), "a leader hands over because of its disk");
+        probe!(matches!(why, Unfit::SlowCommits | Unfit::SlowForwarding), "a leader hands over because of its network");
         // Its heartbeats end now. So if the successor fails to take over, the others hold an election.
         let _ = self.inner.raft.trigger().transfer_leader(to).await;
         true
@@ -291,6 +300,10 @@ impl Commits {
     fn wait(&mut self, last: Option<u64>, committed: Option<u64>, now: Instant) -> Duration {
         self.awaited.take_if(|(index, _)| committed >= Some(*index));
         self.awaited = self.awaited.or(last.filter(|_| last > committed).map(|last| (last, now)));
+        debug_assert!(
+            self.awaited.is_none_or(|(index, _)| committed < Some(index)),
+            "a committed entry counts as stalled"
+        );
         self.awaited.map_or(Duration::ZERO, |(_, since)| now.since(since))
     }
 }
@@ -393,6 +406,7 @@ pub(super) async fn run(raft: Raft) {
         };
         match term.zip(fault) {
             Some((term, why)) => {
+                debug_assert!(resigned_in < Some(term), "a leader resigns twice in one term");
                 if raft.resign(term, &why).await {
                     resigned_in = Some(term);
                     network.paused = now + limits::RESIGNATION_PAUSE;

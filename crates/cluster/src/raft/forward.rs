@@ -9,7 +9,7 @@ use std::sync::Mutex;
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
-use quorate_base::internal::encoded_size;
+use quorate_base::internal::{encoded_size, probe};
 use quorate_state::internal::SHARES_VERSION;
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -81,6 +81,7 @@ impl Numbers {
         let now = world.clock.now();
         let idle = counting.used.is_none_or(|used| now.since(used) >= limits::REQUEST_MEMORY / 2);
         if counting.open.is_empty() && idle {
+            probe!(counting.used.is_some(), "an idle server begins a new series of request ids");
             // Starts a new incarnation, because the state may soon forget the old one.
             *counting = Counting {
                 incarnation: world.entropy.uuid(),
@@ -95,9 +96,11 @@ impl Numbers {
         if sequence - acknowledged_below >= limits::OPEN_REQUESTS as u64 {
             return None;
         }
+        debug_assert!(counting.open.last().is_none_or(|last| *last < sequence), "R3: a request id is used twice");
         counting.last = sequence;
         counting.used = Some(now);
         counting.open.insert(sequence);
+        debug_assert!(counting.open.len() <= limits::OPEN_REQUESTS, "more writes are open than the state remembers");
         Some(RequestId { incarnation: counting.incarnation, born: counting.born, sequence, acknowledged_below })
     }
 
@@ -127,6 +130,7 @@ impl Drop for Open<'_> {
     fn drop(&mut self) {
         let mut counting = self.numbers.hold();
         if counting.incarnation == self.id.incarnation {
+            debug_assert!(counting.open.contains(&self.id.sequence), "R3: an unfinished write was acknowledged");
             counting.open.remove(&self.id.sequence);
         }
         drop(counting);
@@ -176,6 +180,7 @@ impl Raft {
             biased;
             answer = asking => answer,
             () = self.moved(&from) => {
+                probe!("the leader changes while a forwarded request waits");
                 Err(Failed { error: unknown("its leader was replaced"), nothing_was_done: false, refused: false })
             }
         }
@@ -230,6 +235,7 @@ impl Raft {
                     continue;
                 }
                 Ok(response) => {
+                    probe!(carrying.copies > 1, "a repeated write learns its outcome");
                     if let Err(refusal) = &response.reply {
                         self.report_refusal(refusal);
                     }
@@ -280,6 +286,17 @@ impl Carrying<'_> {
             }
             id => id,
         };
+        debug_assert!(id.is_some() || self.copies == 0, "R3: a write is repeated without a request id");
+        debug_assert!(
+            *leader == Leader::Here || (id.is_some() && self.permit.is_some()),
+            "a write is forwarded without an id or a permit"
+        );
+        debug_assert_eq!(
+            self.copies > 0,
+            self.lost.is_some(),
+            "R3: a copy with an unknown outcome is not accounted for"
+        );
+        probe!(*leader == Leader::Here && self.permit.is_some(), "a server that has forwarded a write now leads");
         let world = &self.raft.inner.world;
         world.fault_point(FaultPoint::Proposal).await?;
         let response = match leader {
@@ -317,6 +334,7 @@ impl Carrying<'_> {
             if !named || waited >= limits::FORWARD_WAIT {
                 return Some(error);
             }
+            probe!("a write with an unknown outcome is sent again");
             self.lost = Some(error);
             return None;
         }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use openraft::{ReadPolicy, ServerState};
+use quorate_base::internal::probe;
 use tokio::sync::watch;
 
 use super::changes::Changes;
@@ -55,12 +56,18 @@ impl Follow {
                 (now.state == ServerState::Leader, now.vote.leader_id.term)
             };
             if !leads {
+                probe!(self.ready.borrow().is_some(), "a ready leader loses the lead");
                 self.ready.send_if_modified(|earlier| earlier.take().is_some());
             } else if self.ready.borrow().is_none_or(|clock| clock.term != term) {
                 self.ready.send_if_modified(|earlier| earlier.take().is_some());
                 self.ready.send_replace(self.started(term).await);
             }
+            debug_assert!(
+                self.ready.borrow().is_none_or(|clock| leads && clock.term == term),
+                "a server is ready to lead in another term"
+            );
             let retry = leads && self.ready.borrow().is_none();
+            probe!(retry, "an elected leader fails to become ready");
             let changed = async {
                 if retry {
                     self.world.sleep(limits::LEADER_RETRY).await;
@@ -82,6 +89,7 @@ impl Follow {
         } else if state == ServerState::Leader {
             self.activity.elections_won.fetch_add(1, Relaxed);
             tracing::info!(term, "this server is the leader");
+            probe!(term > 1, "a server has won an election, and is not ready yet");
         }
     }
 

@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
+use quorate_base::internal::probe;
 
 use super::types::{LogId, Vote};
 use super::view::View;
@@ -108,6 +109,7 @@ impl Inner {
     pub(super) fn admit_message(&self, leader: &Vote, requests_lease: bool) -> Result<()> {
         // openraft refuses such a leader, so it must not delay an election.
         if *leader < self.raft.server_metrics().borrow_watched().vote {
+            probe!("a message of a replaced leader arrives");
             return Ok(());
         }
         if requests_lease && !self.grants.grant(self.world.clock.now()) {
@@ -144,6 +146,7 @@ impl Raft {
         // Only a ready leader has applied what its predecessors acknowledged.
         inner.leased_term().filter(|term| self.leads_in() == Some(*term))?;
         let index = inner.links.contact.lease.announced.load(Ordering::SeqCst);
+        probe!(self.view().applied_index() < Some(index), "a lease read waits for a commit that followers may know");
         inner.world.timeout(limits::READ_LEASE, inner.published.applied(index)).await
     }
 }

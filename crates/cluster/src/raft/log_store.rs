@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
+use quorate_base::internal::{expensive_check, probe};
 use tokio::sync::oneshot;
 
 use super::integrity::terms;
@@ -22,7 +23,7 @@ use super::types::{
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::storage::Wal;
-use crate::storage::wal::{Done, LogEntry};
+use crate::storage::wal::{Done, EntryKind, LogEntry};
 
 #[derive(Clone)]
 pub(super) struct LogStore {
@@ -43,6 +44,22 @@ impl LogStore {
     fn decode(&self, entry: LogEntry) -> io::Result<RaftEntry> {
         let at = to_log_id(entry.at);
         to_raft_entry(entry).map_err(|e| self.unreadable.note(&at, e))
+    }
+
+    /// Raft gets the entries that it has asked for, with their bytes, wherever they were read.
+    fn assert_whole(entries: &[LogEntry], start: u64, end: u64) {
+        for (entry, index) in entries.iter().zip(start..) {
+            assert!(
+                entry.at.index == index && index < end,
+                "{:?} is read as entry {index} of {start}..{end}",
+                entry.at
+            );
+            assert!(
+                entry.kind == EntryKind::Blank || !entry.bytes.is_empty(),
+                "entry {index} is read without its bytes"
+            );
+        }
+        assert!(entries.is_sorted_by_key(|entry| entry.at.term), "a read has a truncated entry");
     }
 
     /// Reads entries that openraft knows of. A failed log has refused the last entries, and openraft may ask for them
@@ -129,6 +146,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
             let start = start.max(self.wal.purged().map_or(0, |purged| purged.index.saturating_add(1)));
             entries = Box::pin(self.read_unloaded(start, end)).await?;
         }
+        expensive_check(|| {
+            Self::assert_whole(&entries, entries.first().map_or(start, |first| first.at.index.max(start)), end)
+        });
         entries.into_iter().map(|entry| self.decode(entry)).collect()
     }
 
@@ -146,7 +166,13 @@ impl RaftLogReader<TypeConfig> for LogStore {
             bytes <= self.message_bytes
         };
         let count = entries.iter().take(limits::APPEND_ENTRIES).map(fits).take_while(|fits| *fits).count();
+        probe!(count.max(1) < entries.len(), "the entries for a follower need several messages");
         entries.truncate(count.max(1));
+        expensive_check(|| Self::assert_whole(&entries, start, end));
+        debug_assert!(
+            entries.len() < 2 || entries.iter().map(|entry| entry.bytes.len()).sum::<usize>() <= self.message_bytes,
+            "a message has too many bytes of entries"
+        );
         entries.into_iter().map(|entry| self.decode(entry)).collect()
     }
 
@@ -176,6 +202,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
+        expensive_check(|| assert!(self.wal.committed().map(to_log_id) <= committed, "the commit goes back"));
         self.wal.save_committed(committed.as_ref().map(to_position));
         Ok(())
     }
@@ -196,10 +223,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         debug_assert!(self.wal.committed().map(to_log_id) <= last, "committed entries after {last:?} are removed");
+        probe!(self.wal.last().map(to_log_id) > last, "a follower truncates its log");
         self.synced(|wal, done| wal.truncate_after(last.map(|log_id| log_id.index), done)).await
     }
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
+        probe!(self.wal.last().map(|last| last.index) < Some(log_id.index), "a snapshot replaces the whole log");
         // Does not wait: if a crash undoes the purge, it is simply repeated.
         self.wal.purge(to_position(&log_id), Box::new(|_| ()));
         Ok(())

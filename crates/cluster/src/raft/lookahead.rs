@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use openraft::async_runtime::WatchReceiver;
+use quorate_base::internal::probe;
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
@@ -61,6 +62,7 @@ impl Raft {
         if let Some(committed) = committed
             && !self.applies_soon(committed.index).await
         {
+            probe!("expiries wait for committed entries to be applied");
             self.inner.published.applied(committed.index).await;
             self.inner.world.sleep(limits::EXPIRY_GRACE).await;
         }
@@ -83,11 +85,16 @@ impl Raft {
             if entries.len() as u64 != index - scanned.last {
                 return None;
             }
+            probe!("a renewal looks ahead at entries that are not applied yet");
             let ends = scanned.ends.clone();
             let view = view.clone();
             scanned.ends = self.inner.world.blocking(move || scan(&ends, &view.state, &entries)).await.ok()??.into();
             scanned.last = index;
         }
+        debug_assert!(
+            scanned.applied == applied && scanned.last >= index,
+            "G1: a renewal has not seen all entries of its round"
+        );
         Some(Confirmation(Some((view, scanned.ends.clone()))))
     }
 }

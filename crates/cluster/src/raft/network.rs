@@ -22,6 +22,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
+use quorate_base::internal::probe;
 use tokio::sync::{mpsc, watch};
 use uuid::Uuid;
 
@@ -106,6 +107,7 @@ impl Connection {
         let deadline = match self.heartbeats {
             // Followers that hear this leader would elect no other, although their answers come too late.
             Some(began) if campaign::is_paused(self.alone(began), self.multiplier) => {
+                probe!("a leader without a majority pauses its heartbeats");
                 return Err(fault("no majority answers this leader"));
             }
             Some(_) => limits::HEARTBEAT_TIMEOUT * self.multiplier,
@@ -133,6 +135,7 @@ impl Connection {
         match &answer {
             Err(AppendError::HigherVote(vote)) => self.links.terms.believe(vote).map_err(fault)?,
             Ok(matched) if self.heartbeats.is_none() && self.links.retention.has_passed(*matched) => {
+                probe!("a leader ends a stream that holds up a purge");
                 return Err(fault("the server is too far behind for the log"));
             }
             _ => {}
@@ -147,6 +150,7 @@ impl Connection {
         let voted: Voted = self.ask::<C>(&Ballot::of(&rpc), limits::VOTE_TIMEOUT * self.multiplier).await?;
         let response = voted.response();
         self.links.terms.believe(&response.vote).map_err(fault)?;
+        probe!(C::KIND == call::Vote::KIND && response.vote_granted, "a candidate gets a vote");
         Ok(response)
     }
 
@@ -231,6 +235,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
             let _transfer = self.links.retention.sends_snapshot(self.target, snapshot.meta.last_log_id);
             let state = snapshot.snapshot.clone();
             let sent = snapshot::send(world, vote, snapshot, sender, receiver).await;
+            probe!(sent.is_err(), "the transfer of a snapshot breaks off");
             // This can be the last reference to old rows. Freeing them takes long, so do it on a blocking thread.
             let _ = world.blocking(move || drop(state)).await;
             let believed = sent.and_then(|vote| self.links.terms.believe(&vote).map(|()| vote));
@@ -250,6 +255,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     ) -> Result<TransferLeaderResponse<TypeConfig>, Fault> {
         self.links.contact.hand_over(req.from_leader().leader_id.term);
         let heard: Transferred = self.ask::<call::Transfer>(&Transfer::of(&req), limits::HAND_OVER_WAIT).await?;
+        probe!("a server has heard of a hand-over, and has answered");
         Ok(heard.result())
     }
 }
@@ -329,6 +335,7 @@ async fn pipeline(
         loop {
             let Some((prev, last)) = unanswered.recv().await else { return Ok(()) };
             let answer = silence.guard(world, receiver.receive()).await;
+            probe!(answer.is_none(), "a follower does not answer a stream of entries in time");
             let answer = answer.ok_or_else(|| fault("the server does not answer"))?.map_err(fault)?;
             let answer = answer.ok_or_else(|| fault("the server ended the stream"))?;
             let answer: Answered = message::open(&answer).map_err(fault)?;

@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use futures_util::stream::{Fuse, Peekable};
 use futures_util::{Stream, StreamExt};
 use openraft::raft::AppendEntriesRequest;
+use quorate_base::internal::probe;
 use tokio::sync::watch;
 
 use super::types::TypeConfig;
@@ -72,6 +73,7 @@ impl<'a, S: Stream<Item = Request> + Unpin> Requests<'a, S> {
     pub(super) async fn next(&mut self) -> Option<Request> {
         let mut request = self.input.next().await?;
         if request.entries.is_empty() && self.pace.is_flowing && *self.is_patient.borrow() {
+            probe!("a commit waits for the next entries to carry it");
             let entries = async {
                 while request.entries.is_empty()
                     && let Some(later) = self.input.next().await

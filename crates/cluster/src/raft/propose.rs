@@ -4,7 +4,7 @@ use openraft::alias::OneshotReceiverOf;
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason};
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
-use quorate_base::internal::encoded_size;
+use quorate_base::internal::{encoded_size, probe};
 
 use super::admission::{Cost, Permit, Proposer};
 use super::types::{Proposal, TypeConfig};
@@ -29,6 +29,7 @@ struct InFlight<'a> {
 impl Drop for InFlight<'_> {
     fn drop(&mut self) {
         if let Some(outcome) = self.outcome.take() {
+            probe!("an entry stays in flight after its writer has given up");
             let permit = self.permit.take();
             self.world.spawn(async move {
                 let _permit = permit;
@@ -40,6 +41,10 @@ impl Drop for InFlight<'_> {
 
 impl InFlight<'_> {
     async fn write(&mut self, inner: &Inner, proposal: Proposal) -> Result<Outcome, Fatal<TypeConfig>> {
+        debug_assert!(
+            self.permit.is_some() && self.outcome.is_none(),
+            "an entry is proposed without a permit, or while it is in flight"
+        );
         let (responder, outcome) = ProgressResponder::complete_only();
         let outcome = self.outcome.insert(outcome);
         inner.raft.write(proposal).responder(responder).await?;
@@ -79,6 +84,7 @@ impl Raft {
                             && inner.world.clock.now().since(began) < limits::LEASE_WAIT => {}
                     outcome => return outcome,
                 }
+                probe!("a write waits for its leader to hear a majority again");
                 inner.world.sleep(limits::FORWARD_RETRY).await;
             }
         };

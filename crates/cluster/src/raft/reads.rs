@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use openraft::LinearizerOption;
 use openraft::errors::{LinearizableReadError, RaftError};
+use quorate_base::internal::{expensive_check, probe};
 use tokio::sync::{mpsc, oneshot};
 
 use super::Raft;
@@ -67,12 +68,14 @@ impl Reads {
         let read = async {
             let round = self.queued().await?;
             if leading && !round.led {
+                probe!("a confirmation of the leader finds that another server leads");
                 return Err(super::no_leader());
             }
             is_confirmed = true;
             Ok(self.published.applied(round.index).await)
         };
         let read = self.world.timeout(limits::READ_WAIT, read).await;
+        probe!(read.is_none() && is_confirmed, "a read times out because its server lags");
         read.unwrap_or_else(|| Err(if is_confirmed { lagging() } else { unconfirmed() }))
     }
 
@@ -109,6 +112,7 @@ impl Raft {
         if published.view().state.revision() >= revision {
             return Ok(());
         }
+        probe!("a server waits for a revision that the leader has answered");
         published.demand.note();
         world.timeout(limits::READ_WAIT, published.reach(revision)).await.ok_or_else(lagging)
     }
@@ -118,9 +122,17 @@ impl Raft {
 pub(super) async fn run(raft: Raft, mut waiting: Queue) {
     let mut reads = Vec::new();
     while waiting.recv_many(&mut reads, limits::READ_QUEUE).await > 0 {
+        let applied = raft.view().applied_index();
         // The time-out ends a round that waits for a lost majority, so that the next one can begin.
         let round = raft.inner.world.timeout(limits::READ_ROUND, round(&raft)).await;
         let round = round.unwrap_or_else(|| Err(unconfirmed()));
+        expensive_check(|| {
+            assert!(
+                round.iter().all(|round| Some(round.index) >= applied),
+                "R1: a read index is before an entry that was applied when its round began"
+            )
+        });
+        probe!(round.is_err() && reads.len() > 1, "a failed read-index round refuses several reads");
         let round = raft.inner.world.fault_point(FaultPoint::ReadRound).await.and(round);
         for read in reads.drain(..) {
             // The reader may be gone.

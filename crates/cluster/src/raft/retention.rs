@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use openraft::async_runtime::WatchReceiver;
+use quorate_base::internal::probe;
 use uuid::Uuid;
 
 use super::Raft;
@@ -175,6 +176,11 @@ impl<'a> Trimmer<'a> {
         if let Some(upto) = self.plan.evict {
             wal.evict(upto, to_position(&checkpoint));
         }
+        debug_assert_eq!(
+            self.plan.checkpoint,
+            Some(checkpoint),
+            "the log is trimmed by the plan of another checkpoint"
+        );
         let unneeded = match wal.writable() {
             Ok(()) => self.plan.purge.unwrap_or(0).min(self.oldest_follower().unwrap_or(u64::MAX)),
             // On a full disk, new entries come first.
@@ -221,6 +227,7 @@ impl<'a> Trimmer<'a> {
             let is_finishing = now < follower.catches_up_until && !alive.contains(id);
             let is_behind = backlog > retention.limits.checkpoint || is_finishing;
             if follower.transfer.strong_count() > 0 || (has_advanced && is_behind) {
+                probe!("a leader keeps its log for a follower that catches up");
                 follower.catches_up_until = now + limits::CATCH_UP_TIMEOUT;
             }
             let budget = if now < follower.catches_up_until {

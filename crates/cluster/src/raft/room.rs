@@ -10,6 +10,7 @@
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use quorate_base::internal::probe;
 use quorate_state::internal::StateExt;
 
 use super::types::to_position;
@@ -86,6 +87,7 @@ pub(super) struct Reservation<'a>(&'a Queue, u64);
 
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
+        debug_assert!(self.0.reserved.load(Relaxed) >= self.1, "more of the log is released than was reserved");
         self.0.reserved.fetch_sub(self.1, Relaxed);
     }
 }
@@ -94,6 +96,7 @@ struct Waiting<'a>(&'a Queue);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
+        debug_assert!(self.0.len.load(Relaxed) > 0, "a write that waits for the log is not counted");
         self.0.len.fetch_sub(1, Relaxed);
     }
 }
@@ -138,6 +141,10 @@ impl Inner {
         };
         let keep = self.links.retention.limits.memory / limits::LOADED_LOG_DIVISOR;
         let usage = self.wal.usage(checkpoint);
+        debug_assert!(
+            usage.loaded <= usage.total.min(usage.memory) && usage.recent <= usage.total,
+            "a part of the log is larger than the whole"
+        );
         if usage.loaded > keep
             && let Some(applied) = self.published.view().applied
         {
@@ -174,6 +181,7 @@ impl Inner {
     /// Notes whether the log has a fault.
     pub(super) fn check_log(&self, are_checkpoints_stuck: bool) {
         let fault = (are_checkpoints_stuck && self.has_long_log()).then(|| log_is_full(self.log_usage().0.total));
+        probe!(fault.is_some(), "the log is full because no checkpoint succeeds");
         let old = std::mem::replace(&mut *self.room.log_fault.locked(), fault.clone());
         report(&self.world, "log", old, fault);
     }
@@ -203,6 +211,7 @@ impl Inner {
             || exceeds(usage.memory, bounds.memory)
             || disk.is_some_and(|bound| exceeds(usage.recent, bound.max(for_deletions)));
         if is_full && self.wal.can_evict() {
+            probe!("a follower with a full log refuses entries");
             self.room.wake.notify_one();
             return Err(log_is_full(usage.total));
         }
@@ -267,6 +276,7 @@ impl Raft {
             room.wake.notify_one();
         }
         let _waiting = Waiting(queue);
+        probe!("a write waits for a checkpoint to shorten the log");
         let waiting = async {
             let _first = queue.first.lock().await;
             while !is_ready()? {

@@ -10,6 +10,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use openraft::raft::AppendEntriesRequest;
+use quorate_base::internal::probe;
 use quorate_state::internal::SHARES_VERSION;
 use uuid::Uuid;
 
@@ -55,6 +56,7 @@ impl Service {
     async fn in_agreement(&self, peer: &Peer) -> Result<&Raft> {
         let raft = self.among_members(peer).await?;
         if raft.inner.is_halted() {
+            probe!("a server whose disk stands still takes no part in Raft");
             return Err(stopped("its disk stands still"));
         }
         let heard = raft.inner.recall.hear(peer.node, &Member::default()).await;
@@ -89,6 +91,7 @@ impl rpc::Service for Service {
                 let _voting = inner.failover.voting.read().await;
                 // Raft has one thread, so openraft gets votes and messages with leases in the order of these checks.
                 if request.leadership_transfer_from.is_none() && inner.protects_leader() {
+                    probe!("a server refuses a vote because it counts on its leader");
                     return Err(stopped("it still counts on its leader"));
                 }
                 call::Vote::encode_response(&Voted::of(&inner.raft.vote(request).await.map_err(stopped)?))
@@ -98,6 +101,7 @@ impl rpc::Service for Service {
                 let request = call::PreVote::decode_request(&body)?.check(peer.node, None)?;
                 inner.links.terms.believe(&request.vote)?;
                 let is_outranked = inner.links.campaign.outranks(&request, inner.world.clock.now());
+                probe!(is_outranked, "the pre-votes of two servers cross");
                 let mut response = inner.raft.pre_vote(request).await.map_err(stopped)?;
                 response.vote_granted &= !is_outranked && !inner.protects_leader();
                 call::PreVote::encode_response(&Voted::of(&response))
@@ -214,6 +218,7 @@ impl Raft {
         let mut answers = Answers::new(&self.inner.world, self.demand());
         while let Some(result) = results.next().await {
             let result = result.map_err(stopped)?;
+            debug_assert!(!unanswered.locked().is_empty(), "an answer to a leader has no request");
             let Unanswered { news, has_entries } = unanswered.locked().pop_front().unwrap_or_default();
             let mut answer = self.answered(Appended::of(&result), news);
             answer.is_patient = answers.note(has_entries) && self.view().state.cluster_version() >= SHARES_VERSION;

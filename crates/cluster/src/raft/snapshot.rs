@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::alias::SnapshotOf;
 use openraft::async_runtime::WatchReceiver;
-use quorate_base::internal::probe;
+use quorate_base::internal::{expensive_check, probe};
 use quorate_state::internal::MemoryPlan;
 use uuid::Uuid;
 
@@ -60,6 +60,7 @@ pub(super) async fn send(
             for chunk in window.chunks {
                 put(chunk).await?;
             }
+            probe!(window.end.is_some(), "a leader has sent a part of a snapshot");
             match window.end {
                 None => return Ok::<(), Error>(()),
                 end => done = end,
@@ -103,6 +104,12 @@ fn window(state: &State, after: Option<Place>, mut filling: Filling) -> Result<W
         }
     }
     filling.flush()?;
+    debug_assert!(filling.rows.rows.is_empty(), "rows of a snapshot are left behind");
+    debug_assert_eq!(
+        end.is_some(),
+        filling.total >= filling.window_bytes,
+        "a window of a snapshot ends too early or too late"
+    );
     Ok(Window { chunks: filling.chunks, end })
 }
 
@@ -131,6 +138,14 @@ impl Filling {
     }
 
     fn flush(&mut self) -> Result<()> {
+        debug_assert!(
+            self.bytes <= self.chunk_bytes || self.rows.rows.len() == 1,
+            "a chunk of a snapshot is too large"
+        );
+        expensive_check(|| {
+            let bytes: usize = self.rows.rows.iter().map(|(_, key, row)| key.len() + row.len()).sum();
+            assert_eq!(self.bytes, bytes, "the size of a chunk is wrong");
+        });
         if !self.rows.rows.is_empty() {
             self.chunks.push(message::seal(&self.rows)?);
         }
@@ -145,6 +160,7 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     let (Inner { world, raft, wal, installing, .. }, terms) = (server, &server.links.terms);
     // A disk that is full or stuck can take days. Meanwhile no further state must pile up in memory.
     while installing.try_lock().is_err() || wal.stall() >= limits::DISK_STALL {
+        probe!("a snapshot waits for an earlier one, or for the disk");
         world.sleep(limits::FULL_DISK_RETRY).await;
     }
     let next = async |incoming: &mut Receiver| {
@@ -174,6 +190,7 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     let owner = world.clone();
     let finish = move || loading.into_inner().finish().map(|state| Large::new(&owner, state));
     let state = world.blocking(finish).await.map_err(|e| Error::Retry(e.to_string()))??;
+    probe!("a snapshot has arrived, and is not installed yet");
     world.fault_point(FaultPoint::SnapshotInstall).await?;
     let (turn, raft) = (installing.clone().lock_owned().await, raft.clone());
     // The leader counts the answer like that to any message, and a snapshot does not say whether it wants a lease.
@@ -190,6 +207,7 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     });
     let response = installed.await.map_err(|e| Error::Retry(e.to_string()))?;
     let response = response.map_err(|e| Error::Retry(e.to_string()))?;
+    probe!("a snapshot is installed, and the leader does not know that yet");
     world.fault_point(FaultPoint::SnapshotResult).await?;
     outgoing.send(message::seal(&SnapshotTaken { vote: Ticket::of(&response.vote) })?).await?;
     Ok(outgoing.end().await?)

@@ -12,7 +12,7 @@ use std::{io, mem};
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
-use quorate_base::internal::probe;
+use quorate_base::internal::{expensive_check, probe};
 use quorate_state::internal::StateExt;
 
 use super::checkpointer::Checkpointer;
@@ -89,15 +89,44 @@ impl StateMachine {
         let older = self.published.view();
         if older.applied != self.view.applied {
             let is_replaced = older.state.epoch() != self.view.state.epoch();
+            expensive_check(|| {
+                assert!(
+                    is_replaced || touched.is_sorted_by_key(|row| row.revision),
+                    "changes are published out of order"
+                )
+            });
             self.published.publish(self.view.clone(), (!is_replaced).then_some(&touched[..]));
         }
         for (responder, response) in answers {
+            debug_assert!(
+                response.revision <= self.published.view().state.revision(),
+                "R1: a write is answered before it is published"
+            );
             responder.send(response);
         }
     }
 
+    fn assert_published(&self) {
+        debug_assert_eq!(self.published.view().applied, self.view.applied, "an applied entry is not published");
+    }
+
+    /// No majority of the next voters can decide without a member of each majority of the current ones.
+    fn assert_quorums_overlap(&self, next: &Membership) {
+        let current = self.view.membership.membership();
+        let overlap = current.get_joint_config().iter().any(|old| {
+            next.get_joint_config().iter().any(|new| {
+                let common = old.intersection(new).count();
+                let needed = |voters: usize| (voters / 2 + 1).saturating_sub(voters - common);
+                needed(old.len()) + needed(new.len()) > common
+            })
+        });
+        assert!(overlap || current.voter_ids().next().is_none(), "{current:?} and {next:?} have disjoint quorums");
+    }
+
     /// Applies and publishes an entry on another thread. The entries before it must be published.
     async fn apply_heavy(&mut self, payload: Payload, log_id: LogId) -> io::Result<TypedResponse> {
+        self.assert_published();
+        probe!("a heavy entry is applied on another thread");
         let mut machine = Box::new(self.clone());
         let step = move || {
             let mut batch = Batch::default();
@@ -107,6 +136,7 @@ impl StateMachine {
         };
         let (machine, response) = self.offload.run(step).await??;
         self.offload.retire(mem::replace(&mut self.view, machine.view));
+        debug_assert_eq!(self.view.applied, Some(log_id), "the state after a heavy entry is lost");
         Ok(response)
     }
 
@@ -130,6 +160,7 @@ impl StateMachine {
             }
             Payload::Blank => self.unchanged(),
             Payload::Membership(membership) => {
+                expensive_check(|| self.assert_quorums_overlap(&membership));
                 if membership.get_joint_config().len() > 1 {
                     tracing::info!(index = log_id.index, "the first step of a change of the voters is committed");
                     probe!("a server is between the two steps of a change of the voters");
@@ -186,6 +217,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             batch.answers.extend(responder.map(|responder| (responder, response)));
         }
         self.publish(batch);
+        self.assert_published();
         Ok(())
     }
 
@@ -199,11 +231,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let state = Arc::unwrap_or_clone(state);
         let view = View { state, applied: meta.last_log_id, membership: meta.last_membership.clone() };
         self.checkpointer.install(&view).await;
+        debug_assert_eq!(self.checkpointer.stored().applied, view.applied, "a snapshot is used before it is on disk");
+        probe!("a snapshot is on disk, and not published yet");
         let older = Box::new(mem::replace(&mut self.view, view));
         self.digests.replaced();
         let machine = Box::new(self.clone());
         self.offload.run(move || machine.published.publish(machine.view.clone(), None)).await?;
         self.offload.retire(older);
+        self.assert_published();
         Ok(())
     }
 

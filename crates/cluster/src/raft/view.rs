@@ -93,6 +93,15 @@ impl Published {
 
     /// Publishes a view, and wakes those who wait for it.
     pub(super) fn publish(&self, view: View, touched: Option<&[Touched]>) {
+        debug_assert!(self.view.load().applied <= view.applied, "an older view is published");
+        debug_assert!(
+            self.view.load().state.revision() <= view.state.revision(),
+            "R4: the published revision goes back"
+        );
+        debug_assert!(
+            touched.is_none() || self.view.load().state.epoch() == view.state.epoch(),
+            "a restore is published as a list of changes"
+        );
         if touched.is_none() {
             self.replacements.fetch_add(1, Relaxed);
         }
@@ -105,12 +114,14 @@ impl Published {
     /// Waits for a view with a revision.
     pub(super) async fn reach(&self, revision: u64) {
         let _ = self.applied.subscribe().wait_for(|_| self.view.load().state.revision() >= revision).await;
+        debug_assert!(self.view.load().state.revision() >= revision, "R1: a wait ends before its revision");
     }
 
     /// Waits for a view that has applied `index`.
     pub(super) async fn applied(&self, index: u64) -> Arc<View> {
         // `self` holds the sender, so this cannot fail.
         let _ = self.applied.subscribe().wait_for(|next| *next > index).await;
+        debug_assert!(self.view.load().applied_index() >= Some(index), "R1: a wait ends before its entry is applied");
         self.view()
     }
 }

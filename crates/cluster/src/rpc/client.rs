@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_base::internal::{expensive_check, probe};
 use tokio::sync::{Semaphore, oneshot, watch};
 use uuid::Uuid;
 
@@ -77,6 +78,7 @@ impl Client {
         }
         let mut sent = false;
         let answered = self.dialer.world.timeout(deadline, self.ask(kind, body, &mut sent)).await;
+        probe!(answered.is_none() && sent, "a call times out after it was sent");
         answered.unwrap_or(Err(RpcError::TimedOut { peer: self.dialer.peer, after: deadline, sent }))
     }
 
@@ -163,6 +165,7 @@ async fn connect(dialer: Arc<Dialer>) -> Result<Arc<Calls>, RpcError> {
         tracing::debug!(peer = %dialer.peer, %lost, "a connection to a node ended");
         // A peer that accepts and then closes the connection counts as dead, like one that does not accept.
         if lost != Lost::Left && dialer.world.clock.now().since(begun) < limits::RPC_BACKOFF_CAP {
+            probe!("a peer closes a connection soon after it has accepted it");
             dialer.failed(dialer.not_sent(lost.to_string()));
         }
         pending.end(lost);
@@ -209,6 +212,9 @@ impl Calls {
         }
         let (send, receive) = oneshot::channel();
         answers.insert(*last, send);
+        expensive_check(|| {
+            assert!(answers.values().all(|answer| !answer.is_closed()), "a call that was given up stays pending")
+        });
         Ok((*last, receive))
     }
 
@@ -246,6 +252,11 @@ impl Pending {
 
     /// Stores the reason, and then wakes all callers.
     fn end(&self, lost: Lost) {
+        debug_assert!(self.lost.get().is_none(), "a connection ends twice");
+        probe!(
+            hold(&self.answers).as_ref().is_some_and(|open| !open.is_empty()),
+            "a connection ends with unanswered calls"
+        );
         let _ = self.lost.set(lost);
         hold(&self.answers).take();
     }

@@ -45,6 +45,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             let world = self.world.clone();
             let filled = world.timeout(limits::RPC_FRAME, self.fill(&mut body, head.len)).await;
             filled.unwrap_or(Err(Lost::Slow))?;
+            debug_assert_eq!(body.len(), head.len, "a frame is passed on with a part of its body");
             return Ok(Queued { frame: head.with(Bytes::from(body))?, room });
         }
     }
@@ -75,6 +76,7 @@ pub(super) async fn write_queue(
     let mut ended = false;
     let mut pause = Watchdog::new(limits::RPC_PING);
     loop {
+        debug_assert!(taken.is_empty() && !batch.has_remaining(), "a frame is sent twice, or only in part");
         match pause.guard(world, queue.pop_all(&mut taken)).await {
             Some(0) => return Ok(ended),
             Some(_) => taken.iter().for_each(|queued| batch.push(&queued.frame)),

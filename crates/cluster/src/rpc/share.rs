@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
+use quorate_base::internal::probe;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use uuid::Uuid;
 
@@ -110,6 +111,10 @@ impl Seat {
             return Err(Refusal::TooManyConnections);
         }
         places.iter().for_each(|place| *seats.entry(*place).or_default() += 1);
+        debug_assert!(
+            places.iter().all(|place| seats[place] <= shares.most(*place).max(1)),
+            "a peer has too many connections"
+        );
         drop(seats);
         Ok(Arc::new(Seat { peer, shares: shares.clone(), places, member: AtomicBool::new(member) }))
     }
@@ -119,6 +124,7 @@ impl Seat {
         let known = self.member.load(Ordering::Relaxed);
         let member = known || self.shares.service.is_member(&self.peer);
         if member && !known {
+            probe!("a peer becomes a member during its connection");
             self.member.store(true, Ordering::Relaxed);
         }
         member
@@ -146,6 +152,7 @@ impl Drop for Seat {
     fn drop(&mut self) {
         let mut seats = hold(&self.shares.seats);
         for place in &self.places {
+            debug_assert!(seats.get(place).is_some_and(|taken| *taken > 0), "an open connection is not counted");
             match seats.get_mut(place) {
                 Some(taken) if *taken > 1 => *taken -= 1,
                 _ => drop(seats.remove(place)),

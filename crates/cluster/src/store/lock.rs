@@ -7,6 +7,7 @@
 use std::future::Future;
 use std::time::Duration;
 
+use quorate_base::internal::probe;
 use uuid::Uuid;
 
 use super::ext::StoreExt;
@@ -62,6 +63,7 @@ impl Store {
             biased;
             turn = turn => (turn, false),
             () = self.inner.raft.stale() => {
+                probe!("a server that lags ends a wait for a lock");
                 let why = "this server lags, and cannot see the lock pass on. The session stays in the queue, and may \
                            get the lock: repeat the request";
                 (Err(Error::Unknown(why.into()).into()), true)
@@ -124,12 +126,14 @@ impl InLine {
             let state = &view.state;
             // This server may be behind the leader.
             let there = state.revision() >= self.asked;
+            probe!(!there, "a wait for a lock begins before its server has the entry");
             if there && state.queues().place_of(&self.lock, self.session) != Some(self.place) {
                 let holder = state.kv().get(self.lock.as_bytes()).and_then(|row| row.holder);
                 if let Some(holder) = holder.filter(|holder| holder.session == self.session) {
                     return Ok(Some(holder.fence));
                 }
                 if state.sessions().get(self.session).is_none() {
+                    probe!("a session ends while it waits for a lock");
                     return Err(WriteError::Refused(Refusal::SessionEnded { session: self.session }));
                 }
                 return Ok(None);
@@ -145,6 +149,7 @@ impl Drop for InLine {
         if self.over {
             return;
         }
+        probe!("a wait for a lock is called off");
         let command = Command::LockCallOff { lock: self.lock.clone(), session: self.session, asked: self.asked };
         let store = self.store.clone();
         self.store.inner.world.spawn(async move {

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::internal::probe;
+
 use super::Store;
 use super::watch::Scope;
 use crate::error::Result;
@@ -136,6 +138,7 @@ impl Store {
             if options.max_stale.is_none_or(|max| look.age <= max) {
                 return Ok(look);
             }
+            probe!("a stale read becomes linearizable because its server lags");
         }
         let consistency = if stale { Consistency::Default } else { options.consistency };
         if consistency == Consistency::Default

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_base::internal::probe;
 use uuid::Uuid;
 
 use super::ext::StoreExt;
@@ -81,6 +82,7 @@ impl Store {
             // `Error::Retry` would promise that nothing was applied (R3).
             Ok(None) => Err(Error::Unknown(format!("session {id} was created and has ended since")).into()),
             Err(error) => {
+                probe!("a session is created, and no leader grants its first lease");
                 Err(Error::Unknown(format!("session {id} was created, but no leader answers for it: {error}")).into())
             }
         }

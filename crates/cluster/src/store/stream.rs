@@ -9,6 +9,8 @@
 use std::iter;
 use std::sync::Arc;
 
+use quorate_base::internal::{expensive_check, probe};
+
 use super::query::{Answer, ReadOptions};
 use super::watch::{Scope, Wait};
 use super::{Found, Store};
@@ -189,6 +191,7 @@ impl Store {
         if reaches(&view) {
             return Ok(view);
         }
+        probe!("a stream or a read of the past is ahead of its server");
         let view = self.inner.raft.linearizable().await?;
         if reaches(&view) {
             return Ok(view);
@@ -220,14 +223,24 @@ impl Stream {
         if self.over {
             return None;
         }
+        let delivered = self.position;
         self.position = self.wait.quiet_after(self.position);
         let inner = &self.store.inner;
         let view = inner.raft.view();
         let table = view.state.kv();
+        expensive_check(|| {
+            let mut skipped = table.history().after(delivered).take_while(|change| change.revision <= self.position);
+            assert!(
+                !skipped.any(|change| change.key.as_bytes().starts_with(self.prefix.as_bytes())),
+                "R5: a stream skips a change"
+            );
+        });
         let oldest = table.history().floor();
         if self.position < oldest {
             self.over = true;
             let (after, forgotten, epoch) = (self.position, Forgotten { oldest }, view.state.epoch());
+            probe!(epoch == self.epoch, "the history overtakes an open event stream");
+            probe!(epoch != self.epoch, "a restore ends an event stream");
             return Some(Scanned::Event(match epoch == self.epoch {
                 true => Event::Gone { after, forgotten },
                 false => Event::Restored { after, forgotten, epoch },
@@ -238,6 +251,7 @@ impl Stream {
             if budget.left == 0 {
                 return Some(Scanned::Paused);
             }
+            debug_assert!(revision > self.position, "R5: a stream repeats a revision");
             self.position = revision;
             let mut count = 0;
             let all = iter::from_fn(|| rest.next_if(|change| change.revision == revision));

@@ -12,6 +12,8 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
+use quorate_base::internal::{expensive_check, probe};
+
 use super::intervals::{Interval, Intervals};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -193,6 +195,7 @@ impl WatchIndex {
                 join(waiting.prefixes.entry(prefix.clone()).or_default());
             }
         }
+        expensive_check(|| inner.assert_counted());
         Ok(Wait { index: self.clone(), scope, range, id, waiter })
     }
 
@@ -201,6 +204,7 @@ impl WatchIndex {
         let inner = self.lock();
         let recent = &inner.recent;
         if revision < recent.floor(scope) {
+            probe!("a blocking query is older than the recent changes");
             return None;
         }
         let start = recent.changes.partition_point(|change| change.revision <= revision);
@@ -273,6 +277,10 @@ impl WatchIndex {
 }
 
 fn remove(waits: &mut BTreeMap<Key, Waits>, key: &Key, id: u64) {
+    debug_assert!(
+        waits.get(key).is_some_and(|here| here.contains_key(&id)),
+        "a wait has left the index before its end"
+    );
     if let Some(here) = waits.get_mut(key) {
         here.remove(&id);
         if here.is_empty() {
@@ -373,6 +381,43 @@ impl Inner {
         }
     }
 
+    /// Waking and [`Scope::holds`] agree: this round has woken the waits whose scope has changed, and no others.
+    fn assert_round(&self, touched: &[Touched]) {
+        for (subject, waiting) in &self.subjects {
+            let keys = waiting.keys.iter().map(|(key, waits)| (Scope::Key(*subject, key.clone()), waits));
+            let prefixes = waiting.prefixes.iter().map(|(key, waits)| (Scope::Prefix(*subject, key.clone()), waits));
+            for (scope, waits) in keys.chain(prefixes) {
+                let has_changed = touched.iter().any(|change| scope.holds(change));
+                for waiter in waits.values() {
+                    assert_eq!(
+                        waiter.round.load(Relaxed) == self.round,
+                        has_changed,
+                        "R8: the wake-up of {scope:?} is wrong"
+                    );
+                }
+            }
+        }
+    }
+
+    /// The number of waits and the lengths of their prefixes equal a recount.
+    fn assert_counted(&self) {
+        let mut count = 0;
+        let mut add = |waits: &Waits| {
+            assert!(!waits.is_empty(), "a scope without waits stays in the index");
+            count += waits.len();
+        };
+        self.ranges.for_each(&mut add);
+        for waiting in self.subjects.values() {
+            waiting.keys.values().chain(waiting.prefixes.values()).for_each(&mut add);
+            let mut lengths = BTreeMap::new();
+            for (prefix, waits) in &waiting.prefixes {
+                *lengths.entry(prefix.as_bytes().len()).or_default() += waits.len();
+            }
+            assert_eq!(waiting.lengths, lengths, "the lengths of the prefixes are wrong");
+        }
+        assert_eq!(self.waiting, count, "the number of waits is wrong");
+    }
+
     /// Anything can have changed.
     fn wake_all(&self) {
         self.ranges.for_each(&mut |waits| self.wake_range(waits));
@@ -394,12 +439,19 @@ impl Inner {
         if touched.len() > recent.most || recent.services.len() > limits::WATCH_SERVICES {
             recent.forget_services();
         }
+        debug_assert!(recent.services.len() <= limits::WATCH_SERVICES, "too many services are remembered");
+        expensive_check(|| {
+            let lost = touched.iter().rev().nth(recent.changes.len());
+            assert!(lost.is_none_or(|lost| lost.revision <= recent.since), "a forgotten change counts as remembered");
+            assert!(recent.services_since <= recent.since, "services are forgotten beyond the other changes");
+        });
     }
 }
 
 impl Observer for WatchIndex {
     fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>) {
         let mut inner = self.lock();
+        probe!(touched.is_none() && inner.waiting > 0, "a snapshot or a restore wakes all waits");
         inner.newest_etcd = view.state.etcd().revision();
         match touched {
             Some([]) => {}
@@ -408,6 +460,7 @@ impl Observer for WatchIndex {
                 inner.remember(touched);
                 touched.iter().for_each(|change| inner.wake(change));
                 inner.wake_ranges(touched);
+                expensive_check(|| inner.assert_round(touched));
             }
             None => {
                 inner.recent = Recent::after(view.state.revision(), inner.recent.most);

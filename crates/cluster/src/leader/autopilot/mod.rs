@@ -17,6 +17,7 @@ mod plan;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::internal::probe;
 use serde::{Deserialize, Serialize};
 
 use super::Inner;
@@ -98,6 +99,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
                 Ok(true) => continue,
                 Ok(false) => {}
                 Err(error) => {
+                    probe!("a step of autopilot fails");
                     tracing::warn!(%error, "autopilot cannot change the servers; trying again");
                 }
             }
@@ -181,9 +183,11 @@ async fn execute(inner: &Inner, roster: &Roster, step: Step) -> Result<()> {
     };
     for Server { id, member, .. } in roster.servers.iter().map(|contact| &contact.server) {
         if promote.contains(id) {
+            probe!("autopilot promotes a learner");
             tracing::info!(server = %id, name = %member.name, "a server gets a vote");
         }
         if remove.contains(id) {
+            probe!("autopilot removes a dead server");
             tracing::warn!(server = %id, name = %member.name, "a server is removed");
         }
     }

@@ -95,6 +95,18 @@ pub fn next(config: &AutopilotConfig, servers: &[Standing]) -> Option<Step> {
         servers.iter().all(|server| !remove.contains(&server.id) || dead(server)),
         "a live server is removed"
     );
+    debug_assert!(
+        servers
+            .iter()
+            .filter(|server| promote.contains(&server.id) && !server.leader)
+            .all(|server| server.healthy.is_some() && server.replica == Some(false)),
+        "an unhealthy server or a read replica gets a vote"
+    );
+    debug_assert!(
+        servers.iter().all(|server| !server.leader || next.contains(&server.id)),
+        "the leader loses its vote"
+    );
+    debug_assert!(next.len() % 2 == 1 || newcomers.is_empty(), "the number of voters stays even without need");
     (!promote.is_empty() || !remove.is_empty()).then_some(Step::Change { promote, remove })
 }
 

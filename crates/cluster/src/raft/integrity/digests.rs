@@ -74,6 +74,7 @@ impl Digests {
             if marks.marks.len() > limits::DIGEST_MARKS {
                 marks.marks.pop_front();
             }
+            debug_assert!(marks.marks.len() <= limits::DIGEST_MARKS, "too many digests are kept");
         }
     }
 

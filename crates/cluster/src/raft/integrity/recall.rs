@@ -21,6 +21,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
+use quorate_base::internal::{expensive_check, probe};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -174,6 +175,9 @@ impl Recall {
 
     fn tell(&self, state: Option<Fingerprint>) -> Told {
         let own = self.own().map(|progress| (self.id(), progress));
+        expensive_check(|| {
+            assert_eq!(own.and_then(|(_, own)| self.lacks(&own)), None, "a server claims more than it has")
+        });
         Told { members: hold(&self.known).iter().map(|(id, known)| (*id, *known)).chain(own).collect(), state }
     }
 
@@ -188,6 +192,7 @@ impl Recall {
         }
         let own = members.iter().find(|(id, _)| *id == self.id());
         if let Some(what) = own.and_then(|(_, known)| self.lacks(known)) {
+            probe!("a server hears that it has lost acknowledged data");
             let why = format!("this server has forgotten what it had acknowledged to others: {what}");
             let believed = asked || self.wal.vote().is_none() || self.last().is_none();
             return Err(if believed { self.refuse(&why) } else { Error::Retry(why) });
@@ -271,6 +276,7 @@ impl Recall {
             Err(CallError::Rpc(RpcError::Refused { peer, reason: Refusal::WrongCluster { server, client } }))
                 if supersedes(server, client) =>
             {
+                probe!("a server hears that the cluster was recovered without it");
                 Err(self.stop(format!(
                     "the cluster was recovered without this server, and continues at {peer}. Move this server's data \
                      directory away and start it again, so that it joins as a new server"

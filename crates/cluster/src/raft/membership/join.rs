@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::errors::{InitializeError, RaftError};
+use quorate_base::internal::probe;
 use tokio::sync::{Semaphore, watch};
 use uuid::Uuid;
 
@@ -88,6 +89,7 @@ impl Joining {
         if hosts.len() < limits::MAX_SERVERS || hosts.contains_key(&id) {
             hosts.insert(id, member.clone());
         }
+        debug_assert!(hosts.len() <= limits::MAX_SERVERS, "too many members are remembered");
     }
 
     fn hosts(&self) -> Vec<Member> {
@@ -115,6 +117,10 @@ impl Joining {
         if *id != self.id && (met.len() < limits::MAX_SERVERS - 1 || met.contains_key(id)) {
             met.insert(*id, (member.clone(), now));
         }
+        debug_assert!(
+            met.len() < limits::MAX_SERVERS && !met.contains_key(&self.id),
+            "a server has met too many others, or itself"
+        );
     }
 
     /// Gives up if nobody has answered for as long as `retry_max` allows.
@@ -305,6 +311,7 @@ impl Raft {
             .ask_at::<call::Join>(at, wish, limits::MEMBERSHIP_WAIT)
             .await
             .map_err(|failed| failed.error)?;
+        probe!("a server is admitted, and has not stored that yet");
         self.inner.links.cluster.adopt(joined.cluster).await?;
         self.inner.links.cluster.come_back().await
     }
@@ -327,9 +334,15 @@ impl Raft {
         check_founder_names(&own, greetings)?;
         check_founder_count(&own, greetings)?;
         let Some(members) = founders(&own, greetings) else { return Ok(()) };
+        debug_assert!(
+            !own.initialized && members.len() == own.expect as usize,
+            "a cluster is founded twice, or by the wrong number"
+        );
+        debug_assert_eq!(members.keys().next(), Some(&own.id), "another server must found the cluster");
         let version = self.common_version(members.clone().into_iter().collect()).await?;
         self.inner.links.cluster.found(version, self.any_expects_restore(&members).await?).await?;
         tracing::info!(servers = members.len(), "founding the cluster");
+        probe!("a founder has stored the id of its cluster, and has no log yet");
         match self.inner.raft.initialize(members).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(error) => Err(Error::Bug(format!("cannot found the cluster: {error}"))),
@@ -438,6 +451,7 @@ pub(crate) async fn run(raft: Raft) {
             world.sleep(limits::GREETING_PAUSE).await;
             continue;
         }
+        probe!(lost && !looks, "a member without a leader asks to join again");
         let greetings = raft.greet().await;
         joining.set_answered(&greetings);
         let members: Vec<_> =

@@ -16,6 +16,7 @@ use futures_util::future::{join_all, select_ok};
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use quorate_base::internal::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -110,6 +111,7 @@ impl Raft {
                 last = Some(error);
                 self.inner.world.sleep(limits::MEMBERSHIP_RETRY).await;
             }
+            probe!("a server is removed, and has not stored that it has left");
             self.inner.links.cluster.leave().await?;
             *leaving.lock().await = crate::world::Instant(u64::MAX);
             Ok(())
@@ -252,6 +254,7 @@ impl Raft {
             Some(server) if server.member == member => return Ok(()),
             Some(_) => {
                 tracing::info!(server = %id, name = %member.name, address = %member.address, "a server has a new address");
+                probe!("a server returns at a new address");
                 return self.change(ChangeMembers::SetNodes(BTreeMap::from([(id, member)]))).await;
             }
             None if moves => {
@@ -270,6 +273,11 @@ impl Raft {
                 "a new server has the address of another: remove the other if it is gone for good");
         }
         tracing::info!(server = %id, name = %member.name, address = %member.address, "a server joins");
+        debug_assert!(
+            servers.len() < limits::MAX_SERVERS && !moves,
+            "a server joins a full cluster, or after its removal"
+        );
+        probe!("a server joins as a learner");
         self.change(ChangeMembers::AddNodes(BTreeMap::from([(id, member)]))).await
     }
 
@@ -281,6 +289,8 @@ impl Raft {
             return Err(Error::Request("the last voting server cannot be removed".into()));
         }
         tracing::info!(server = %id, name = %server.member.name, "a server is removed");
+        debug_assert!(servers.iter().any(|other| other.voter && other.id != id), "the last voter is removed");
+        probe!(server.voter, "a voter is removed on request");
         let ids = BTreeSet::from([id]);
         let change = if server.voter { ChangeMembers::RemoveVoters(ids) } else { ChangeMembers::RemoveNodes(ids) };
         self.change(change).await
@@ -300,6 +310,7 @@ impl Raft {
             return Err(Error::Retry(format!("server {to} does not answer the leader: start it, or choose another")));
         }
         tracing::info!(%to, "handing over the lead");
+        debug_assert!(to != own && asked.is_none_or(|asked| asked == to), "the lead goes to the wrong server");
         self.inner.raft.trigger().transfer_leader(to).await.map_err(|fatal| Error::Retry(cause(&fatal).into()))?;
         let mut metrics = self.inner.raft.server_metrics();
         let moved = async {
@@ -311,6 +322,7 @@ impl Raft {
             }
         };
         let moved = self.inner.world.timeout(limits::HAND_OVER_WAIT, moved).await;
+        probe!(moved.is_none(), "no server takes over after a hand-over");
         let is_other = matches!(self.whereabouts(), Some(Leader::There(id, _)) if asked.is_some_and(|to| to != id));
         moved.filter(|()| !is_other).ok_or_else(|| Error::Retry(format!("server {to} did not take over the lead")))
     }
@@ -327,6 +339,7 @@ impl Raft {
         if silent.len() * 2 < rest.len() {
             return Ok(());
         }
+        probe!("a removal is refused because the rest would have no majority");
         let names = silent.join(", ");
         Err(Error::Retry(format!(
             "the other voters would have no majority: first start or remove those that do not answer ({names})"
@@ -381,6 +394,7 @@ impl Raft {
             return Ok(());
         }
         tracing::info!("finishing a change of the voters that another leader began");
+        probe!("a leader finishes another's change of the voters");
         self.change(SECOND_STEP).await
     }
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::join_all;
+use quorate_base::internal::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -66,6 +67,7 @@ impl Candidate {
         for (address, response) in responses {
             let why = match response {
                 Ok(RecoveryResponse::Running { cluster: Some(cluster) }) if supersedes(*cluster, self.cluster) => {
+                    probe!("a survivor joins a recovered cluster");
                     return Ok(Outcome::Join(*cluster));
                 }
                 Ok(RecoveryResponse::Running { cluster: None }) => continue,
@@ -147,6 +149,7 @@ impl<'a> Election<'a> {
                 return Err(Error::Operator(format!("nothing was recovered, because {reason}")));
             }
             if reason != logged {
+                probe!("a recovery waits for another survivor");
                 tracing::warn!("the recovery waits, because {reason}");
                 logged = reason;
             }

@@ -15,6 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use openraft::EntryPayload;
+use quorate_base::internal::probe;
 use quorate_state::internal::StateExt;
 use tokio::sync::oneshot;
 use uuid::Uuid;
@@ -107,8 +108,15 @@ impl Survivor {
 
         // The id comes first, so that the new data never meets the old cluster.
         enter_cluster(world, dir, rpc::successor(cluster, &*world.entropy)).await?;
+        probe!("a recovery has stored the new cluster id, and nothing else");
         durable(|done| self.wal.save_vote(vote, done)).await?;
         self.checkpointer.install(&self.view).await;
+        assert!(
+            self.checkpointer.stored().applied == self.view.applied,
+            "a recovery would purge the log without a checkpoint"
+        );
+        debug_assert_eq!(self.wal.durable().vote, Some(vote), "a recovered state is newer than the vote on disk");
+        probe!("a minority recovers the cluster");
         // Without a log, joining servers get a snapshot, and never see a membership in which they had a vote.
         durable(|done| self.wal.purge(position, done)).await
     }

@@ -8,6 +8,8 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
+use quorate_base::internal::expensive_check;
+
 use super::frame::{self, ALIGN, FrameHeader, SegmentHeader};
 use super::record::Record;
 use super::segment::Name;
@@ -82,8 +84,23 @@ impl Extents {
     pub(super) fn release(&mut self, segments: Vec<u64>) -> Vec<u64> {
         self.released.extend(segments);
         self.extents.drain(..self.count_below(self.floor));
+        expensive_check(|| self.assert_ordered());
         let needed = self.extents.front().map_or(u64::MAX, |extent| extent.segment.sequence);
         self.released.drain(..self.released.partition_point(|sequence| *sequence < needed)).collect()
+    }
+
+    /// What the binary searches and the subtractions rely on.
+    fn assert_ordered(&self) {
+        assert!(self.released.iter().is_sorted_by(|a, b| a < b), "a segment is released twice, or out of order");
+        for extent in &self.extents {
+            assert!(extent.indexes.start.max(self.floor) < extent.indexes.end, "an extent has no entry to read");
+        }
+        for (before, after) in self.extents.iter().zip(self.extents.iter().skip(1)) {
+            assert!(before.indexes.end <= after.indexes.start, "two extents have the same entry");
+            assert!(before.segment.sequence <= after.segment.sequence, "the extents are out of order");
+            let size = before.offsets.end - before.offsets.start;
+            assert_eq!(before.bytes_before + size, after.bytes_before, "the size of the extents is wrong");
+        }
     }
 
     pub(super) fn find(&self, index: u64) -> Option<Extent> {

@@ -6,6 +6,8 @@
 
 use std::collections::VecDeque;
 
+use quorate_base::internal::expensive_check;
+
 use super::record::Record;
 use super::{Durable, Position, Vote};
 
@@ -37,6 +39,10 @@ pub(super) const HEAD_BYTES: usize = 128;
 impl Ledger {
     /// The next records are in this new segment.
     pub(super) fn begin(&mut self, sequence: u64) {
+        debug_assert!(
+            self.segments.back().is_none_or(|last| last.sequence + 1 == sequence),
+            "segment {sequence} leaves a gap"
+        );
         self.segments.push_back(Coverage { sequence, highest: None });
     }
 
@@ -104,6 +110,15 @@ impl Ledger {
     /// when all records so far are on disk.
     pub(super) fn release(&mut self) -> Vec<u64> {
         let count = self.segments.iter().take_while(|segment| segment.sequence < self.oldest_on_record).count();
+        // Forged files can break this, so a server does not check it.
+        expensive_check(|| {
+            let purged = self.purged.map(|purged| purged.index);
+            assert!(
+                self.segments.range(..count).all(|segment| segment.highest <= purged),
+                "a segment with a live entry is released"
+            );
+            assert!(count < self.segments.len(), "the segment that is being written is released");
+        });
         self.segments.drain(..count).map(|segment| segment.sequence).collect()
     }
 }

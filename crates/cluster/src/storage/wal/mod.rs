@@ -92,6 +92,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use quorate_base::internal::probe;
 use tokio::sync::mpsc;
 
 use self::extents::Extents;
@@ -234,6 +235,7 @@ impl Wal {
         }
         let found = recover::recover(world, dir).await?;
         let mut keeper = Keeper::new(world.clone(), dir.into(), capacity, found.spares);
+        probe!(found.log.is_some() && found.unneeded.len() > 1, "a start finds a segment that was about to be removed");
         for sequence in found.unneeded {
             keeper.retire(sequence).await;
         }
@@ -353,6 +355,7 @@ impl Wal {
         let unneeded = {
             let extents = &mut self.shared().lock().extents;
             extents.discard(upto.index);
+            debug_assert!(extents.find(upto.index).is_none(), "a purged entry can still be read");
             extents.release(Vec::new())
         };
         // The files of evicted entries do not wait for the writer, which may be waiting for their room.
@@ -369,6 +372,10 @@ impl Wal {
         let upto = state.written_upto(checkpoint).and_then(|written| state.tail.position(upto.min(written)));
         drop(state);
         if upto.is_some() {
+            debug_assert!(
+                upto.is_some_and(|upto| upto.index <= checkpoint.index),
+                "an entry after the checkpoint is evicted"
+            );
             self.shared().change([Record::Purge { upto, oldest: 0 }], Box::new(|_| ()));
         }
     }
@@ -377,6 +384,7 @@ impl Wal {
     pub(crate) fn unload(&self, applied: Position, keep: u64) {
         let mut state = self.shared().lock();
         if let Some(upto) = state.written_upto(applied) {
+            debug_assert!(upto <= applied.index, "an entry is unloaded before it is applied");
             state.tail.unload(upto, keep);
         }
     }
@@ -427,6 +435,7 @@ impl Wal {
         let find = || self.shared().lock().extents.find(start);
         let evicted = self.shared().lock().tail.last_absent().filter(|evicted| start <= evicted.index);
         let Some((evicted, extent)) = evicted.zip(find()) else { return Ok(Vec::new()) };
+        probe!("entries that have left the memory are read from the disk");
         match extent.read(&self.handle.world, &self.handle.dir, start..evicted.index + 1).await {
             // A purge has taken the file away meanwhile.
             Err(_) if find().is_none() => Ok(Vec::new()),

@@ -7,6 +7,8 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use quorate_base::internal::probe;
+
 use super::extents::Extents;
 use super::frame::{self, ALIGN, FIRST_FRAME, FrameHeader, HeaderFault, SegmentHeader};
 use super::ledger::Ledger;
@@ -50,6 +52,7 @@ pub(super) async fn recover(world: &World, dir: &Path) -> Result<Found> {
             Name::Segment(sequence) => segments.push(sequence),
             Name::Spare(sequence) => spares.push(sequence),
             Name::New => {
+                probe!("a start finds a half-made segment");
                 let path = name.in_dir(dir);
                 world.disk.remove(&path).await.map_err(|error| Error::io(path.display(), &error))?;
             }
@@ -127,6 +130,7 @@ impl Reader<'_> {
         let last = tail.last().map(|last| last.index);
         tail.committed = tail.committed.filter(|committed| Some(committed.index) <= last);
         let Some(batch) = newest.next_batch() else { return damage("it holds no batch") };
+        probe!(oldest < sequence, "a start reads a log of several segments");
         self.settle(&newest).await?;
         if let Some(upto) = purged {
             extents.discard(upto);
@@ -140,6 +144,7 @@ impl Reader<'_> {
         let Contents { segment, frames, end, last_frame, torn, .. } = newest;
         let doing = || format!("{}: making the last batch durable", segment.path.display());
         if torn.is_some() {
+            probe!("a server finds a torn write in its log");
             tracing::warn!(segment = %segment.path.display(), offset = end, "a crash has interrupted the last batch; it is removed");
         }
         let Some(last) = frames.last() else { return Ok(()) };

@@ -14,6 +14,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use quorate_base::internal::probe;
 use tokio::sync::{mpsc, oneshot};
 
 use super::frame::{FIRST_FRAME, SegmentHeader};
@@ -102,6 +103,10 @@ impl Keeper {
                 None => Some(orders.recv().await),
                 Some(_) => self.world.timeout(limits::FULL_DISK_RETRY, orders.recv()).await,
             };
+            debug_assert!(
+                wanted.is_none() || !matches!(order, Some(Some(Order::Prepare(..)))),
+                "two segments are ordered at once"
+            );
             match order {
                 Some(None) => return,
                 Some(Some(Order::Retire(sequence))) => self.retire(sequence).await,
@@ -163,6 +168,7 @@ impl Keeper {
             if file.size().await? == self.capacity {
                 // After a power loss, the file could have its old name again. It must not have a new header then.
                 self.world.disk.sync_dir(&self.dir).await?;
+                probe!("an old segment is about to get a new header");
                 return Ok(Some(path));
             }
             self.world.disk.remove(&path).await?;
@@ -182,6 +188,7 @@ impl Keeper {
         file.write_and_sync(0, header.encode()).await?;
         let path = Name::Segment(sequence).in_dir(&self.dir);
         disk.rename(from, &path).await?;
+        probe!(sequence > 2, "a segment has its name, and the directory is not synced yet");
         disk.sync_dir(&self.dir).await?;
         Ok(Segment { header, file, path })
     }
@@ -224,6 +231,7 @@ impl Keeper {
             Ok(()) if kept => {
                 self.spares.retain(|spare| *spare != sequence);
                 self.spares.push(sequence);
+                debug_assert!(self.spares.len() <= limits::SPARE_SEGMENTS, "too many spare segments are kept");
             }
             Ok(()) => {}
             // The next start tries again.

@@ -5,6 +5,8 @@
 
 use std::collections::VecDeque;
 
+use quorate_base::internal::{expensive_check, probe};
+
 use super::extents::Extents;
 use super::record::Record;
 use super::tail::{Gap, Tail, weight};
@@ -103,6 +105,10 @@ impl Shared {
                 state.queue.push_back(Item { record, done: Some(done) });
             }
         }
+        debug_assert!(
+            state.queue.back().is_some_and(|item| item.done.is_some()),
+            "a change is queued without its callback"
+        );
         Ok(())
     }
 
@@ -118,6 +124,7 @@ impl Shared {
                 if let Some(batch) = state.take(limit) {
                     return Some(batch);
                 }
+                expensive_check(|| state.assert_written());
                 if state.closing {
                     return None;
                 }
@@ -133,6 +140,7 @@ impl Shared {
             state.failure.get_or_insert_with(|| error.clone());
             std::mem::take(&mut state.queue)
         };
+        probe!("the log stops after a failure of its disk");
         for done in queue.into_iter().filter_map(|item| item.done) {
             done(Err(error.clone()));
         }
@@ -153,6 +161,8 @@ impl Shared {
     /// Sets or clears the reason why there is no room for new writes.
     pub(super) fn set_full(&self, full: Option<Error>) {
         let mut state = self.lock();
+        probe!(state.full.is_none() && full.is_some(), "the log cannot prepare its next segment");
+        probe!(state.full.is_some() && full.is_none(), "the log gets its next segment after failures");
         match (&state.full, &full) {
             (None, Some(error)) => tracing::error!("{error}"),
             (Some(_), None) => tracing::info!("the log has its next segment; writes go on"),
@@ -184,6 +194,20 @@ impl Shared {
 }
 
 impl State {
+    /// While the writer is idle, the ledger and the extents describe the log in memory.
+    fn assert_written(&self) {
+        assert!(self.queue.is_empty(), "the writer rests while changes are queued");
+        assert_eq!(self.durable.vote, self.tail.vote, "the vote on disk is not that in memory");
+        let last = self.tail.last();
+        assert_eq!(self.durable.last, last.map(|at| at.index), "the log on disk ends elsewhere than in memory");
+        if let Some((first, last)) = self.tail.first_index().zip(last) {
+            assert!(self.extents.find(first).is_some(), "the first entry has no extent");
+            assert!(self.extents.find(last.index).is_some(), "the last entry has no extent");
+            assert!(self.extents.find(last.index + 1).is_none(), "a truncated entry has an extent");
+            assert!(self.extents.written.is_none_or(|at| at == last), "another entry was written last");
+        }
+    }
+
     /// The last index up to this entry that is on disk.
     pub(super) fn written_upto(&self, at: Position) -> Option<u64> {
         // A snapshot can be of another log than this one, and so can the files while a truncation is queued.
@@ -206,6 +230,10 @@ impl State {
             if last.is_some_and(|last| last.index.checked_add(1) != Some(entry.at.index)) {
                 return Err(Gap);
             }
+            expensive_check(|| {
+                assert!(last < Some(entry.at), "the terms of the log go back");
+                assert!(entry.at.term <= self.tail.vote.map_or(0, |vote| vote.term), "an entry is newer than the vote");
+            });
             self.appended += weight(entry);
         }
         self.tail.apply(record)
@@ -217,12 +245,17 @@ impl State {
         while let Some(item) = self.queue.front() {
             size += item.record.size();
             if size > limit && !batch.records.is_empty() {
+                probe!("queued changes of the log need several batches");
                 break;
             }
             let item = self.queue.pop_front()?;
             batch.records.push(item.record);
             batch.dones.extend(item.done);
         }
+        debug_assert!(
+            batch.records.len() < 2 || batch.records.iter().map(Record::size).sum::<usize>() <= limit,
+            "a batch exceeds its limit"
+        );
         (!batch.records.is_empty()).then_some(batch)
     }
 }

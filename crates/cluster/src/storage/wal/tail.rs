@@ -4,6 +4,8 @@
 
 use std::collections::VecDeque;
 
+use quorate_base::internal::{expensive_check, probe};
+
 use super::record::{ENTRY_OVERHEAD, Record};
 use super::{EntryKind, LogEntry, Position, Vote};
 
@@ -51,6 +53,8 @@ impl Tail {
                 let keep = after.map_or(0, |index| self.count_through(index));
                 self.entries.truncate(keep);
                 self.unloaded = self.unloaded.min(keep);
+                debug_assert!(self.entries.back().map(|last| last.entry.at.index) <= *after, "a truncated entry stays");
+                expensive_check(|| self.assert_sizes());
             }
             Record::Purge { upto: Some(upto), .. } if self.purged.is_none_or(|purged| purged.index < upto.index) => {
                 let gone = self.count_through(upto.index);
@@ -59,11 +63,23 @@ impl Tail {
                 }
                 self.unloaded = self.unloaded.saturating_sub(gone);
                 self.purged = Some(*upto);
+                debug_assert!(self.first_index().is_none_or(|first| first > upto.index), "a purged entry stays");
+                expensive_check(|| self.assert_sizes());
             }
             Record::Purge { .. } => {}
             Record::Committed(at) => self.committed = Some(*at),
         }
         Ok(())
+    }
+
+    /// The running totals equal a recount.
+    fn assert_sizes(&self) {
+        assert!(self.unloaded <= self.entries.len(), "more entries are unloaded than the log has");
+        let loaded: u64 = self.entries.range(self.unloaded..).map(|held| weight(&held.entry)).sum();
+        assert_eq!(self.loaded_bytes(), loaded, "the size of the loaded entries is wrong");
+        for Held { entry, .. } in self.entries.range(..self.unloaded) {
+            assert_eq!(entry.bytes.is_empty(), entry.kind != EntryKind::Membership, "only a membership stays loaded");
+        }
     }
 
     /// The last entry, even if it is purged.
@@ -85,6 +101,8 @@ impl Tail {
         let count = self.count_through(upto);
         while self.unloaded < count && self.loaded_bytes() > keep {
             let entry = &mut self.entries[self.unloaded].entry;
+            debug_assert!(entry.at.index <= upto, "an entry is unloaded before it is committed and on disk");
+            probe!("an entry leaves the memory before its checkpoint");
             // A start looks for the newest one.
             if entry.kind != EntryKind::Membership {
                 entry.bytes = bytes::Bytes::new();
@@ -109,6 +127,10 @@ impl Tail {
         if from < self.unloaded {
             return Vec::new();
         }
+        debug_assert!(
+            from >= to || (start <= self.entries[from].entry.at.index && self.entries[to - 1].entry.at.index < end),
+            "a read exceeds its range"
+        );
         self.entries.range(from..to.max(from)).map(|held| held.entry.clone()).collect()
     }
 
@@ -138,6 +160,10 @@ impl Tail {
     pub(super) fn index_keeping(&self, bytes: u64) -> Option<u64> {
         let over = self.bytes().checked_sub(bytes).filter(|over| *over > 0)?;
         let at = self.entries.partition_point(|held| held.through - self.base < over);
+        debug_assert!(
+            self.bytes_after_first(at + 1) <= bytes && bytes < self.bytes_after_first(at),
+            "a purge would keep too much or too little"
+        );
         self.entries.get(at).map(|held| held.entry.at.index)
     }
 

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use quorate_base::internal::{expensive_check, probe};
 use tokio::sync::{mpsc, oneshot};
 
 use super::Position;
@@ -82,6 +83,10 @@ impl Writer {
                 // First make sure that no more changes are accepted.
                 self.shared.lock().failure.get_or_insert_with(|| error.clone());
             }
+            debug_assert!(
+                written.is_ok() || self.shared.lock().failure.is_some(),
+                "the log goes on after a failed write"
+            );
             for done in dones {
                 done(written.clone());
             }
@@ -111,6 +116,15 @@ impl Writer {
         let first = self.end == FIRST_FRAME;
         self.encode(records, committed, first);
         let len = self.buffer.len() as u64;
+        assert!(
+            self.end + len <= self.segment.header.capacity,
+            "a frame would grow its segment, which recovery refuses"
+        );
+        debug_assert!(
+            self.end >= FIRST_FRAME && self.end.is_multiple_of(ALIGN),
+            "a frame is where recovery does not look"
+        );
+        expensive_check(|| self.assert_readable(records, first));
         let buffer = std::mem::take(&mut self.buffer);
         let begun = self.clock.now();
         let result = self.segment.file.write_and_sync(self.end, buffer).await;
@@ -122,6 +136,7 @@ impl Writer {
             ))
         })?;
         self.shared.syncs.add(self.clock.now().since(begun));
+        probe!(first && self.batch > 1, "the first frame of a later segment is on disk");
         self.shared.lock().extents.add(self.segment.header, self.end..self.end + len, records);
         self.end += len;
         self.note_durable(self.batch);
@@ -132,13 +147,43 @@ impl Writer {
         // The purge record is on disk now, so the files can be removed.
         let unneeded = self.shared.lock().extents.release(self.ledger.release());
         for sequence in unneeded {
+            expensive_check(|| {
+                assert!(sequence < self.ledger.first(), "segment {sequence} is removed while recovery needs it")
+            });
+            probe!("a purge is on disk, and its segment is not removed yet");
             self.order(Order::Retire(sequence));
         }
         Ok(())
     }
 
+    /// Recovery reads from the encoded frame what the callers have queued.
+    fn assert_readable(&self, queued: &[Record], first: bool) {
+        let header = frame::FrameHeader::decode(&self.buffer, self.end, self.segment.header.salt);
+        let body = header.filter(|header| header.batch == self.batch).and_then(|header| header.body(&self.buffer, 0));
+        let Some(read) = body.and_then(|body| frame::records(&self.buffer[body])) else {
+            panic!("frame {} cannot be read back", self.batch);
+        };
+        let changes_entries = |record: &&Record| matches!(record, Record::Entry(_) | Record::Truncate(_));
+        assert!(
+            read.iter().filter(changes_entries).eq(queued.iter().filter(changes_entries)),
+            "a frame has other entries than its batch"
+        );
+        let has_purge = |records: &[Record]| records.iter().any(|record| matches!(record, Record::Purge { .. }));
+        assert_eq!(has_purge(&read), first || has_purge(queued), "a frame must say which segments are needed");
+        let on_disk = self.ledger.durable(self.batch);
+        assert!(
+            !first || on_disk.vote.is_none_or(|vote| read.contains(&Record::Vote(vote))),
+            "a segment begins without the vote"
+        );
+        assert!(self.ledger.committed.map(|at| at.index) <= on_disk.last, "the commit on disk is beyond the log");
+    }
+
     fn note_durable(&self, batch: u64) {
         let mut state = self.shared.lock();
+        debug_assert!(
+            state.durable.batch == 0 || state.durable.batch + 1 == batch,
+            "batch {batch} does not follow the last one"
+        );
         state.durable = self.ledger.durable(batch);
         state.segment_room = self.segment.header.capacity.saturating_sub(self.end);
     }
@@ -176,6 +221,7 @@ impl Writer {
 
     /// Continues in the next segment. On a full disk it waits for the segment, and keeps the batch.
     async fn roll(&mut self) -> Result<()> {
+        assert!(self.end > FIRST_FRAME, "a segment is left without a frame, which recovery takes for damage");
         let lost = || Error::Retry("the log was closed before there was room for this write".into());
         self.segment = tokio::select! {
             biased;
@@ -184,6 +230,7 @@ impl Writer {
         };
         self.end = FIRST_FRAME;
         self.ledger.begin(self.segment.header.sequence);
+        probe!("the log moves to its next segment");
         Ok(())
     }
 

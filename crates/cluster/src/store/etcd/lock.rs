@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::select;
+use quorate_base::internal::probe;
 
 use super::writer::EtcdWriter;
 use super::{EtcdError, EtcdStore, Transacted};
@@ -144,11 +145,13 @@ impl EtcdWriter<'_> {
             let Transacted { revision, results } = self.transact(txn.clone(), Consistency::Default).await?;
             let mut rows = first_rows(results);
             if rows.next().flatten().is_none_or(|(_, row)| row.create_revision != *created) {
+                probe!("the key of a waiting etcd lock is gone");
                 return Ok(None);
             }
             match rows.flatten().find(|(other, _)| other != key).map(|(other, row)| (other, row.create_revision)) {
                 Some(ahead) => self.wait_for_deletion(candidate, ahead).await?,
                 None if *is_shared => {
+                    probe!("a repeated call for an etcd lock puts its key again");
                     let put = Put { key: key.clone(), value: value.clone(), lease: Some(*lease), returns_old: false };
                     return self.put_again(put, *created).await;
                 }
@@ -214,6 +217,7 @@ impl EtcdStore {
         if candidate.is_shared {
             return Ok(());
         }
+        probe!("a call for an etcd lock withdraws its key");
         let txn = deletion(&candidate.key, Target::Modified(candidate.created.cast_signed()));
         self.store().submit(None, Command::Etcd(Change::Txn(txn).into())).await.map(drop)
     }

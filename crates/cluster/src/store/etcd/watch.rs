@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use futures_util::stream::{self, Stream};
+use quorate_base::internal::{expensive_check, probe};
 use quorate_state::internal::{Cursor, etcd_changes};
 
 use super::{EtcdError, EtcdStore};
@@ -95,7 +96,10 @@ impl EtcdStore {
         state: &State,
     ) -> Result<Changes, AccessError> {
         self.permit(caller, state, |rights| rights.demand_range(&watch.range, Access::Read))?;
-        Ok(watch.advance(state.etcd(), self.store().world().entropy.portion(limits::ETCD_WATCH_SCAN)))
+        let delivered = watch.position;
+        let changes = watch.advance(state.etcd(), self.store().world().entropy.portion(limits::ETCD_WATCH_SCAN));
+        expensive_check(|| watch.assert_complete(state.etcd(), delivered, &changes));
+        Ok(changes)
     }
 }
 
@@ -120,6 +124,7 @@ impl Watch {
         // So a compaction does not end a watch that has missed nothing.
         self.position = self.wait.quiet_after(self.position);
         if self.start < compacted || self.position < keys.history().floor() {
+            probe!("an etcd watch needs a revision that is compacted");
             return Changes::Batch(Batch::Compacted(keys.compacted()));
         }
         if self.position >= keys.revision() {
@@ -153,6 +158,24 @@ impl Watch {
         }
         self.position = self.position.max(keys.revision());
         Changes::Batch(Batch::Events { events, is_complete: true })
+    }
+
+    /// Whatever a step has skipped, it returns what a plain scan of the history finds.
+    fn assert_complete(&self, keys: &KeySpace, delivered: u64, changes: &Changes) {
+        assert!(delivered <= self.position, "E2: a watch goes back");
+        let (events, upto) = match changes {
+            Changes::Batch(Batch::Events { events, .. }) => (&events[..], self.position),
+            Changes::Long(long) => (&[][..], long.revision - 1),
+            Changes::Batch(Batch::Compacted(_)) => return,
+        };
+        let passed = keys.history().after(delivered).take_while(|event| event.revision <= upto);
+        let expected = passed.filter(|event| self.range.contains(event.key.as_bytes()));
+        assert!(
+            expected
+                .map(|event| (event.revision, &event.key))
+                .eq(events.iter().map(|event| (event.revision, &event.key))),
+            "E2: a watch skips or repeats an event after revision {delivered}"
+        );
     }
 
     fn pause(&self, events: Vec<Arc<Event>>) -> Changes {

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use quorate_base::internal::probe;
 use tokio::sync::{Notify, mpsc, oneshot};
 use uuid::Uuid;
 
@@ -120,6 +121,7 @@ impl Lease {
     /// Waits until [`Lease::is_valid`].
     pub async fn valid(&self) {
         while !self.is_valid() {
+            probe!("a frame for a ZooKeeper client waits for a renewal");
             // The renewal of an older leader does not last until the next ping, so an event needs one of its own.
             if !self.is_cluster_upgraded() && self.age(&self.heard) < self.timeout / 2 {
                 self.wanted.notify_one();
@@ -140,6 +142,7 @@ impl Lease {
             () = self.session_ended() => Ended::Session,
             ended = self.renew() => ended,
         };
+        probe!(ended == Ended::NoLeader, "a ZooKeeper connection ends because no leader renews it");
         if self.is_released.load(Relaxed) {
             self.world().sleep(self.timeout / 3).await;
         }
@@ -247,6 +250,7 @@ impl Lease {
             if world.timeout(self.timeout / 6, self.store.renewals.request(self.timer)).await == Some(true) {
                 return asked;
             }
+            probe!("the renewal of a ZooKeeper session is repeated");
             world.sleep(limits::FORWARD_RETRY).await;
         }
     }

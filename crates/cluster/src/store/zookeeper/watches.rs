@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
+use quorate_base::internal::expensive_check;
 use quorate_state::internal::znode_events_after;
 use tokio::sync::Notify;
 
@@ -232,6 +233,7 @@ impl WatchTable {
     /// Takes one step towards the newest state, and returns that once it is reached. Under the lock, no later call gets an
     /// older one.
     fn advance(&self, inner: &mut Inner) -> Option<Arc<View>> {
+        expensive_check(|| inner.assert_counted());
         let mut work = self.store.world().entropy.portion(limits::ZOOKEEPER_FIRED_AT_ONCE);
         if let Some((older, fired)) = inner.backlog.take()
             && !inner.fire_events(&older, fired, &mut work)
@@ -266,6 +268,28 @@ impl Inner {
         true
     }
 
+    /// Paths and connections name each other, and the counters and charges equal a recount.
+    fn assert_counted(&self) {
+        let (mut len, mut recursive, mut watches) = (0, 0, 0);
+        for (id, Connection { paths, events, memory, .. }) in &self.connections {
+            let mut bytes: usize = events.iter().map(Event::bytes).sum();
+            for path in paths {
+                let kinds = self.kinds(*id, path);
+                assert_ne!(kinds, 0, "a connection lists a path that it does not watch");
+                len += 1;
+                recursive += usize::from(kinds & Watches::RECURSIVE.0 != 0);
+                watches += kinds.count_ones() as usize;
+                let pays = self.paths[path].oldest() == Some(*id);
+                bytes += limits::ZOOKEEPER_SHARED_WATCH + if pays { path_bytes(path) } else { 0 };
+            }
+            assert_eq!(memory.used, bytes, "the memory of a connection's watches is wrong");
+            assert!(bytes <= memory.permits.len() * limits::ZOOKEEPER_WATCH_STEP, "watches are not charged");
+        }
+        assert_eq!((self.len, self.recursive), (len, recursive), "the number of watches is wrong");
+        assert_eq!(self.paths.values().map(|own| own.0.len()).sum::<usize>(), watches, "a watch has no connection");
+        assert!(self.paths.values().all(|own| !own.0.is_empty()), "a path without watches stays in the table");
+    }
+
     /// Returns the number of connections that get the event.
     fn fire(&mut self, event: &Event) -> usize {
         let (path, fired) = (event.path.as_bytes(), Watches::fired_by(event.kind));
@@ -283,6 +307,7 @@ impl Inner {
             if self.push(id, event.clone()).is_err() {
                 self.evict(id);
             }
+            debug_assert_eq!(self.kinds(id, &event.path) & fired & Watches::ONCE, 0, "Z2: a watch can fire twice");
         }
         ids.len()
     }
@@ -382,6 +407,10 @@ impl Watcher {
                 break view;
             }
         };
+        debug_assert!(
+            inner.backlog.is_none() && inner.position == view.state.zookeeper().zxid(),
+            "Z2: a watch is set before the table has reached the read"
+        );
         if !self.has_joined.swap(true, Relaxed) {
             let memory = Memory { account: account.clone(), used: 0, permits: Vec::new() };
             let (paths, events) = Default::default();
