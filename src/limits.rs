@@ -10,7 +10,8 @@ pub const MAX_SNAPSHOT_UPLOAD: usize = 1024 * MIB;
 
 // --- The client and the command line ---------------------------------------------------------------------------------
 
-/// Largest standard input or file that a command reads as data. Only `kv import` needs more than the size of a value.
+/// User-facing: Largest standard input or file that a command reads as data. Only `kv import` needs more than the size
+/// of a value.
 pub const MAX_INPUT: usize = 1024 * MIB;
 /// Problems of one kind that `quorate doctor` prints for people.
 pub(crate) const DOCTOR_LINES: usize = 20;
@@ -33,7 +34,7 @@ pub(crate) const HEALTH_READS: usize = 8;
 pub(crate) const HEALTH_TEXT: usize = 400;
 /// Largest file of contexts. The bundle of all CAs that browsers trust takes 220 KB.
 pub(crate) const CONTEXTS_FILE: usize = 16 * MIB;
-/// Longest name of a context.
+/// User-facing: Longest name of a context.
 pub(crate) const CONTEXT_NAME: usize = 64;
 /// How long a command waits while another one changes the contexts, and how often it looks.
 pub(crate) const CONTEXTS_LOCK_WAIT: Duration = Duration::from_secs(10);
@@ -62,7 +63,7 @@ pub const LOCK_GONE_POLL: Duration = Duration::from_millis(20);
 
 // --- Folders ---------------------------------------------------------------------------------------------------------
 
-/// Files and directories that `kv push` reads. Links inside a directory can multiply them without end.
+/// User-facing: Files and directories that `kv push` reads. Links inside a directory can multiply them without end.
 pub(crate) const DIRECTORY_ENTRIES: usize = 1_000_000;
 /// Files that `kv push` reads concurrently. Sequential reads would spend most of their time waking threads.
 pub(crate) const DIRECTORY_READS: usize = 16;
@@ -108,7 +109,8 @@ pub(crate) const ENROLLMENT_READY: Duration = Duration::from_secs(30);
 
 // --- The service mesh ------------------------------------------------------------------------------------------------
 
-/// Connections of a proxy. Each needs two file descriptors, so a low limit on open files reduces this number.
+/// User-facing: Connections of a proxy. Each needs two file descriptors, so a low limit on open files reduces this
+/// number.
 pub(crate) const PROXY_CONNECTIONS: usize = 100_000;
 /// A proxy's timeout for a TLS handshake, and for connecting to an upstream. Consul's default.
 pub(crate) const PROXY_HANDSHAKE: Duration = Duration::from_secs(10);

@@ -11,37 +11,40 @@ pub use quorate_cluster::limits::*;
 pub(crate) const MAX_JOIN_TOKEN: usize = 8 * KIB;
 /// Longest text of `init_file`, which has two join tokens and a CA.
 pub(crate) const MAX_INIT_FILE: usize = 3 * MAX_JOIN_TOKEN;
-/// How long after its preparation an init file creates a cluster. Later, a server with that file only joins one.
+/// User-facing: How long after its preparation an init file creates a cluster. Later, a server with that file only
+/// joins one.
 pub(crate) const INIT_FILE_WINDOW: Duration = Duration::from_secs(24 * 60 * 60);
 /// The longest life of the join tokens of an init file, as that of any other.
 pub(crate) const MAX_PREPARED_TTL: Duration = Duration::from_secs(366 * 24 * 60 * 60);
 
 // --- Keys and transactions -------------------------------------------------------------------------------------------
 
-/// Largest value of a key. A larger value gets status 413. Consul's default. `limits.kv_max_value_size` changes it.
+/// User-facing: Largest value of a key. A larger value gets status 413. Consul's default. `limits.kv_max_value_size`
+/// changes it.
 pub const MAX_VALUE: usize = 512 * KIB;
-/// Largest body of a transaction or other JSON request. A larger body gets status 413. `limits.txn_max_req_len` changes
-/// it.
+/// User-facing: Largest body of a transaction or other JSON request. A larger body gets status 413.
+/// `limits.txn_max_req_len` changes it.
 pub const MAX_BODY: usize = 512 * KIB;
-/// Largest allowed `history.revisions`.
+/// User-facing: Largest allowed `history.revisions`.
 pub const MAX_HISTORY_REVISIONS: u64 = 10_000_000;
-/// Largest allowed `history.bytes`.
+/// User-facing: Largest allowed `history.bytes`.
 pub const MAX_HISTORY_BYTES: u64 = 4096 * MIB as u64;
 
 // --- Requests --------------------------------------------------------------------------------------------------------
 
-/// Longest request line and headers together. A longer request gets status 431.
+/// User-facing: Longest request line and headers together. A longer request gets status 431.
 pub const MAX_HEAD: usize = 32 * KIB;
-/// HTTP connections from one client address. Further connections are refused. Consul's default.
+/// User-facing: HTTP connections from one client address. Further connections are refused. Consul's default.
 /// `limits.http_max_conns_per_client` changes it.
 pub const HTTP_CONNECTIONS_PER_CLIENT: usize = 200;
-/// HTTP connections of all clients together. Further connections are refused. Below the usual limit of open files, with
-/// room for everything else.
+/// User-facing: HTTP connections of all clients together. Further connections are refused. Below the usual limit of
+/// open files, with room for everything else.
 pub const HTTP_CONNECTIONS: usize = 16_384;
 /// A longer list response is sent in chunks of about this size, so that it takes little memory and other requests do
 /// not wait for the whole list.
 pub const LIST_CHUNK: usize = 64 * KIB;
-/// How long the TLS handshake of a client may take. `limits.https_handshake_timeout` changes it. Consul's default.
+/// User-facing: How long the TLS handshake of a client may take. `limits.https_handshake_timeout` changes it. Consul's
+/// default.
 pub const HTTPS_HANDSHAKE: Duration = Duration::from_secs(5);
 /// The TLS handshake timeout if `limits.https_handshake_timeout` is `0s`, which means no limit in Consul. A silent
 /// client must not keep a connection for ever.
@@ -54,7 +57,7 @@ pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 /// Timeout of a query to a recursor (an upstream name server). `dns_config.recursor_timeout` changes it. Consul's
 /// default.
 pub const RECURSOR_TIMEOUT: Duration = Duration::from_secs(2);
-/// TCP connections of all DNS clients together. Only long responses need TCP.
+/// User-facing: TCP connections of all DNS clients together. Only long responses need TCP.
 pub const DNS_CONNECTIONS: usize = 1_024;
 /// Timeout of a DNS lookup that a client agent forwards to a server. Resolvers retry after five seconds.
 pub const DNS_LOOK: Duration = Duration::from_secs(2);
@@ -76,8 +79,8 @@ pub const LIBRARY_LOG_PAUSE: Duration = Duration::from_secs(10);
 pub(crate) const LOG_SENDER_BURST: u32 = 30;
 /// Senders and messages of libraries whose lines are counted separately. Further senders share one count.
 pub(crate) const LOG_SENDERS: usize = 1024;
-/// Clients that can follow an agent's log at once (`quorate monitor`). Further clients are refused. The limit is low
-/// because the readers are people, not programs.
+/// User-facing: Clients that can follow an agent's log at once (`quorate monitor`). Further clients are refused. The
+/// limit is low because the readers are people, not programs.
 pub const LOG_READERS: usize = 8;
 /// Log lines that are buffered for each `quorate monitor` client. A burst fits. If the client is too slow, it loses
 /// further lines.
@@ -94,7 +97,7 @@ pub const MIN_SEGMENT_BYTES: usize = 8 * MIB;
 pub(crate) const BACKUP_READ: usize = 256 * KIB;
 /// The bytes at the beginning of a backup that are searched for its description.
 pub(crate) const BACKUP_HEAD: usize = 16 * KIB;
-/// The recipients of one backup. The header of so many post-quantum ones fits into [`MAX_AGE_HEADER`].
+/// User-facing: The recipients of one backup. The header of so many post-quantum ones fits into [`MAX_AGE_HEADER`].
 pub(crate) const MAX_RECIPIENTS: usize = 32;
 /// Largest header of an encrypted backup.
 pub(crate) const MAX_AGE_HEADER: usize = 64 * KIB;
@@ -114,7 +117,7 @@ pub(crate) const BACKUP_TIME: Duration = Duration::from_secs(3600);
 
 // --- Configuration ---------------------------------------------------------------------------------------------------
 
-/// Largest configuration file that is read.
+/// User-facing: Largest configuration file that is read.
 pub const MAX_CONFIG_FILE: u64 = 16 * MIB as u64;
 
 // --- Metrics ---------------------------------------------------------------------------------------------------------
@@ -136,34 +139,35 @@ pub const WATCH_RETRY: Duration = Duration::from_secs(5);
 pub const WATCH_RETRY_CAP: Duration = Duration::from_secs(180);
 /// Timeout of the request to a watch's HTTP handler. As in Consul.
 pub const HANDLER_PATIENCE: Duration = Duration::from_secs(10);
-/// Default timeout of the handler program of an agent's watch. The watch delivers no updates while the program runs.
+/// User-facing: Default timeout of the handler program of an agent's watch. The watch delivers no updates while the
+/// program runs.
 pub const WATCH_PROGRAM: Duration = Duration::from_secs(10 * 60);
 /// Bytes of a failed watch handler's output that are logged.
 pub const HANDLER_OUTPUT: usize = 512;
-/// Watches in one agent's configuration. Each watch has an in-process connection, and can run a program.
+/// User-facing: Watches in one agent's configuration. Each watch has an in-process connection, and can run a program.
 pub const WATCHES: usize = 100;
 
 // --- Health checks ---------------------------------------------------------------------------------------------------
 
-/// Shortest interval of a health check. A shorter interval is raised to this value.
+/// User-facing: Shortest interval of a health check. A shorter interval is raised to this value.
 pub const PROBE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Default timeout of one run of a health check.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Default timeout of a check that runs a command.
 pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
-/// Redirects that one HTTP check follows. As in Consul.
+/// User-facing: Redirects that one HTTP check follows. As in Consul.
 pub const PROBE_REDIRECTS: usize = 10;
 /// A check stops reading a response at this size. The output is for people, who do not read more.
 pub const PROBE_ANSWER: u64 = MIB as u64;
-/// A check fails if its command prints more than this, because such a command probably never ends.
+/// User-facing: A check fails if its command prints more than this, because such a command probably never ends.
 pub const COMMAND_PRINTS: u64 = 64 * MIB as u64;
 /// How long a check waits for the end of its killed command. A process that waits for a dead disk does not end.
 pub const COMMAND_KILLED: Duration = Duration::from_secs(5);
 /// How long a UDP check waits for a "port unreachable" error. The error arrives within one round trip, or never.
 pub const PROBE_REFUSAL: Duration = Duration::from_secs(1);
-/// Bytes of a check's output that are kept. The configuration and the check can change it.
+/// User-facing: Bytes of a check's output that are kept. The configuration and the check can change it.
 pub const CHECK_OUTPUT: usize = 4 * KIB;
-/// Request headers of an HTTP check. The HTTP library panics at about 25,000.
+/// User-facing: Request headers of an HTTP check. The HTTP library panics at about 25,000.
 pub(crate) const CHECK_HEADERS: usize = 1_000;
 /// Longest delay before a check's new output is written to the catalog, if the check's status has not changed.
 pub const OUTPUT_INTERVAL: Duration = Duration::from_secs(5 * 60);
@@ -182,7 +186,8 @@ pub const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 /// If the timer of a TTL check fires this late, the agent was paused and could not receive reports. The check then gets
 /// more time.
 pub const LATE_MIN: Duration = Duration::from_secs(1);
-/// Shortest time after which a critical service is deregistered, even if its check sets a shorter time. As in Consul.
+/// User-facing: Shortest time after which a critical service is deregistered, even if its check sets a shorter time. As
+/// in Consul.
 pub const DEREGISTER_MIN: Duration = Duration::from_secs(60);
 /// How often an agent looks for services that have been critical for too long.
 pub const REAP_INTERVAL: Duration = Duration::from_secs(30);
@@ -192,10 +197,10 @@ pub const FLAPPING: Duration = Duration::from_secs(60 * 60);
 pub const FLAPS: usize = 6;
 /// Changes of a check's status that are remembered.
 pub const STATUS_CHANGES: usize = 100;
-/// Checks that one agent runs at once. Further checks wait. The limit is high, so that thousands of unresponsive
-/// targets do not delay the other checks.
+/// User-facing: Checks that one agent runs at once. Further checks wait. The limit is high, so that thousands of
+/// unresponsive targets do not delay the other checks.
 pub const PROBES: usize = 4_096;
-/// Command checks that one agent runs at once. They also count towards [`PROBES`].
+/// User-facing: Command checks that one agent runs at once. They also count towards [`PROBES`].
 pub const COMMANDS: usize = 256;
 /// Shortest time between two writes of the checks' status to the agent's files.
 pub const STATES_INTERVAL: Duration = Duration::from_secs(1);
@@ -205,12 +210,12 @@ pub(crate) const PROBE_HEAD: usize = MIB;
 
 // --- Syncing agents with the catalog ---------------------------------------------------------------------------------
 
-/// Services and checks of one agent together. Further registrations are refused.
+/// User-facing: Services and checks of one agent together. Further registrations are refused.
 pub const AGENT_ITEMS: usize = 100_000;
-/// Checks in one request that registers a service with an agent. They are stored and synced in one step.
+/// User-facing: Checks in one request that registers a service with an agent. They are stored and synced in one step.
 pub(crate) const REGISTERED_CHECKS: usize = 1_000;
-/// Each check of an agent has a copy of its service's tags. A request is refused if these copies would take more memory for
-/// one service.
+/// User-facing: Each check of an agent has a copy of its service's tags. A request is refused if these copies would
+/// take more memory for one service.
 pub(crate) const COPIED_TAG_BYTES: usize = 8 * MIB;
 /// Changes that an agent writes to the catalog at once. Further ones wait.
 pub const TOLD_AT_ONCE: usize = 64;
@@ -260,8 +265,8 @@ pub(crate) const ENFORCEMENT_RETRY: Duration = Duration::from_secs(1);
 
 // --- Forwarding ------------------------------------------------------------------------------------------------------
 
-/// Requests that one client agent can have open at a server, including blocking queries. If the server's `waits` budget
-/// is larger, that number applies.
+/// User-facing: Requests that one client agent can have open at a server, including blocking queries. If the server's
+/// `waits` budget is larger, that number applies.
 pub const CARRIED_AT_ONCE: u32 = 32_768;
 /// Units of the `waits` budget that a forwarded blocking request takes, so that the budget runs out before
 /// [`CARRIED_AT_ONCE`] is reached.
@@ -337,9 +342,9 @@ pub const TELL_PLACE_ANYWAY: Duration = Duration::from_secs(5 * 60);
 
 // --- Remote commands -------------------------------------------------------------------------------------------------
 
-/// Commands of `quorate exec` that an agent runs at once. Further commands are ignored, with a warning.
+/// User-facing: Commands of `quorate exec` that an agent runs at once. Further commands are ignored, with a warning.
 pub const EXECS: usize = 16;
-/// A remote command that prints more is ended, because its output goes through the Raft log.
+/// User-facing: A remote command that prints more is ended, because its output goes through the Raft log.
 pub const EXEC_OUTPUT: usize = 4 * MIB;
 /// Bytes of a remote command's output that are stored in one key.
 pub const EXEC_CHUNK: usize = 64 * KIB;
@@ -355,8 +360,8 @@ pub const EXEC_PATIENCE: Duration = LOCK_TTL;
 
 // --- Datacenters -----------------------------------------------------------------------------------------------------
 
-/// Memory for the requests that a server queues for one remote datacenter: 12,288 requests without a body. Requests
-/// beyond a client's share are refused.
+/// User-facing: Memory for the requests that a server queues for one remote datacenter: 12,288 requests without a body.
+/// Requests beyond a client's share are refused.
 pub(crate) const WAN_QUEUE_BYTES: usize = 96 * MIB;
 /// Bytes that each request is charged against [`WAN_QUEUE_BYTES`], in addition to its body.
 pub(crate) const WAN_REQUEST_BYTES: u32 = 8 * 1024;
@@ -403,14 +408,14 @@ pub(crate) const REPLICA_UPKEEP: Duration = Duration::from_millis(250);
 
 // --- Logins ----------------------------------------------------------------------------------------------------------
 
-/// Timeout of a request to an identity provider, and the largest response.
+/// User-facing: Timeout of a request to an identity provider, and the largest response.
 pub(crate) const LOGIN_FETCH: Duration = Duration::from_secs(5);
 pub(crate) const LOGIN_DOCUMENT: usize = MIB;
 /// Characters of the cause of a failed login in the log.
 pub(crate) const LOGIN_CAUSE: usize = 2000;
 /// Faulty binding rules that this cause names.
 pub(crate) const LOGIN_RULES_NAMED: usize = 5;
-/// How long a user may take to log in at an OIDC provider.
+/// User-facing: How long a user may take to log in at an OIDC provider.
 pub(crate) const OIDC_LOGIN: Duration = Duration::from_secs(10 * 60);
 /// Longest `state` parameter in an OIDC provider's URL, in bytes. Web servers commonly take request lines of 8 KiB.
 pub(crate) const OIDC_STATE: usize = 4096;
@@ -423,13 +428,13 @@ pub(crate) const SUBJECT_NAME: usize = 255;
 pub(crate) const LOGIN_VERIFIERS: usize = 1024;
 /// The most keys that are tried for one JWT. `JWTValidationPubKeys` has no room for more.
 pub(crate) const JWKS_KEYS: usize = 1200;
-/// Shortest RSA key for verifying a JWT, in bits. The library refuses shorter keys, as Go does.
+/// User-facing: Shortest RSA key for verifying a JWT, in bits. The library refuses shorter keys, as Go does.
 pub(crate) const RSA_BITS_MIN: usize = 1024;
 /// The RSA key size that RFC 7518 requires. Consul accepts shorter keys, so they cause only a warning.
 pub(crate) const RSA_BITS_ADVISED: usize = 2048;
-/// How long an issuer's signing keys (JWKS) are cached, and so how long a removed key still works.
+/// User-facing: How long an issuer's signing keys (JWKS) are cached, and so how long a removed key still works.
 pub(crate) const JWKS_FRESH: Duration = Duration::from_secs(5 * 60);
-/// How long cached signing keys are used while their issuer cannot be reached.
+/// User-facing: How long cached signing keys are used while their issuer cannot be reached.
 pub(crate) const JWKS_STALE: Duration = Duration::from_secs(60 * 60);
 /// For this long after a fetch of signing keys has begun, logins wait for the result instead of using cached keys.
 pub(crate) const JWKS_WAIT: Duration = Duration::from_secs(2);
@@ -448,9 +453,9 @@ pub(crate) const MIN_ETCD_HISTORY_BYTES: i64 = 16 * MIB as i64;
 
 // --- ZooKeeper's protocol --------------------------------------------------------------------------------------------
 
-/// Default minimum and maximum of a session timeout, as in ZooKeeper.
+/// User-facing: Default minimum and maximum of a session timeout, as in ZooKeeper.
 pub(crate) const ZOOKEEPER_TIMEOUTS: (Duration, Duration) = (Duration::from_secs(4), Duration::from_secs(40));
-/// Default of the largest request in bytes, as in ZooKeeper.
+/// User-facing: Default of the largest request in bytes, as in ZooKeeper.
 pub(crate) const ZOOKEEPER_REQUEST: usize = MIB - 1;
 /// Default interval at which empty container znodes are deleted, as in ZooKeeper.
 pub const ZOOKEEPER_REAP_INTERVAL: Duration = Duration::from_secs(60);

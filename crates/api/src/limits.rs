@@ -13,21 +13,22 @@ pub(crate) const JSON_OBJECT_BYTES: usize = 2 * KIB;
 
 // --- Filters ---------------------------------------------------------------------------------------------------------
 
-/// Longest filter expression, in bytes.
+/// User-facing: Longest filter expression, in bytes.
 pub const FILTER_TEXT: usize = 4 * KIB;
-/// Deepest nesting of `not` and parentheses in a filter. Each level takes stack space.
+/// User-facing: Deepest nesting of `not` and parentheses in a filter. Each level takes stack space.
 pub const FILTER_DEPTH: usize = 64;
-/// Regular expressions in one filter. A blocking query keeps them in memory.
+/// User-facing: Regular expressions in one filter. A blocking query keeps them in memory.
 pub const FILTER_PATTERNS: usize = 4;
-/// Largest compiled regular expression. In a filter, it is enough for `\pL{1,10000}`.
+/// User-facing: Largest compiled regular expression. In a filter, it is enough for `\pL{1,10000}`.
 pub const FILTER_PATTERN: usize = 512 * KIB;
 /// Memory for parsing one regular expression. Enough for 30,000 characters, or 160 Unicode classes.
 pub const PATTERN_SYNTAX_BYTES: usize = 16 * MIB;
 /// Largest product of a regular expression's compiled size and its number of capture groups. A search stores the
 /// position of each group for each state.
 pub(crate) const PATTERN_GROUP_BYTES: usize = 8 * MIB;
-/// Steps that the patterns and the filter of one request may take, a few seconds of a background thread. A step is one
-/// instruction of a pattern at one character. An ordinary pattern over 170,000 texts of 100 bytes takes less than half.
+/// User-facing: Steps that the patterns and the filter of one request may take, a few seconds of a background thread. A
+/// step is one instruction of a pattern at one character. An ordinary pattern over 170,000 texts of 100 bytes takes
+/// less than half.
 pub(crate) const REQUEST_STEPS: u64 = 500_000_000;
 
 // --- Autopilot -------------------------------------------------------------------------------------------------------
@@ -46,17 +47,17 @@ pub const STABILIZATION_TIME: Duration = Duration::from_secs(10);
 
 /// How long the certificate of a service is valid. `LeafCertTTL` changes it. Consul's default.
 pub const LEAF_LIFE: Duration = Duration::from_secs(72 * 3600);
-/// The allowed range of `LeafCertTTL`, as in Consul.
+/// User-facing: The allowed range of `LeafCertTTL`, as in Consul.
 pub const LEAF_LIVES: std::ops::RangeInclusive<Duration> =
     Duration::from_secs(3600)..=Duration::from_secs(365 * 24 * 3600);
 /// How long a root certificate is valid. `RootCertTTL` changes it. Consul's default.
 pub const ROOT_LIFE: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
-/// The largest `RootCertTTL`.
+/// User-facing: The largest `RootCertTTL`.
 pub const MAX_ROOT_LIFE: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
-/// Longest description of an intention, in bytes. Consul's limit.
+/// User-facing: Longest description of an intention, in bytes. Consul's limit.
 pub const MAX_INTENTION_DESCRIPTION: usize = 512;
-/// The ports that are assigned to sidecar proxies. `ports.sidecar_min_port` and `sidecar_max_port` change them.
-/// Consul's default.
+/// User-facing: The ports that are assigned to sidecar proxies. `ports.sidecar_min_port` and `sidecar_max_port` change
+/// them. Consul's default.
 pub const SIDECAR_PORTS: std::ops::RangeInclusive<u16> = 21000..=21255;
 /// The time between two checks of a sidecar's port. As in Consul.
 pub const SIDECAR_CHECK_INTERVAL: Duration = Duration::from_secs(10);

@@ -2,6 +2,9 @@
 //!
 //! Everything that can grow has a limit: queues, sizes, waits, lists. It stands in `limits.rs` of the lowest crate that
 //! uses it. If an operator can change a limit, the number is the default, and the comment names the configuration key.
+//!
+//! A comment begins with `User-facing:` if a user can meet the limit, for example as a refused request or a timeout.
+//! The manual's page of limits lists those constants, each with the first paragraph of its comment.
 
 use std::time::Duration;
 
@@ -12,14 +15,14 @@ pub const MIB: usize = 1024 * KIB;
 
 // --- Keys and transactions -------------------------------------------------------------------------------------------
 
-/// Largest allowed `limits.kv_max_value_size`. An entry must fit into a quarter of a log segment.
+/// User-facing: Largest allowed `limits.kv_max_value_size`. An entry must fit into a quarter of a log segment.
 pub const MAX_VALUE_CEILING: usize = 4 * MIB;
 
 // --- Blocking queries ------------------------------------------------------------------------------------------------
 
 /// Timeout of a blocking query without `?wait`. `default_query_time` changes it.
 pub const DEFAULT_QUERY_TIME: Duration = Duration::from_secs(300);
-/// Longest wait of a blocking query. `max_query_time` changes it.
+/// User-facing: Longest wait of a blocking query. `max_query_time` changes it.
 pub const MAX_QUERY_TIME: Duration = Duration::from_secs(600);
 /// Each wait is extended by a random part of up to 1/16, so that many clients do not return at the same moment.
 pub const WAIT_JITTER_FRACTION: u32 = 16;
@@ -37,8 +40,10 @@ pub const MAX_PORTABLE_ENCODING: usize = MAX_ENTRY + 64 * KIB;
 
 // --- ZooKeeper's protocol --------------------------------------------------------------------------------------------
 
-/// Largest `zookeeper.max_request_bytes`, and so the most data in a znode. Matches Pulsar's `jute.maxbuffer`. Only
-/// writing or restoring a large znode can exceed [`MAX_ENTRY`], and only from cluster version 10 on.
+/// User-facing: Largest `zookeeper.max_request_bytes`, and so the most data in a znode. Matches Pulsar's
+/// `jute.maxbuffer`.
+///
+/// Only writing or restoring a large znode can exceed [`MAX_ENTRY`], and only from cluster version 10 on.
 pub const MAX_ZNODE_DATA: usize = 10 * MIB;
 
 // --- The process -----------------------------------------------------------------------------------------------------

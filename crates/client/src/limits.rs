@@ -17,16 +17,16 @@ pub(crate) const SNAPSHOT_STALL: Duration = Duration::from_secs(120);
 
 /// How long the client tries to connect.
 pub const CLIENT_CONNECT: Duration = Duration::from_secs(5);
-/// The client's request timeout. Longer than a server waits for a leader and then for a write's outcome.
+/// User-facing: The client's request timeout. Longer than a server waits for a leader and then for a write's outcome.
 pub const CLIENT_PATIENCE: Duration = Duration::from_secs(30);
 /// Largest token file, in bytes.
 pub(crate) const TOKEN_FILE: usize = 64 * 1024;
 /// How long the client waits for the reason why a connection has ended.
 pub const CLIENT_CAUSE: Duration = Duration::from_millis(100);
-/// Largest response that the client accepts. A much larger list of keys is a mistake.
+/// User-facing: Largest response that the client accepts. A much larger list of keys is a mistake.
 pub const CLIENT_REPLY: usize = 1024 * MIB;
-/// Longest line of the event stream that the client accepts. The deletion of a prefix names all keys in one line, with
-/// their values if the client asked for them.
+/// User-facing: Longest line of the event stream that the client accepts. The deletion of a prefix names all keys in
+/// one line, with their values if the client asked for them.
 pub const STREAM_LINE: usize = 256 * MIB;
 /// The client treats an event stream as lost after this time without data. An idle stream would have sent three
 /// bookmarks.

@@ -38,8 +38,8 @@ pub(crate) const REAUTHORIZE_TIMEOUT: Duration = Duration::from_secs(10);
 
 // --- Blocking queries ------------------------------------------------------------------------------------------------
 
-/// The `waits` budget: blocking queries, event streams and watches per 4 GiB of `limits.memory`. Each takes a few
-/// kilobytes. The open calls of etcd's API have a budget of the same size.
+/// User-facing: The `waits` budget: blocking queries, event streams and watches per 4 GiB of `limits.memory`. Each
+/// takes a few kilobytes. The open calls of etcd's API have a budget of the same size.
 pub const MAX_WAITS: usize = 100_000;
 /// Hard limit on waiting queries, even in a program that embeds the store without budgets. The `waits` budget is at
 /// most half as large, so clients never reach this limit.
@@ -53,11 +53,13 @@ pub const WATCH_SCAN: usize = 2_048;
 
 // --- Sessions and locks ----------------------------------------------------------------------------------------------
 
-/// Clock drift that leases tolerate (guarantee G1), in parts per million. A working machine drifts far less.
+/// User-facing: Clock drift that leases tolerate (guarantee G1), in parts per million. A working machine drifts far
+/// less.
 pub const CLOCK_RATE_PPM: u32 = 10_000;
 /// A lease is shortened by this margin in addition to clock drift, because times are rounded to milliseconds.
 pub const LEASE_MARGIN: Duration = Duration::from_millis(10);
-/// Shortest TTL of a session. `session_ttl_min` changes it. A session must survive an election, which takes a second.
+/// User-facing: Shortest TTL of a session. `session_ttl_min` changes it. A session must survive an election, which
+/// takes a second.
 pub const SESSION_TTL_MIN: Duration = Duration::from_secs(1);
 /// Pause before the leader proposes a session's expiry again, if the last attempt was not committed.
 pub const EXPIRY_RETRY: Duration = Duration::from_millis(250);
@@ -136,9 +138,9 @@ pub const HEALTH_DOUBT: Duration = Duration::from_millis(1_750);
 pub const fn admitted_bytes(segment: usize) -> usize {
     segment / 2
 }
-/// Writes that can be in flight at once. Further writes wait for at most [`ADMISSION_WAIT`].
+/// User-facing: Writes that can be in flight at once. Further writes wait for at most [`ADMISSION_WAIT`].
 pub const ADMITTED_COMMANDS: usize = 16_384;
-/// How long a write waits for admission before it is refused with 503.
+/// User-facing: How long a write waits for admission before it is refused with 503.
 pub const ADMISSION_WAIT: Duration = Duration::from_secs(5);
 /// While a write has waited this long for admission, new writes of its client that would queue behind it are refused at
 /// once.
@@ -152,9 +154,10 @@ pub(crate) const HEAVY_ENTRIES: usize = 4;
 /// A write with more bytes, or more rows, is *large*. Large writes have their own queues, so small ones pass them.
 pub(crate) const SMALL_WRITE_BYTES: usize = 16 * KIB;
 pub(crate) const SMALL_WRITE_ROWS: usize = 64;
-/// Timeout of a write. The outcome is then reported as unknown (guarantee R3).
+/// User-facing: Timeout of a write. The outcome is then reported as unknown (guarantee R3).
 pub const WRITE_WAIT: Duration = Duration::from_secs(10);
-/// How long a request waits for a leader before it fails with `No cluster leader`. Consul's `rpc_hold_timeout`.
+/// User-facing: How long a request waits for a leader before it fails with `No cluster leader`. Consul's
+/// `rpc_hold_timeout`.
 pub const LEADER_WAIT: Duration = Duration::from_secs(7);
 /// How long a write waits on a leader whose Raft lease has lapsed. On slow links, the next heartbeat renews the lease.
 pub(crate) const LEASE_WAIT: Duration = Duration::from_secs(1);
@@ -242,7 +245,7 @@ pub(crate) const LOADED_LOG_DIVISOR: u64 = 4;
 pub(crate) const MEDIUM_WRITE_BYTES: usize = KIB;
 /// A write of at least this size waits once the log is five eighths full.
 pub(crate) const LARGE_WRITE_BYTES: usize = 16 * KIB;
-/// How long a write waits for room in the log before it is refused with 503.
+/// User-facing: How long a write waits for room in the log before it is refused with 503.
 pub(crate) const LOG_ROOM_WAIT: Duration = Duration::from_secs(10);
 /// Replaces [`CHECKPOINT_POLL`] while writes wait for room in the log.
 pub(crate) const LOG_ROOM_POLL: Duration = Duration::from_millis(10);
@@ -380,7 +383,7 @@ pub(crate) const FITNESS_SURVEY: Duration = Duration::from_secs(2);
 pub(crate) const RESIGNATION_PAUSE: Duration = Duration::from_secs(60);
 /// Consul's range for `performance.raft_multiplier`.
 pub const RAFT_MULTIPLIER: std::ops::RangeInclusive<u32> = 1..=10;
-/// Most servers in one cluster. This also bounds the memory for a received list of servers.
+/// User-facing: Most servers in one cluster. This also bounds the memory for a received list of servers.
 pub const MAX_SERVERS: usize = 64;
 /// Longest name and longest address of a server in a message from another server, in bytes.
 pub const MEMBER_TEXT: usize = 256;
@@ -457,7 +460,7 @@ pub const JOINED_AT_ONCE: usize = 32;
 pub const KNOWN_PAUSE: Duration = Duration::from_secs(5);
 /// First pause after a failed attempt to join. It doubles up to `retry_interval`.
 pub(crate) const JOIN_RETRY: Duration = Duration::from_millis(500);
-/// Timeout of a command that prints the addresses to join, and its largest output in bytes.
+/// User-facing: Timeout of a command that prints the addresses to join, and its largest output in bytes.
 pub(crate) const JOIN_COMMAND_TIME: Duration = Duration::from_secs(60);
 pub(crate) const JOIN_COMMAND_OUTPUT: u64 = 1 << 20;
 /// After a failed join, the timeout of the probe that detects whether the other node runs Consul.
@@ -465,7 +468,7 @@ pub(crate) const CONSUL_PROBE: Duration = Duration::from_millis(500);
 
 // --- Recovery from a lost quorum -------------------------------------------------------------------------------------
 
-/// How long a server waits for the others in `peers.json`. An operator starts them one after the other.
+/// User-facing: How long a server waits for the others in `peers.json`. An operator starts them one after the other.
 pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// A recovery probes the lost servers twice, with this pause. A server that has just recovered the cluster itself does
 /// not listen until its normal start.
@@ -500,7 +503,8 @@ pub const RPC_STRANGER_BYTES: usize = 64 * MIB;
 pub const RPC_ERROR_TEXT: usize = 4 * KIB;
 /// Connections from peers that are not servers of the cluster. A node with enough memory accepts more.
 pub const RPC_CONNECTIONS: usize = 8_192;
-/// Connections from one address. Many clients can share an address, but no address may take all connections.
+/// User-facing: Connections from one address. Many clients can share an address, but no address may take all
+/// connections.
 pub const RPC_CONNECTIONS_PER_ADDRESS: usize = 1_024;
 /// Connections of one peer: calls and a few streams. Doubled, because it takes [`RPC_SILENCE`] to notice a lost one.
 pub const RPC_CONNECTIONS_PER_PEER: usize = 32;
@@ -528,7 +532,7 @@ pub const RPC_LINGER: Duration = Duration::from_secs(2);
 pub const RPC_ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long a connection stays open after its encryption key is removed. Above a request's [`FORWARD_WAIT`].
 pub const OLD_KEY_GRACE: Duration = Duration::from_secs(20);
-/// The generations of servers that a host can miss while it is off. After more, it needs a new join token.
+/// User-facing: The generations of servers that a host can miss while it is off. After more, it needs a new join token.
 pub(crate) const ENDORSEMENTS: usize = 32;
 /// How long a host has to enroll again after the leader's notice. Then the leader repeats the notice.
 pub(crate) const NOTICE_WAIT: Duration = Duration::from_secs(5);
@@ -587,7 +591,7 @@ pub(crate) const ETCD_WATCH_BYTES: usize = MIB;
 pub(crate) const ETCD_RIGHTS_CHECK: Duration = Duration::from_secs(5);
 /// While a server checks the permissions for a list of all leases, it yields to other tasks after this many.
 pub(crate) const ETCD_AUTHORIZED_LEASES: usize = 256;
-/// A shorter lease TTL is raised to this many seconds, so that a lease survives an election. As in etcd.
+/// User-facing: A shorter lease TTL is raised to this many seconds, so that a lease survives an election. As in etcd.
 pub(crate) const MIN_ETCD_TTL: u64 = 2;
 
 // --- Resource budgets ------------------------------------------------------------------------------------------------
@@ -595,7 +599,7 @@ pub(crate) const MIN_ETCD_TTL: u64 = 2;
 /// The budgets in this section, [`MAX_WAITS`] and [`WATCH_BYTES`] are given for a node with this much memory. They
 /// scale with `limits.memory`.
 pub(crate) const REFERENCE_MEMORY: u64 = 4096 * MIB as u64;
-/// Smallest `limits.memory`. A node with less memory gets the budgets of this size.
+/// User-facing: Smallest `limits.memory`. A node with less memory gets the budgets of this size.
 pub const MIN_MEMORY: u64 = 256 * MIB as u64;
 /// Connections of client agents to one port. Each agent has one or two.
 pub(crate) const AGENT_CONNECTIONS: usize = 40_000;
@@ -615,7 +619,8 @@ pub(crate) const CONNECTION_ALLOWANCE: usize = 16;
 /// Requests per connection that can wait for a budget with unread bodies. Further requests are refused, so that unread
 /// bodies do not fill the connection's flow-control window.
 pub const CONNECTION_QUEUE: usize = 48;
-/// How long a request waits for capacity in its client's share of a budget. Then the request gets status 503.
+/// User-facing: How long a request waits for capacity in its client's share of a budget. Then the request gets status
+/// 503.
 pub const BUDGET_WAIT: Duration = Duration::from_secs(10);
 /// When capacity is released, at most this many waiting requests that still do not fit are examined.
 pub(crate) const BUDGET_SCAN: usize = 32;
@@ -667,8 +672,8 @@ pub(crate) const ZOOKEEPER_WATCH_OVERHEAD: usize = 400;
 pub(crate) const ZOOKEEPER_SHARED_WATCH: usize = 128;
 /// A connection's watches are charged to the budget in increments of this size.
 pub(crate) const ZOOKEEPER_WATCH_STEP: usize = 16 * KIB;
-/// Session handshakes from one address that have not presented an ACL token. Further handshakes are refused. ZooKeeper
-/// allows an address 60 connections.
+/// User-facing: Session handshakes from one address that have not presented an ACL token. Further handshakes are
+/// refused. ZooKeeper allows an address 60 connections.
 pub(crate) const ZOOKEEPER_ANONYMOUS_HANDSHAKES: usize = 64;
 /// When its address is at the limit, a session can still reconnect while it has fewer anonymous handshakes than this.
 pub(crate) const ZOOKEEPER_ANONYMOUS_RESUMES: usize = 2;
@@ -693,30 +698,33 @@ pub(crate) const PUSH_PART: usize = MIB;
 pub(crate) const INLINE_VALIDATION: usize = 4 * KIB;
 /// Background validations that run at once, at most one per client. Further validations wait.
 pub(crate) const VALIDATIONS: usize = 2;
-/// A validation gets status 503 after waiting this long behind validations of the same client.
+/// User-facing: A validation gets status 503 after waiting this long behind validations of the same client.
 pub(crate) const VALIDATION_WAIT: Duration = Duration::from_secs(10);
 /// Memory that one validation may use, and the additional bytes for each byte of the value.
 pub(crate) const VALIDATION_MEMORY: usize = 128 * MIB;
 pub(crate) const VALIDATION_MEMORY_PER_BYTE: usize = 64;
 /// The compiled schemas that a server caches. No schema may be larger.
 pub(crate) const SCHEMA_CACHE_BYTES: usize = 64 * MIB;
-/// Largest compiled regular expression in a schema. It is enough for `.{1,300000}`.
+/// User-facing: Largest compiled regular expression in a schema. It is enough for `.{1,300000}`.
 pub(crate) const MAX_SCHEMA_PATTERN: usize = 16 * MIB;
-/// The subschemas of one schema.
+/// User-facing: The subschemas of one schema.
 pub(crate) const MAX_SUBSCHEMAS: usize = 16_384;
-/// How deep a validated value may be nested. The parser of JSON has the same bound.
+/// User-facing: How deep a validated value may be nested. The parser of JSON has the same bound.
 pub(crate) const MAX_DOCUMENT_DEPTH: usize = 128;
-/// Largest value after parsing, with YAML aliases expanded. Before parsing, the bound is [`MAX_VALUE_CEILING`].
+/// User-facing: Largest value after parsing, with YAML aliases expanded. Before parsing, the bound is
+/// [`MAX_VALUE_CEILING`].
 pub(crate) const MAX_DOCUMENT: usize = 128 * MIB;
 /// Largest YAML mapping key that is itself a list or a map, measured as JSON.
 pub(crate) const MAX_COMPOUND_NAME: usize = 4 * KIB;
-/// Work steps for expanding one value's YAML aliases and checking its schema. A value that needs more is refused.
+/// User-facing: Work steps for expanding one value's YAML aliases and checking its schema. A value that needs more is
+/// refused.
 pub(crate) const VALIDATION_STEPS: usize = 2_000_000;
 /// All values of a write share [`VALIDATION_STEPS`], and each byte of a value adds this many steps.
 pub(crate) const STEPS_PER_BYTE: usize = 16;
 /// Deepest nesting of subschemas during a validation, including references. Each level takes stack space.
 pub(crate) const MAX_SCHEMA_NESTING: usize = 400;
-/// Deepest nesting of a schema document. Compiling applies five subschemas of the meta-schema to each level.
+/// User-facing: Deepest nesting of a schema document. Compiling applies five subschemas of the meta-schema to each
+/// level.
 pub(crate) const MAX_SCHEMA_DEPTH: usize = 64;
 /// Longest explanation in a validation error, in characters.
 pub(crate) const MAX_CAUSE: usize = 500;

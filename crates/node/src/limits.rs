@@ -6,19 +6,21 @@ pub use quorate_agent::limits::*;
 
 // --- Requests --------------------------------------------------------------------------------------------------------
 
-/// Memory for decoding a request body of up to [`MAX_BODY`]. A body that needs more gets status 413. More than 15,000
-/// small objects fit.
+/// User-facing: Memory for decoding a request body of up to [`MAX_BODY`]. A body that needs more gets status 413. More
+/// than 15,000 small objects fit.
 pub(crate) const MAX_DECODED_REQUEST: usize = 48 * MIB;
 /// Timeout of `/v1/agent/host`. A disk that hangs never reports its size.
 pub(crate) const HOST_TIMEOUT: Duration = Duration::from_secs(30);
-/// A client must send its request line and headers within this time. Otherwise it is disconnected.
+/// User-facing: A client must send its request line and headers within this time. Otherwise it is disconnected.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
-/// A client must send its whole body within this time. A backup may take longer if it keeps coming ([`UPLOAD_RATE`]).
+/// User-facing: A client must send its whole body within this time. A backup may take longer if it keeps coming
+/// ([`UPLOAD_RATE`]).
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-/// An HTTP connection is closed if it transfers nothing for this long, between two requests or while a response is
-/// sent. Far above the idle time of clients' connection pools (90 s in Go), so that the client closes first.
+/// User-facing: An HTTP connection is closed if it transfers nothing for this long, between two requests or while a
+/// response is sent. Far above the idle time of clients' connection pools (90 s in Go), so that the client closes
+/// first.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
-/// Query parameters of one request. The API has about forty names, and some can repeat.
+/// User-facing: Query parameters of one request. The API has about forty names, and some can repeat.
 pub const MAX_PARAMETERS: usize = 256;
 /// Bytes of a refused body that the server still reads. Closing the socket earlier would reset the connection, and the
 /// client could not read the error.
@@ -38,7 +40,8 @@ pub(crate) const PROBE_CONNECTION_TIME: Duration = Duration::from_secs(2);
 pub const GZIP_MIN: usize = 1_400;
 /// Clients that the rate limiter tracks. At the limit it forgets idle clients, or all clients if most are active.
 pub const RATED_CLIENTS: usize = 16_384;
-/// Concurrent requests on one HTTP/2 connection, as in Go. At the limit, a client opens another connection.
+/// User-facing: Concurrent requests on one HTTP/2 connection, as in Go. At the limit, a client opens another
+/// connection.
 pub(crate) const HTTP2_STREAMS: u32 = 250;
 /// HTTP/2 flow-control window of one request: the bytes that a client may send before the server reads them.
 pub(crate) const HTTP2_STREAM_WINDOW: u32 = 256 * KIB as u32;
@@ -69,14 +72,15 @@ pub const HELD_WAIT: Duration = BUDGET_WAIT;
 
 // --- Keys and transactions -------------------------------------------------------------------------------------------
 
-/// Largest page size (`?limit=`). A larger number gets status 400. The server finds the end of a page before it sends
-/// the first byte.
+/// User-facing: Largest page size (`?limit=`). A larger number gets status 400. The server finds the end of a page
+/// before it sends the first byte.
 pub const MAX_PAGE: usize = 10_000;
 /// A transaction that writes is charged this multiple of what it reads: for the results, their stored form and the JSON.
 pub(crate) const TXN_RESULT_COPIES: usize = 4;
 /// Changes that an event stream examines before other tasks run. A background thread collects a revision with more.
 pub(crate) const STREAM_SCAN: usize = 1_000;
-/// Bytes of keys and values that one transaction may return. A transaction that reads more gets status 413.
+/// User-facing: Bytes of keys and values that one transaction may return. A transaction that reads more gets status
+/// 413.
 pub const MAX_TXN_ANSWER: usize = 32 * MIB;
 
 // --- The web UI ------------------------------------------------------------------------------------------------------
@@ -159,21 +163,22 @@ pub(crate) const SUBSCRIPTION_IDLE: Duration = Duration::from_secs(15 * 60);
 
 // --- DNS -------------------------------------------------------------------------------------------------------------
 
-/// Largest datagram that every DNS client accepts, in bytes (RFC 1035).
+/// User-facing: Largest datagram that every DNS client accepts, in bytes (RFC 1035).
 pub const DNS_DATAGRAM: usize = 512;
-/// Most records in a response of [`DNS_DATAGRAM`] bytes, even if `udp_answer_limit` allows more. As in Consul.
+/// User-facing: Most records in a response of [`DNS_DATAGRAM`] bytes, even if `udp_answer_limit` allows more. As in
+/// Consul.
 pub const DNS_DATAGRAM_RECORDS: usize = 8;
 /// Largest DNS query. Its name has at most 255 bytes; the rest is for options.
 pub const DNS_QUESTION: usize = 4 * KIB;
 /// Name servers in the response for a zone. As in Consul.
 pub const DNS_NAME_SERVERS: usize = 3;
-/// Longest chain of CNAME records that is followed, because a chain can loop. As in Consul.
+/// User-facing: Longest chain of CNAME records that is followed, because a chain can loop. As in Consul.
 pub const DNS_ALIAS_STEPS: usize = 3;
 /// CNAME targets outside quorate's zones that are resolved for one response.
 pub const DNS_ALIASES: usize = 8;
 /// Records that a response includes for each external CNAME target.
 pub const DNS_ALIAS_RECORDS: usize = 32;
-/// UDP queries that can wait for a recursor or for the leader. Further queries are dropped.
+/// User-facing: UDP queries that can wait for a recursor or for the leader. Further queries are dropped.
 pub const DNS_PENDING: usize = 1_024;
 /// How long a lagging server waits for another server's DNS response before it uses its own data. Half of [`DNS_LOOK`].
 pub(crate) const DNS_RELAY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -182,7 +187,7 @@ pub(crate) const DNS_RECURSIONS: usize = DNS_PENDING * 3 / 4;
 /// How long a thread serves UDP queries before it yields to other clients. About twenty usual responses, or one large
 /// response.
 pub(crate) const DNS_TIME_SLICE: Duration = Duration::from_micros(100);
-/// TCP connections from one client address.
+/// User-facing: TCP connections from one client address.
 pub const DNS_CONNECTIONS_PER_CLIENT: usize = 64;
 /// Idle timeout of a DNS connection over TCP, and the timeout for sending a response.
 pub const DNS_IDLE: Duration = Duration::from_secs(10);
@@ -197,23 +202,24 @@ pub(crate) const DNS_SETTINGS_CACHED: usize = 256;
 
 // --- Access control --------------------------------------------------------------------------------------------------
 
-/// Longest name of a policy or a role, in bytes. As in Consul.
+/// User-facing: Longest name of a policy or a role, in bytes. As in Consul.
 pub const MAX_ACL_NAME: usize = 128;
-/// Shortest lifetime of a token that expires. As in Consul.
+/// User-facing: Shortest lifetime of a token that expires. As in Consul.
 pub const TOKEN_LIFE_MIN: Duration = Duration::from_secs(60);
 
 // --- Backups ---------------------------------------------------------------------------------------------------------
 
-/// Lowest average rate of a backup upload, in bytes per second. A slower download is ended if another download is
-/// waiting.
+/// User-facing: Lowest average rate of a backup upload, in bytes per second. A slower download is ended if another
+/// download is waiting.
 pub const UPLOAD_RATE: u64 = 150_000;
 /// How long a backup transfer that was faster earlier may stay below [`UPLOAD_RATE`].
 pub(crate) const TRANSFER_CREDIT: Duration = Duration::from_secs(300);
 /// How often a slow backup download checks whether another download is waiting.
 pub(crate) const SLOW_DOWNLOAD_CHECK: Duration = Duration::from_secs(1);
-/// Backups that a server sends at once. Further downloads wait. Each download keeps overwritten rows in memory.
+/// User-facing: Backups that a server sends at once. Further downloads wait. Each download keeps overwritten rows in
+/// memory.
 pub(crate) const SNAPSHOT_DOWNLOADS: usize = 2;
-/// How long a backup or a restore waits behind other backups or restores on the same node.
+/// User-facing: How long a backup or a restore waits behind other backups or restores on the same node.
 pub const SNAPSHOT_TURN: Duration = Duration::from_secs(60);
 
 // --- Logging ---------------------------------------------------------------------------------------------------------
@@ -240,10 +246,10 @@ pub(crate) const CLIENT_WORKERS: usize = 4;
 
 // --- Folders ---------------------------------------------------------------------------------------------------------
 
-/// Largest request body of a folder push, with its values in base64. Decoding it must fit into one client's share of
-/// the budget.
+/// User-facing: Largest request body of a folder push, with its values in base64. Decoding it must fit into one
+/// client's share of the budget.
 pub(crate) const MAX_PUSH: usize = 24 * MIB;
-/// Bytes of keys and values in a response about a folder.
+/// User-facing: Bytes of keys and values in a response about a folder.
 pub(crate) const MAX_FOLDER_ANSWER: usize = 48 * MIB;
 /// A response with a folder's changes is built on the request's thread up to this size, and up to this many drafts to
 /// search.
@@ -259,7 +265,7 @@ pub(crate) const SEARCH_CACHE_BYTES: usize = 256 * KIB;
 pub(crate) const LINEAR_SEARCH: usize = 128;
 /// Values that one log entry erases. That many of the longest keys fit into it.
 pub(crate) const ERASED_AT_ONCE: usize = 512;
-/// Most lines of a value that a draft can merge. The memory of a merge grows with the number of lines.
+/// User-facing: Most lines of a value that a draft can merge. The memory of a merge grows with the number of lines.
 pub(crate) const MERGE_LINES: usize = 100_000;
 /// Most lines that one request merges. The base and both sides of each value count.
 pub(crate) const MERGE_REQUEST_LINES: usize = 10_000_000;
@@ -292,7 +298,7 @@ pub(crate) const AGENT_CERTIFICATE_LIFE: Duration = Duration::from_secs(72 * 60 
 /// Shortest and longest pause between an agent's requests for a certificate.
 pub(crate) const ENROLLMENT_RETRY: Duration = Duration::from_millis(250);
 pub(crate) const ENROLLMENT_PAUSE: Duration = Duration::from_secs(15);
-/// How long the certificate of a host that was set up with `-init` or a join token is valid.
+/// User-facing: How long the certificate of a host that was set up with `-init` or a join token is valid.
 pub(crate) const HOST_CERTIFICATE_LIFE: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 /// A host's certificate is renewed this long before it expires, which is a month before any expiry warning.
 pub(crate) const HOST_RENEWAL: Duration = Duration::from_secs(60 * 24 * 60 * 60);
@@ -321,7 +327,8 @@ pub(crate) const DATACENTER_SILENCE: Duration = Duration::from_secs(60);
 pub(crate) const CERTIFIED_INTERFACES: usize = 32;
 /// How often the leader looks at a rotation of secrets, and records its progress.
 pub(crate) const ROTATION_POLL: Duration = Duration::from_secs(1);
-/// Most servers that are enrolled, with those that are gone and not revoked. Each host gets their keys in one message.
+/// User-facing: Most servers that are enrolled, with those that are gone and not revoked. Each host gets their keys in
+/// one message.
 pub(crate) const ENROLLED_SERVERS: usize = 256;
 /// The pause after each step of a rotation. Hosts reread their certificate files in it, and requests with old tokens end.
 pub(crate) const ROTATION_STEP_PAUSE: Duration = Duration::from_secs(5);
@@ -344,7 +351,7 @@ pub(crate) const HOST_EXPIRY_POLL: Duration = Duration::from_secs(30);
 pub(crate) const NAME_RESERVATION: Duration = Duration::from_secs(60);
 /// How long `quorate agent -init` retries each of its writes.
 pub(crate) const INIT_TIMEOUT: Duration = Duration::from_secs(120);
-/// The default and the longest life of a join token.
+/// User-facing: The default and the longest life of a join token.
 pub(crate) const JOIN_TOKEN_TTL: Duration = Duration::from_secs(60 * 60);
 pub(crate) const MAX_JOIN_TOKEN_TTL: Duration = Duration::from_secs(366 * 24 * 60 * 60);
 
@@ -382,23 +389,23 @@ pub(crate) const MESH_BOOTSTRAP: Duration = Duration::from_millis(250);
 
 // --- etcd's API ------------------------------------------------------------------------------------------------------
 
-/// Concurrent gRPC streams that one connection may have, however little memory the server has. etcd's client sends all
-/// its calls over one connection.
+/// User-facing: Concurrent gRPC streams that one connection may have, however little memory the server has. etcd's
+/// client sends all its calls over one connection.
 pub(crate) const ETCD_STREAMS: u32 = 4096;
 /// HTTP/2 flow-control window of one gRPC call. It makes a burst of messages wait at its client, and still lets the
 /// largest request arrive within etcdctl's 5 s over a round trip of 300 ms.
 pub(crate) const ETCD_STREAM_WINDOW: u32 = 128 * KIB as u32;
-/// Connections from one address. One kube-apiserver holds about 60, and one more for each custom resource.
+/// User-facing: Connections from one address. One kube-apiserver holds about 60, and one more for each custom resource.
 pub(crate) const ETCD_CONNECTIONS_PER_CLIENT: usize = 2048;
 /// Eighths of the unreserved file descriptors that etcd connections may use. They are part of [`HTTP_FILES`].
 pub(crate) const ETCD_FILES: usize = 1;
-/// Largest request to the JSON gateway, where keys and values are in base64.
+/// User-facing: Largest request to the JSON gateway, where keys and values are in base64.
 pub(crate) const ETCD_JSON_REQUEST: usize = 3 * MIB;
 /// Memory charged for each comparison or operation of a transaction, including its copies and its result.
 pub(crate) const ETCD_OPERATION_BYTES: usize = KIB;
 /// Memory charged for each unsent key or event, in addition to the bytes of its key and value.
 pub(crate) const ETCD_ROW_BYTES: usize = 320;
-/// Largest response. etcd's client accepts no more.
+/// User-facing: Largest response. etcd's client accepts no more.
 pub(crate) const ETCD_ANSWER: usize = i32::MAX as usize;
 /// A response above this size is encoded on another thread.
 pub(crate) const ETCD_LONG_ANSWER: usize = 2 * MIB;
@@ -486,7 +493,7 @@ pub(crate) const SEMAPHORE_PAUSE: Duration = Duration::from_millis(500);
 
 /// The tokens of an auth method that are deleted in the primary datacenter at a time.
 pub(crate) const TOKEN_DELETIONS: usize = 16;
-/// After this many wrong passwords for a user, an address is limited to one attempt per interval.
+/// User-facing: After this many wrong passwords for a user, an address is limited to one attempt per interval.
 pub(crate) const LOGIN_BURST: u32 = 10;
 pub(crate) const LOGIN_INTERVAL: Duration = Duration::from_secs(1);
 /// Pairs of address and user that each port tracks to throttle logins.
@@ -495,8 +502,8 @@ pub(crate) const LOGIN_CLIENTS: usize = 16_384;
 pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The passwords that are hashed at once. The other cores stay free for requests.
 pub(crate) const PASSWORD_THREADS: usize = 2;
-/// The bcrypt cost of new passwords, as in etcd, and the allowed costs of hashes that clients supply. Each step doubles
-/// the time.
+/// User-facing: The bcrypt cost of new passwords, as in etcd, and the allowed costs of hashes that clients supply. Each
+/// step doubles the time.
 pub(crate) const PASSWORD_COST: u32 = 10;
 pub(crate) const PASSWORD_COSTS: std::ops::RangeInclusive<u32> = 4..=14;
 /// Attempts to verify a login's credential, if the auth method changes during each attempt.
@@ -504,19 +511,20 @@ pub(crate) const LOGIN_ATTEMPTS: usize = 16;
 
 // --- ZooKeeper's protocol --------------------------------------------------------------------------------------------
 
-/// ZooKeeper connections from one client address, as for etcd.
+/// User-facing: ZooKeeper connections from one client address, as for etcd.
 pub(crate) const ZOOKEEPER_CONNECTIONS_PER_CLIENT: usize = ETCD_CONNECTIONS_PER_CLIENT;
 /// Eighths of the unreserved file descriptors that ZooKeeper connections may use, as for etcd.
 pub(crate) const ZOOKEEPER_FILES: usize = ETCD_FILES;
-/// Sessions of one client address. `limits.sessions_per_client` changes it. Opening a session needs no token.
+/// User-facing: Sessions of one client address. `limits.sessions_per_client` changes it. Opening a session needs no
+/// token.
 pub(crate) const ZOOKEEPER_SESSIONS_PER_CLIENT: u32 = 16_384;
 /// Largest connect request, the first frame of a connection.
 pub(crate) const ZOOKEEPER_HANDSHAKE: usize = KIB;
 /// Read buffer and write buffer of a connection.
 pub(crate) const ZOOKEEPER_READ: usize = 8 * KIB;
 pub(crate) const ZOOKEEPER_WRITE: usize = 32 * KIB;
-/// The output of a four-letter command is truncated at this size, which is enough for 50,000 sessions. It is truncated
-/// earlier if the client's share of the memory for responses is used up.
+/// User-facing: The output of a four-letter command is truncated at this size, which is enough for 50,000 sessions. It
+/// is truncated earlier if the client's share of the memory for responses is used up.
 pub(crate) const ZOOKEEPER_LISTING: usize = 8 * MIB;
 /// Memory charged for a write request, as a multiple of its size on the wire.
 pub(crate) const ZOOKEEPER_REQUEST_COPIES: usize = 12;
@@ -524,14 +532,16 @@ pub(crate) const ZOOKEEPER_REQUEST_COPIES: usize = 12;
 /// entry.
 pub(crate) const ZOOKEEPER_BATCH: usize = 1_000;
 pub(crate) const ZOOKEEPER_BATCH_BYTES: usize = MIB;
-/// Largest response to a `multiRead`: 128 full znodes. It bounds the work of a request that repeats its reads.
+/// User-facing: Largest response to a `multiRead`: 128 full znodes. It bounds the work of a request that repeats its
+/// reads.
 pub(crate) const ZOOKEEPER_REPLY: usize = 128 * MIB;
 /// A larger response, or one with more znodes, is sent in chunks. Other tasks run after this many of its znodes.
 pub(crate) const ZOOKEEPER_WHOLE_REPLY: usize = MIB;
 pub(crate) const ZOOKEEPER_LONG_LIST: usize = 2_000;
 /// Watches of an earlier connection that are set again before other tasks run.
 pub(crate) const ZOOKEEPER_RESUMED_AT_ONCE: usize = 500;
-/// Authenticated identities of one connection, and the longest `user:password`. Each log entry carries the identities.
+/// User-facing: Authenticated identities of one connection, and the longest `user:password`. Each log entry carries the
+/// identities.
 pub(crate) const ZOOKEEPER_IDENTITIES: usize = 16;
 pub(crate) const ZOOKEEPER_SECRET: usize = KIB;
 /// Largest SASL DIGEST-MD5 response, as in RFC 2831.

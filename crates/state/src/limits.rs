@@ -6,10 +6,10 @@ pub use quorate_api::limits::*;
 
 // --- Keys and transactions -------------------------------------------------------------------------------------------
 
-/// Longest key, after percent-decoding. A longer key gets status 414. Consul has no limit. hyper's default for all
-/// headers is close to this.
+/// User-facing: Longest key, after percent-decoding. A longer key gets status 414. Consul has no limit. hyper's default
+/// for all headers is close to this.
 pub const MAX_KEY: usize = 8 * KIB;
-/// All indexes are below this, so that every JSON parser can represent them exactly.
+/// User-facing: All indexes are below this, so that every JSON parser can represent them exactly.
 pub const MAX_REVISION: u64 = 1 << 53;
 /// A value up to this size is copied into its row. Sharing it with its command would allocate a counter of 32 bytes, which
 /// lives as long as the row.
@@ -19,10 +19,10 @@ pub const TOMBSTONE_TTL: Duration = Duration::from_secs(15 * 60);
 /// Most tombstones. If there are more, the oldest is removed early, which raises the smallest index of every list
 /// (guarantee R4).
 pub const MAX_TOMBSTONES: usize = 100_000;
-/// Revisions in the history of keys, which serves slow readers of the event stream and reads of the past. Older
-/// revisions are dropped. `history.revisions` changes it. This covers a few seconds of the fastest writers.
+/// User-facing: Revisions in the history of keys, which serves slow readers of the event stream and reads of the past.
+/// Older revisions are dropped. `history.revisions` changes it. This covers a few seconds of the fastest writers.
 pub const HISTORY_REVISIONS: u64 = 100_000;
-/// Bytes of the history, in memory and in each checkpoint. `history.bytes` changes it.
+/// User-facing: Bytes of the history, in memory and in each checkpoint. `history.bytes` changes it.
 pub const HISTORY_BYTES: u64 = 64 * MIB as u64;
 /// Rows that a cursor takes from its table at once, so that it searches for its position only once for all of them.
 pub(crate) const CURSOR_PAGE: usize = 32;
@@ -35,14 +35,14 @@ pub(crate) const LARGE_REVISION: usize = 4096;
 /// Deleting more keys under a prefix counts as one change of the whole prefix, which also wakes blocking queries for
 /// missing keys under that prefix.
 pub(crate) const TOUCHED_KEYS: usize = 256;
-/// Operations of one transaction. A transaction with more gets status 413. As in Consul.
+/// User-facing: Operations of one transaction. A transaction with more gets status 413. As in Consul.
 pub const MAX_TXN_OPERATIONS: usize = 128;
-/// Bytes of keys and values that a transaction with writes may read. More gets status 413, because the response is
-/// stored for retries and sent in one frame.
+/// User-facing: Bytes of keys and values that a transaction with writes may read. More gets status 413, because the
+/// response is stored for retries and sent in one frame.
 pub const MAX_TXN_RESULTS: usize = 2 * MIB;
 /// Tombstones that one log entry removes. An entry creates fewer, so the removal keeps up.
 pub const DUE_TOMBSTONES: usize = 128;
-/// Largest `?expire` of a key: ten years.
+/// User-facing: Largest `?expire` of a key: ten years.
 pub(crate) const MAX_EXPIRY: Duration = Duration::from_secs(87_600 * 3600);
 /// While any key has an expiry time, the leader writes a log entry at least this often, to advance log time.
 pub(crate) const EXPIRY_TICK: Duration = Duration::from_secs(30);
@@ -51,14 +51,14 @@ pub(crate) const DUE_KEYS: usize = 128;
 
 // --- The service mesh ------------------------------------------------------------------------------------------------
 
-/// Largest config entry, in bytes of JSON. It is enough for 4,000 intentions of one destination.
+/// User-facing: Largest config entry, in bytes of JSON. It is enough for 4,000 intentions of one destination.
 pub const MAX_CONFIG_ENTRY: usize = 512 * KIB;
-/// Retired root certificates that are still trusted. Every proxy receives them all. At the limit, a rotation is
-/// refused.
+/// User-facing: Retired root certificates that are still trusted. Every proxy receives them all. At the limit, a
+/// rotation is refused.
 pub const MAX_RETIRED_ROOTS: usize = 32;
-/// Longest root certificate, in bytes of PEM. A generated root has about 700 bytes.
+/// User-facing: Longest root certificate, in bytes of PEM. A generated root has about 700 bytes.
 pub const MAX_ROOT: usize = 16 * KIB;
-/// Longest settings of a service instance for a service mesh, in bytes.
+/// User-facing: Longest settings of a service instance for a service mesh, in bytes.
 pub const MAX_MESH: usize = 64 * KIB;
 
 // --- Backups ---------------------------------------------------------------------------------------------------------
@@ -69,7 +69,7 @@ pub const RESTORE_PART: usize = MIB;
 pub(crate) const RESTORE_PART_ROWS: usize = RESTORE_PART / 5;
 /// Most bytes of the parts of a restore that are not decoded yet. Below cluster version 10, that is the whole backup.
 pub const MAX_RESTORE: u64 = 4096 * MIB as u64;
-/// A restore is cancelled after this time without progress, in log time.
+/// User-facing: A restore is cancelled after this time without progress, in log time.
 pub const RESTORE_PATIENCE: Duration = Duration::from_secs(60);
 /// Replaces [`RESTORE_PATIENCE`] in the last phase of a restore, which stops all leases. That phase needs only one more
 /// log entry, so its timeout is shorter.
@@ -83,7 +83,7 @@ pub const JUMP_PER_MILLISECOND: u64 = 256;
 /// The clock times that [`JUMP_PER_MILLISECOND`] applies to, in Unix milliseconds: from 2020 to 2220. So a wrong clock
 /// cannot use up the revisions.
 pub(crate) const JUMP_TIMES: std::ops::RangeInclusive<u64> = 1_577_836_800_000..=7_889_184_000_000;
-/// Largest backup before compression that a restore accepts.
+/// User-facing: Largest backup before compression that a restore accepts.
 pub const MAX_ARCHIVE: u64 = 32 * 1024 * MIB as u64;
 /// How much of a server's memory the state may take during a restore: below cluster version 11, and on a server with less
 /// than [`MIN_SERVER_MEMORY`].
@@ -109,33 +109,36 @@ pub(crate) const COMPRESSION_SAMPLE: usize = 32 * KIB;
 
 /// Expired lock-delays that one log entry removes. Later entries remove the rest, which block no lock meanwhile.
 pub const DUE_DELAYS: usize = 256;
-/// Sessions in the queues of all locks together. Each waiter is a stored row. Further waiters are refused.
+/// User-facing: Sessions in the queues of all locks together. Each waiter is a stored row. Further waiters are refused.
 pub const MAX_WAITERS: usize = 100_000;
-/// Longest wait of one request for a lock. The client can retry, and keeps its position in the queue.
+/// User-facing: Longest wait of one request for a lock. The client can retry, and keeps its position in the queue.
 pub const MAX_LOCK_WAIT: Duration = MAX_QUERY_TIME;
 /// Lock waits that one log entry ends, and locks that it grants to the next waiter.
 pub const DUE_WAITERS: usize = 256;
-/// Longest TTL of a session. As in Consul.
+/// User-facing: Longest TTL of a session. As in Consul.
 pub const MAX_SESSION_TTL: Duration = Duration::from_secs(24 * 60 * 60);
-/// Longest lock-delay: the time for which a lock cannot be acquired after its holder's session is invalidated. As in
-/// Consul.
+/// User-facing: Longest lock-delay: the time for which a lock cannot be acquired after its holder's session is
+/// invalidated. As in Consul.
 pub const MAX_LOCK_DELAY: Duration = Duration::from_secs(60);
-/// Health checks that one session can depend on.
+/// User-facing: Health checks that one session can depend on.
 pub const MAX_SESSION_CHECKS: usize = 64;
 
 // --- Access control --------------------------------------------------------------------------------------------------
 
 /// Expired tokens that one log entry deletes.
 pub const DUE_TOKENS: usize = 256;
-/// Policies, roles or identities of one token or role.
+/// User-facing: Policies, roles or identities of one token or role.
 pub const MAX_ACL_LINKS: usize = 256;
-/// Permissions of one etcd role, and the total size of their keys. Each request of the role's users scans them.
+/// User-facing: Permissions of one etcd role, and the total size of their keys. Each request of the role's users scans
+/// them.
 pub(crate) const MAX_ROLE_PERMISSIONS: usize = 4_096;
 pub(crate) const MAX_ROLE_BYTES: usize = 512 * KIB;
-/// Longest description of a token, policy, role, auth method or binding rule, in bytes. Consul has no limit. Before
-/// cluster version 9 it is [`MAX_NAME`].
+/// User-facing: Longest description of a token, policy, role, auth method or binding rule, in bytes. Consul has no
+/// limit.
+///
+/// Before cluster version 9 it is [`MAX_NAME`].
 pub(crate) const MAX_DESCRIPTION: usize = 16 * KIB;
-/// Longest text of a policy's rules, in bytes.
+/// User-facing: Longest text of a policy's rules, in bytes.
 pub const MAX_POLICY: usize = 128 * KIB;
 /// Stored policies that one request examines for a warning in the log. After a start or a restore, all are due.
 pub(crate) const POLICIES_AT_ONCE: usize = 8;
@@ -146,7 +149,7 @@ pub(crate) const KEPT_COMPILED_RULES: usize = MIB;
 /// Tokens whose permissions a node caches after another node has resolved them, and the most tokens being resolved at
 /// once.
 pub const RIGHTS_KEPT: usize = 4096;
-/// Longest secret of a token, in bytes. The usual secret is a UUID, which is several times shorter.
+/// User-facing: Longest secret of a token, in bytes. The usual secret is a UUID, which is several times shorter.
 pub const MAX_SECRET: usize = 128;
 /// Recent revocations of permissions that the servers remember. If more occur between a write's authorization and its
 /// commit, the write is authorized again.
@@ -156,7 +159,7 @@ pub(crate) const MAX_REVOKED_PREFIX: usize = 256;
 
 // --- The catalog -----------------------------------------------------------------------------------------------------
 
-/// Longest prepared query, in bytes of JSON. Far more than real queries need.
+/// User-facing: Longest prepared query, in bytes of JSON. Far more than real queries need.
 pub const MAX_PREPARED_QUERY: usize = 16 * KIB;
 /// Bytes by which a prepared query template may grow when a name is filled in. A name of [`MAX_NAME`] always fits.
 pub(crate) const MAX_FILLED_TEMPLATE: usize = MIB;
@@ -167,25 +170,26 @@ pub(crate) const TEMPLATE_STEPS: u64 = 4_000_000;
 pub(crate) const UNCOUNTED_AT_ONCE: usize = 8;
 /// The estimate of a write counts at most this many keys of a session or a lease. A write with more is admitted alone.
 pub(crate) const COUNTED_ROWS: usize = 2_000;
-/// Longest name of a node, service, check, session or query, in bytes. Far more than DNS allows.
+/// User-facing: Longest name of a node, service, check, session or query, in bytes. Far more than DNS allows.
 pub const MAX_NAME: usize = 512;
-/// Pairs of metadata or tagged addresses of one node or service. Consul's number for metadata.
+/// User-facing: Pairs of metadata or tagged addresses of one node or service. Consul's number for metadata.
 pub const MAX_PAIRS: usize = 64;
-/// Tags of one service. Traefik and Fabio take their routes from tags.
+/// User-facing: Tags of one service. Traefik and Fabio take their routes from tags.
 pub const MAX_TAGS: usize = 4096;
-/// Total size of one service's tags.
+/// User-facing: Total size of one service's tags.
 pub const MAX_TAG_BYTES: usize = 256 * KIB;
-/// Longest key of metadata, in bytes. As in Consul.
+/// User-facing: Longest key of metadata, in bytes. As in Consul.
 pub const MAX_META_KEY: usize = 128;
-/// Longest value of metadata, in bytes. As in Consul.
+/// User-facing: Longest value of metadata, in bytes. As in Consul.
 pub const MAX_META_VALUE: usize = 512;
-/// Longest output or notes of a check, in bytes. Consul cuts the output of its own checks at 4 KiB.
+/// User-facing: Longest output or notes of a check, in bytes. Consul cuts the output of its own checks at 4 KiB.
 pub const MAX_CHECK_OUTPUT: usize = 64 * KIB;
 /// Removals of instances and checks that a server remembers. An agent that has missed an older removal rereads its
 /// whole node.
 pub(crate) const CATALOG_REMOVALS: usize = 4096;
-/// Bytes that one write of the catalog may copy or visit: the smallest server's memory divided by the first value, clamped
-/// to the given range. Each check copies the tags of its service. A write that needs more gets status 413.
+/// User-facing: Bytes that one write of the catalog may copy or visit: the smallest server's memory divided by the
+/// first value, clamped to the given range. Each check copies the tags of its service. A write that needs more gets
+/// status 413.
 pub(crate) const REGISTRATION_MEMORY_DIVISOR: u64 = 32;
 pub(crate) const REGISTRATION_WORK: std::ops::RangeInclusive<u64> = 32 * MIB as u64..=256 * MIB as u64;
 /// Bytes that each node-level check is charged against [`REGISTRATION_WORK`] for each service instance on its node.
@@ -193,10 +197,10 @@ pub(crate) const REGISTRATION_VISIT: u64 = 64;
 
 // --- Request ids -----------------------------------------------------------------------------------------------------
 
-/// Unacknowledged request ids per incarnation, which is one run of a writing process. The servers store their
-/// responses, so that a retried write is applied only once (guarantee R3).
+/// User-facing: Unacknowledged request ids per incarnation, which is one run of a writing process. The servers store
+/// their responses, so that a retried write is applied only once (guarantee R3).
 pub const OPEN_REQUESTS: usize = 4_096;
-/// Incarnations whose request ids are remembered. The token that has the most loses its idlest one first.
+/// User-facing: Incarnations whose request ids are remembered. The token that has the most loses its idlest one first.
 pub const MAX_INCARNATIONS: usize = 16_384;
 /// Responses that are stored for the retries of all incarnations, about 40 MiB. The token that has the most loses
 /// its idlest incarnation first. This is many times [`OPEN_REQUESTS`], so an incarnation in use is not forgotten.
@@ -217,49 +221,50 @@ pub(crate) const EVICTED_ID_BYTES: u64 = 8 * MIB as u64;
 pub(crate) const EVICTED_ID_ROW_BYTES: usize = 64 * KIB;
 /// Groups of tokens that such a row tells apart, once it has no room for more hashes.
 pub(crate) const EVICTED_ID_TOKENS: u32 = 1_024;
-/// An incarnation's request ids are forgotten after this idle time, in log time (the window of guarantee R3). An agent
-/// stops retrying after half of this time.
+/// User-facing: An incarnation's request ids are forgotten after this idle time, in log time (the window of guarantee
+/// R3). An agent stops retrying after half of this time.
 pub const REQUEST_MEMORY: Duration = Duration::from_secs(10 * 60);
 
 // --- Folders ---------------------------------------------------------------------------------------------------------
 
-/// Folder rules in a cluster. Further rules are refused. Enough for one rule per service and stage.
+/// User-facing: Folder rules in a cluster. Further rules are refused. Enough for one rule per service and stage.
 pub(crate) const MAX_RULES: usize = 10_000;
 /// Subfolders whose own rule was removed, and whose versions therefore begin later than those of the enclosing folder.
 /// With more, the whole folder's versions count as beginning later.
 pub(crate) const MAX_VERSION_GAPS: usize = 16;
-/// File patterns of one rule. A write under the rule tries each.
+/// User-facing: File patterns of one rule. A write under the rule tries each.
 pub(crate) const MAX_FILE_RULES: usize = 64;
-/// Recorded changes of one folder rule, and of all rules. The oldest change is dropped first.
+/// User-facing: Recorded changes of one folder rule, and of all rules. The oldest change is dropped first.
 pub(crate) const CHANGES_PER_RULE: usize = 100;
 pub(crate) const MAX_RULE_CHANGES: usize = 100_000;
 /// Erased keys that are remembered for replicas in other datacenters. The oldest record is dropped first.
 pub(crate) const MAX_ERASURES: usize = 50_000;
-/// Most versions per key that a folder rule can retain.
+/// User-facing: Most versions per key that a folder rule can retain.
 pub(crate) const MAX_VERSIONS: u32 = 10_000;
-/// Versions that a change of a folder rule creates or drops in one log entry, during which the servers apply no other
-/// entry. A change that would create more is refused.
+/// User-facing: Versions that a change of a folder rule creates or drops in one log entry, during which the servers
+/// apply no other entry. A change that would create more is refused.
 pub(crate) const VERSIONS_AT_ONCE: usize = 50_000;
 /// If a change of a folder rule drops more than [`VERSIONS_AT_ONCE`] versions, each later log entry processes this
 /// many.
 pub(crate) const DUE_VERSIONS: usize = 2_000;
-/// Longest JSON Schema of a rule, in bytes.
+/// User-facing: Longest JSON Schema of a rule, in bytes.
 pub const MAX_SCHEMA: usize = MIB;
-/// Longest message that describes a change to a folder. A long git commit message fits.
+/// User-facing: Longest message that describes a change to a folder. A long git commit message fits.
 pub const MAX_MESSAGE: usize = 16 * KIB;
-/// Drafts in all folders, and drafts per token or address. Further drafts are refused.
+/// User-facing: Drafts in all folders, and drafts per token or address. Further drafts are refused.
 pub(crate) const MAX_DRAFTS: usize = 10_000;
 pub(crate) const DRAFTS_PER_CLIENT: usize = 1_000;
 /// At the storage quota, a draft that only deletes keys is accepted while all drafts together are smaller than this. A
 /// folder that requires review needs a draft to free space.
 pub(crate) const DRAFTS_BEYOND_QUOTA: u64 = 8 * MIB as u64;
-/// Staged bytes of unfinished folder pushes: in total, and per token or address. The storage quota does not count them.
+/// User-facing: Staged bytes of unfinished folder pushes: in total, and per token or address. The storage quota does
+/// not count them.
 pub(crate) const MAX_UPLOADS: u64 = 256 * MIB as u64;
 pub(crate) const UPLOADS_PER_CLIENT: u64 = 64 * MIB as u64;
 /// A staged part of a push is dropped after this time, in log time.
 pub(crate) const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
-/// Stored reports of which folder revision a host has applied: in total, and per token or address. Further reports are
-/// refused. A whole fleet can share a token.
+/// User-facing: Stored reports of which folder revision a host has applied: in total, and per token or address. Further
+/// reports are refused. A whole fleet can share a token.
 pub(crate) const MAX_REPORTS: usize = 100_000;
 pub(crate) const REPORTS_PER_CLIENT: usize = 25_000;
 /// Records of hosts that have failed or dropped out of a rollout: in total, and per token or address. The oldest record
@@ -273,17 +278,19 @@ pub(crate) const REPORT_TTL: Duration = Duration::from_secs(5 * 60);
 
 // --- etcd's API ------------------------------------------------------------------------------------------------------
 
-/// Longest etcd key. etcd itself limits only the request size, but here the key must fit into a checkpoint.
+/// User-facing: Longest etcd key. etcd itself limits only the request size, but here the key must fit into a
+/// checkpoint.
 pub const MAX_ETCD_KEY: usize = 16 * KIB;
-/// Largest request, and so the largest value. etcd's default.
+/// User-facing: Largest request, and so the largest value. etcd's default.
 pub const MAX_ETCD_REQUEST: usize = 3 * MIB / 2;
-/// Comparisons, or operations of one branch, in a transaction, unless `etcd.max_txn_ops` says otherwise. etcd's default.
+/// User-facing: Comparisons, or operations of one branch, in a transaction, unless `etcd.max_txn_ops` says otherwise.
+/// etcd's default.
 pub const MAX_ETCD_OPERATIONS: usize = 128;
-/// Comparisons and operations of a transaction, including all nested transactions.
+/// User-facing: Comparisons and operations of a transaction, including all nested transactions.
 pub const MAX_ETCD_NESTED_OPERATIONS: usize = 4096;
-/// Levels of nested transactions. The code that executes them recurses.
+/// User-facing: Levels of nested transactions. The code that executes them recurses.
 pub(crate) const MAX_ETCD_DEPTH: usize = 128;
-/// Longest TTL of a lease, in seconds. As in etcd.
+/// User-facing: Longest TTL of a lease, in seconds. As in etcd.
 pub const MAX_ETCD_TTL: u64 = 9_000_000_000;
 /// After a restore or a recovery, a lease with a longer TTL delays only the locks next to its own keys, not all locks.
 /// Kubernetes' events have leases of an hour.
@@ -321,27 +328,28 @@ pub const MAX_CHECKPOINT_KEY: usize = 32 * KIB;
 
 // --- Joining and leaving ---------------------------------------------------------------------------------------------
 
-/// Join tokens that have neither expired nor been used up.
+/// User-facing: Join tokens that have neither expired nor been used up.
 pub(crate) const MAX_JOIN_TOKENS: usize = 2_000;
 /// The revoked hosts that all hosts know by their ids, and keep out of gossip. An older one is listed again if it returns.
 pub(crate) const MAX_REVOKED_HOSTS: usize = 256;
-/// The other datacenters that have joined with a token. A report about all of them must fit into 64 KiB.
+/// User-facing: The other datacenters that have joined with a token. A report about all of them must fit into 64 KiB.
 pub(crate) const MAX_DATACENTERS: usize = 24;
 /// The servers that are joining one other datacenter at the same time.
 pub(crate) const MAX_TICKETS: usize = 64;
 /// The present and former tokens of `admin.env` that a cluster remembers, so that no restore changes them.
 pub(crate) const MAX_ADMIN_TOKENS: usize = 256;
-/// Former CAs whose clients still work. Hosts send all of them in each handshake.
+/// User-facing: Former CAs whose clients still work. Hosts send all of them in each handshake.
 pub(crate) const MAX_FORMER_CAS: usize = 3;
 /// Hosts that a rotation names as slow, or as locked out.
 pub(crate) const ROTATION_NAMES: usize = 50;
 
 // --- Recovery from a lost quorum -------------------------------------------------------------------------------------
 
-/// A recovery delays all locks by at least this. It covers unknown sessions with a TTL of up to 30 s, and gives the
-/// holders of sessions without a TTL the time to notice.
+/// User-facing: A recovery delays all locks by at least this. It covers unknown sessions with a TTL of up to 30 s, and
+/// gives the holders of sessions without a TTL the time to notice.
 pub(crate) const MIN_RECOVERY_DELAY: Duration = Duration::from_secs(60);
-/// Longest time for which a recovery delays all locks: the lifetime of the longest session, plus its lock-delay.
+/// User-facing: Longest time for which a recovery delays all locks: the lifetime of the longest session, plus its
+/// lock-delay.
 pub(crate) const MAX_RECOVERY_DELAY: Duration = MAX_SESSION_TTL.saturating_mul(2).saturating_add(MAX_LOCK_DELAY);
 /// How often the leader writes an entry while all locks are delayed.
 pub(crate) const RECOVERY_TICK: Duration = Duration::from_secs(1);
@@ -350,8 +358,8 @@ pub(crate) const EXAMINED_DELAYS: usize = 64;
 
 // --- Datacenters -----------------------------------------------------------------------------------------------------
 
-/// Datasets that a datacenter replicates from other datacenters. Each replica has a connection to its source, and every
-/// write is compared with all replicas.
+/// User-facing: Datasets that a datacenter replicates from other datacenters. Each replica has a connection to its
+/// source, and every write is compared with all replicas.
 pub const MAX_REPLICAS: usize = 24;
 /// Datasets whose lineage, the sequence of datacenters that have owned them, is remembered. At the limit, a dataset
 /// that is no longer replicated is forgotten.
@@ -361,7 +369,7 @@ pub(crate) const MAX_ANCESTORS: usize = 16;
 
 // --- Imports from Consul ---------------------------------------------------------------------------------------------
 
-/// The largest record of a Consul snapshot: four times the largest value.
+/// User-facing: The largest record of a Consul snapshot: four times the largest value.
 pub(crate) const IMPORT_RECORD: u64 = 4 * MAX_VALUE_CEILING as u64;
 /// Values in one record of a Consul snapshot, including field names. The 4,000 intentions of a full config entry have
 /// half as many.
@@ -403,7 +411,7 @@ pub(crate) const EVICTED_AT_ONCE: usize = EVICTED_ETCD_CHANGES;
 
 /// The default quota is the smallest server's memory divided by this number, so that a restore fits beside the data.
 pub(crate) const QUOTA_MEMORY_DIVISOR: u64 = 3;
-/// The largest default quota. A backup of this much data can still be restored.
+/// User-facing: The largest default quota. A backup of this much data can still be restored.
 pub(crate) const MAX_DEFAULT_QUOTA: u64 = MAX_ARCHIVE / 2;
 /// The storage quota of a new cluster, until it knows the memory of its servers.
 pub const DEFAULT_QUOTA: u64 = 2048 * MIB as u64;
@@ -414,16 +422,16 @@ pub(crate) const MIN_QUOTA_MARGIN: u64 = 64 * MIB as u64;
 /// Size limit for each of tombstones, lock waiters and hosts' reports. Beyond it, the oldest tombstones are dropped,
 /// and only short waiters and reports are accepted. With keys of 250 bytes, the limits on their numbers apply first.
 pub(crate) const TRANSIENT_TABLE_BYTES: u64 = 32 * MIB as u64;
-/// The largest value with which a lock can be taken or released when the quota is reached.
+/// User-facing: The largest value with which a lock can be taken or released when the quota is reached.
 pub const LOCK_VALUE_ABOVE_QUOTA: usize = 4 * KIB;
 /// A semaphore's list of holders may exceed [`LOCK_VALUE_ABOVE_QUOTA`] by this many bytes per holder.
 pub(crate) const SEMAPHORE_SLOT_BYTES: usize = 64;
 
 // --- ZooKeeper's protocol --------------------------------------------------------------------------------------------
 
-/// Longest session timeout. After a restore, new sessions can be refused for up to this time.
+/// User-facing: Longest session timeout. After a restore, new sessions can be refused for up to this time.
 pub const MAX_ZOOKEEPER_TIMEOUT: Duration = MAX_SESSION_TTL;
-/// Largest ACL of a znode, in bytes and in grants. Each operation on the znode scans the ACL.
+/// User-facing: Largest ACL of a znode, in bytes and in grants. Each operation on the znode scans the ACL.
 pub const MAX_ZNODE_ACL: usize = 64 * KIB;
 pub const MAX_ZNODE_GRANTS: usize = 256;
 /// Memory for events that watches may not have seen yet, and the bytes charged per event in addition to its strings.
@@ -437,7 +445,7 @@ pub(crate) const RECENT_ZNODE_EVENT_BYTES: usize = 256 * MIB;
 pub(crate) const DUE_ZNODES: usize = 1_000;
 /// Bytes above the quota in which containers can still be created.
 pub(crate) const CONTAINER_RESERVE: u64 = 16 * MIB as u64;
-/// Above the storage quota, a session with this many ephemeral znodes cannot create more.
+/// User-facing: Above the storage quota, a session with this many ephemeral znodes cannot create more.
 pub(crate) const EPHEMERALS_ABOVE_QUOTA: usize = 1_000;
 /// Largest zxid, which must fit into a signed number, and largest imported zxid, which leaves room for all later writes
 /// and restores.
@@ -446,12 +454,12 @@ pub(crate) const MAX_IMPORTED_ZXID: u64 = MAX_ZXID / 2;
 
 // --- Imports from etcd and ZooKeeper ---------------------------------------------------------------------------------
 
-/// Concurrent imports, and the total size of the names that one import stores. Each write to the key space is checked
-/// against all imports.
+/// User-facing: Concurrent imports, and the total size of the names that one import stores. Each write to the key space
+/// is checked against all imports.
 pub(crate) const MAX_MIGRATIONS: usize = 64;
 pub(crate) const MAX_MIGRATION_BYTES: usize = 32 * KIB;
 /// Records in one batch or page of an import, and their total size. A single record may be larger.
 pub const MIGRATION_BATCH: usize = 2_000;
 pub const MIGRATION_BATCH_BYTES: usize = MIB;
-/// Most data in an imported znode. With its path and ACL, the znode must fit into a forwarded request.
+/// User-facing: Most data in an imported znode. With its path and ACL, the znode must fit into a forwarded request.
 pub(crate) const MAX_MIGRATED_ZNODE: usize = MAX_VALUE_CEILING - 96 * KIB;

@@ -6,7 +6,7 @@ pub use quorate_base::limits::*;
 
 // --- TLS certificates ------------------------------------------------------------------------------------------------
 
-/// Largest certificate file. The bundle of all CAs that browsers trust takes 220 KB.
+/// User-facing: Largest certificate file. The bundle of all CAs that browsers trust takes 220 KB.
 pub const PEM_FILE: usize = 4 * MIB;
 /// The log warns about a certificate that expires within this time.
 pub(crate) const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 24 * 60 * 60);
@@ -14,8 +14,8 @@ pub(crate) const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 24 * 6
 pub(crate) const CERTIFICATE_CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// How long the cluster CA that `quorate agent -init` creates is valid.
 pub(crate) const CLUSTER_CA_LIFE: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
-/// Longest chain of an operator's cluster CA, in bytes of PEM: three certificates with the largest RSA keys. A host gets
-/// it twice, with those of the former CAs, in one message of 64 KiB.
+/// User-facing: Longest chain of an operator's cluster CA, in bytes of PEM: three certificates with the largest RSA
+/// keys. A host gets it twice, with those of the former CAs, in one message of 64 KiB.
 pub(crate) const CLUSTER_CA_BYTES: usize = 7 * 1024;
 /// Certificates of the cluster CA are backdated by this time, so that a wrong time zone cannot split a cluster.
 pub(crate) const CLUSTER_CA_BACKDATE: Duration = Duration::from_secs(24 * 60 * 60);
@@ -51,12 +51,13 @@ pub const MAX_DATAGRAM: usize = 65_507;
 
 // --- Configuration ---------------------------------------------------------------------------------------------------
 
-/// Files read from one configuration directory.
+/// User-facing: Files read from one configuration directory.
 pub const MAX_CONFIG_FILES: usize = 10_000;
 
 // --- Sessions and locks ----------------------------------------------------------------------------------------------
 
-/// Time between SIGTERM and SIGKILL for a program that runs under a lock. Shorter for short leases. Consul's default.
+/// User-facing: Time between SIGTERM and SIGKILL for a program that runs under a lock. Shorter for short leases.
+/// Consul's default.
 pub const LOCK_STOP: Duration = Duration::from_secs(5);
 /// A program that runs under a lock is killed this long before the lease ends. Longer than a busy machine keeps a
 /// process waiting.

@@ -53,18 +53,19 @@ pub const EXCHANGE_WAIT: Duration = Duration::from_secs(5);
 pub const LEAVE_REPEATS: usize = 3;
 /// Largest datagram of gossip. It fits into one packet in nearly every network.
 pub const GOSSIP_DATAGRAM: usize = 1400;
-/// Smallest capacity of a node's member list, however little memory the node has.
+/// User-facing: Smallest capacity of a node's member list, however little memory the node has.
 pub const GOSSIP_MEMBERS: usize = 20_000;
-/// The member list can hold one member for this much of the node's memory.
+/// User-facing: The member list can hold one member for this much of the node's memory.
 pub(crate) const MEMORY_PER_MEMBER: u64 = 12 * KIB as u64;
-/// Largest capacity of the member list, because a full exchange must fit into one frame of [`RPC_BODY`].
+/// User-facing: Largest capacity of the member list, because a full exchange must fit into one RPC frame.
 pub(crate) const MAX_MEMBERS: usize = 80_000;
 /// Gossip shares a thread with Raft, and yields after this many updates of a full exchange. With more members than
 /// this, gossip also yields after each datagram.
 pub(crate) const GOSSIP_STEP: usize = 256;
-/// Longest name, datacenter or version of a node, in bytes. Three of them fit into a datagram.
+/// User-facing: Longest name, datacenter or version of a node, in bytes. Three of them fit into a datagram.
 pub const CARD_TEXT: usize = 255;
-/// Gossip encryption keys installed at once: usually one, or two during a rotation. Decryption tries each key.
+/// User-facing: Gossip encryption keys installed at once: usually one, or two during a rotation. Decryption tries each
+/// key.
 pub const KEYS: usize = 8;
 /// Members to which a keyring change is sent concurrently.
 pub const KEYS_TOLD_AT_ONCE: usize = 64;
@@ -74,9 +75,9 @@ pub(crate) const TCP_ONLY_PROBES: u32 = 8;
 pub const KEY_MARKS: usize = 256;
 /// The changes of a member's keys that one attempt of a rotation overrules, if its servers have lost them in a recovery.
 pub(crate) const KEY_CHANGES_OVERRULED: u64 = 1024;
-/// User events that an agent remembers. As in Consul.
+/// User-facing: User events that an agent remembers. As in Consul.
 pub const EVENTS: usize = 256;
-/// Largest user event with all its fields, in bytes. Two fit into a datagram.
+/// User-facing: Largest user event with all its fields, in bytes. Two fit into a datagram.
 pub const EVENT_BYTES: usize = 512;
 /// How far one user event can advance the logical clock that orders events.
 pub const EVENT_JUMP: u64 = 1 << 20;
