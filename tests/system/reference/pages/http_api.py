@@ -22,7 +22,7 @@ curl localhost:8500/v1/openapi.json          # these routes, as an OpenAPI docum
 ```
 
 With [access control](../operate/access.md), send a token in the header `X-Consul-Token` or `Authorization: Bearer`. Each
-route names the kinds of permission that it checks, and [Permissions](permissions.md) has the special cases.
+route names the kinds of permission that it checks, and [Permissions](policies.md#permissions) has the special cases.
 
 Each route also names its request body and its responses. A body is JSON unless the route names another media type, and
 [JSON types](http-types.md) lists the fields. A status of 400 or above that a route does not list has a message in plain text.
