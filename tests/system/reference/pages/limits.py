@@ -1,4 +1,4 @@
-"""The page of limits, from the constants and comments of each limits.rs."""
+"""The page of limits, from the constants of each limits.rs whose comments begin with `User-facing:`."""
 
 import re
 import sys
@@ -11,17 +11,19 @@ from .markdown import codes, contents, table
 
 INTRODUCTION = """# Limits
 
-This page lists the built-in sizes, counts and timeouts, including internal ones. Each name is a constant in a `limits.rs` of
-the source. If a description says that a [setting](configuration.md) changes the limit, the value is the default.
+This page lists the built-in sizes, counts and timeouts that an application or an operator can meet. For example, a key longer
+than `MAX_KEY` gets status 414. Each name is a constant in a `limits.rs` of the source, where the internal bounds are too.
+If a description says that a [setting](configuration.md) changes the limit, the value is the default.
 [Resource budgets](budgets.md) also scale with the node's memory.
 
 An application usually meets only the limits of [keys](../guides/keys.md#limits), [folders](folders.md#limits),
 [filters](filters.md#limits), [etcd's API](etcd-compatibility.md#limits) or
 [ZooKeeper's protocol](zookeeper-compatibility.md#limits), so look there first.
 
-The descriptions use the terms of [Concepts](../start/concepts.md). A *row* is one stored record, such as a key or a session.
-A *checkpoint* is the copy of a server's data on its disk. [*Log time*](servers.md#clocks) is a clock that stops while there is no
-leader. Labels such as R3 name [guarantees](guarantees.md)."""
+The [glossary](../start/concepts.md#glossary) defines terms such as *row* and *log time*. Labels such as R3 name
+[guarantees](guarantees.md)."""
+
+MARK = "/// User-facing:"
 
 CONSTANT = r"^(?:pub\S* )?const ([A-Z]\w*):[^=]+=\s+([^;]+);.*\n"
 # A comment describes all constants that directly follow it.
@@ -87,10 +89,12 @@ def page(root: Path) -> Iterator[str]:
             if item["title"]:
                 title = item["title"]
                 continue
-            names = [name for name in constants(item["constants"]) if name not in ("KIB", "MIB")]
-            comment = re.sub(r"\[(`[^`]+`)\](\([^)]*\))?", r"\1", " ".join(item["comment"].replace("///", "").split()))
-            if names and not comment.startswith("Unused"):
-                rows[title].append([codes(names), "; ".join(evaluate(name, scope) for name in names), comment])
+            if not item["comment"].startswith(MARK):
+                continue
+            names = list(constants(item["constants"]))
+            summary = item["comment"].removeprefix(MARK).partition("\n///\n")[0]
+            comment = re.sub(r"\[(`[^`]+`)\](\([^)]*\))?", r"\1", " ".join(summary.replace("///", "").split()))
+            rows[title].append([codes(names), "; ".join(evaluate(name, scope) for name in names), comment])
     titles = sorted(rows, key=lambda title: (title == "Other limits", title.lower().removeprefix("the ")))
     yield INTRODUCTION
     yield contents(titles)
