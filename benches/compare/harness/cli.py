@@ -64,7 +64,7 @@ def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespac
     )
     add = parser.add_argument
     add("scenarios", nargs="*", metavar="SCENARIO", help="see below, or `all` (stores)")
-    add("--publish", action="store_true", help="rewrite the figures of docs/reference/performance.md; without a scenario, all")
+    add("--publish", action="store_true", help="rewrite the figures of the manual; without a scenario, all")
     add("--quorate", metavar="PATH", default=str(TARGET / "dist/quorate"), help="the build (target/dist/quorate)")
     add("--baseline", metavar="PATH", help="an older quorate, to compare with")
     add("--consul", metavar="PATH", default="consul", help="Consul (from the PATH)")
@@ -79,7 +79,7 @@ def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespac
         if scenario.add_options:
             scenario.add_options(parser)
     options = parser.parse_intermixed_args()
-    options.scenarios = options.scenarios or (manual.scenarios() if options.publish else ["stores"])
+    options.scenarios = options.scenarios or (list(manual.scenarios()) if options.publish else ["stores"])
     if "all" in options.scenarios:
         options.scenarios = list(scenarios)
     if unknown := [name for name in options.scenarios if name not in scenarios]:
@@ -89,7 +89,7 @@ def parse(description: str, scenarios: dict[str, Scenario]) -> argparse.Namespac
         if options.baseline:
             parser.error("the manual compares with no older build; leave out --baseline or --publish")
         if missing := [name for name in options.scenarios if name not in manual.scenarios()]:
-            parser.error(f"{manual.PAGE} has no section for {missing[0]}; add one like the others")
+            parser.error(f"{manual.REPORTS} has no section for {missing[0]}; add one like the others")
         if needs_programs and (absent := [name for name, path in find_programs(options).items() if not path]):
             parser.error(f"--publish needs all systems; install {', '.join(absent)}")
     for name, _ in options.size:

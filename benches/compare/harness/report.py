@@ -51,6 +51,7 @@ class Report:
         self.figures: dict[str, Any] = {}
         self.runs: list[tuple[str, str, Result]] = []
         self.paragraphs: list[str] = []
+        self.error_table: str | None = None
 
     def record(self, system: str, case: str, result: Result) -> None:
         self.runs.append((system, case, result))
@@ -81,6 +82,7 @@ class Report:
         if counts:
             rows = [[*key, f"{count:,}", examples[key]] for key, count in counts.items()]
             self.table(["system", "load", "error", "failed requests", "example message"], rows)
+            self.error_table = self.paragraphs[-1]
 
     def setting(self) -> str:
         rounds = f"median of {self.rounds} rounds" if (self.rounds or 1) > 1 else "one round"

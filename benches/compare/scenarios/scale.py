@@ -41,6 +41,7 @@ def run(bench: Bench) -> None:
 
     bench.report.figures |= {"elections": elections, "elections_in_setup": term - first_term, "memory": memory}
     writes, answers = changed.result, watched.result
+    largest = [megabytes(max(sizes)) for sizes in memory.values()]
     rows = [
         ["leader elections under load", str(elections)],
         ["leader elections during setup", str(term - first_term)],
@@ -51,6 +52,7 @@ def run(bench: Bench) -> None:
         ["responses to watchers; errors", f"{answers.wakes:,}; {answers.failed:,}"],
         ["delay: p50, p99, longest", ", ".join(map(duration, (answers.p50, answers.p99, answers.longest)))],
         ["CPU of all servers", f"{writes.server_cpu / writes.seconds:.2f} cores"],
+        ["resident memory of the largest server: at the start, at the end", f"{largest[0]}, {largest[-1]}"],
     ]
     bench.report.table(["", "quorate"], rows)
     roles = ["leader" if server == leader else "follower" for server in cluster.servers]
