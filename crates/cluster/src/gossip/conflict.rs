@@ -5,6 +5,7 @@
 //! one withdraws: it forgets all members. Without a known server it cannot change the catalog.
 
 use foca::Identity as _;
+use quorate_base::internal::probe;
 use serde::{Deserialize, Serialize};
 
 use super::card::Card;
@@ -59,6 +60,7 @@ impl Core {
     pub(super) fn outbid(&mut self, other: &Card, wishes: &mut Wishes) {
         if other.win_addr_conflict(self.swim.identity()) {
             self.reissue(other.issue, wishes);
+            probe!("a node outbids a card of its earlier run");
         }
     }
 
@@ -111,6 +113,7 @@ impl Inner {
         }
         let mut core = self.core();
         if core.withdrawn_for.take().is_some() {
+            debug_assert_eq!(core.standing, Standing::Withdrawn, "only this step ends a withdrawal");
             core.standing = Standing::Joining;
         }
         Ok(())
@@ -123,6 +126,7 @@ impl Inner {
         if holds {
             self.report(incumbent, challenger);
         }
+        probe!(!holds, "a member moves to another address");
         self.update(|core, _, wishes| core.decide(challenger, holds, wishes)).await;
         holds
     }
@@ -166,6 +170,7 @@ impl Inner {
                 // Some members have the other card.
                 core.reissue(other.card.issue, wishes);
             } else if !first && core.standing != Standing::Withdrawn {
+                probe!("a host leaves its node id to another host");
                 self.forget_members(core, wishes);
                 (core.standing, core.withdrawn_for) = (Standing::Withdrawn, Some(other.card.clone()));
             }
@@ -174,6 +179,7 @@ impl Inner {
     }
 
     fn report(&self, first: &Card, second: &Card) {
+        probe!("two hosts have the same node id");
         self.world.problems().report(ProblemKind::IdConflict, first.id, conflict(first, second));
     }
 }

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use foca::{Header, Identity as _, Message, State, Timer};
+use quorate_base::internal::probe;
 use uuid::Uuid;
 
 use super::Core;
@@ -215,6 +216,7 @@ impl Core {
             None if full => {}
             _ => drop(suspects.insert(member.id().id, Suspicion { member, since: now, urgent, age })),
         }
+        debug_assert!(suspects.len() <= limits::MAX_MEMBERS);
         self.detector.changed = true;
     }
 
@@ -249,6 +251,8 @@ impl Core {
         let connected = self.detector.acked.is_some_and(|acked| acked > since);
         let spread = connected && self.held(card.id).is_some();
         self.depart(card, age, now).probed = Some(probed);
+        probe!(spread, "a node tells the others that a member has failed");
+        probe!(!connected, "a node that may be cut off keeps a failure to itself");
         self.apply(Known::new(card.clone(), member.incarnation(), State::Down), spread, wishes);
     }
 
@@ -266,6 +270,7 @@ impl Core {
     }
 
     fn revive(&mut self, member: Known, wishes: &mut Wishes) {
+        probe!("a failed member refutes its failure late");
         self.remove(member.id().clone(), wishes);
         self.apply(member, true, wishes);
     }
@@ -293,6 +298,7 @@ impl Core {
             let oldest = departures.iter().max_by_key(|(_, departure)| departure.age(now)).map(|(id, _)| *id);
             oldest.and_then(|id| departures.remove(&id));
         }
+        debug_assert!(departures.len() <= limits::GOSSIP_DEPARTURES);
         let new = || Departure { card: card.clone(), noted: now, age, probed: None };
         let departure = departures.entry(card.id).or_insert_with(new);
         if departure.card != *card {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{self, join_all};
+use quorate_base::internal::probe;
 
 use super::card::Gone;
 use super::exchange::{read, unknown_exchange, write};
@@ -63,6 +64,7 @@ async fn first_join(inner: &Inner, mut known: &[SocketAddr]) -> Result<()> {
             failed.extend(lost);
             if joined > 0 {
                 tracing::info!(nodes = joined, "joined nodes that this node knew before its restart");
+                probe!("a restarted node joins the members that it remembers");
                 (alone, known) = (false, &[]);
             }
         }
@@ -141,6 +143,8 @@ async fn search(inner: &Inner, known: &[SocketAddr]) {
         }
         let mut chosen: Vec<_> = [pick(&live), pick(&servers), pick(&others)].into_iter().flatten().collect();
         if live.len() <= usize::from(inner.server) {
+            probe!(!inner.server, "a client agent knows no live server");
+            probe!(inner.server && !servers.is_empty(), "a server searches for all other servers");
             chosen.extend(servers.iter().take(limits::SEARCHED_SERVERS));
         }
         inner.reconnect(&chosen).await;

@@ -8,6 +8,7 @@ use foca::State;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use quorate_base::internal::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -75,6 +76,7 @@ impl Inner {
             Outcome::Answered(Some(Claim { standing: Standing::Withdrawn, .. })) | Outcome::Silent => None,
             Outcome::Foreign(cluster) => Some(cluster),
             Outcome::Answered(claim) => {
+                probe!("a suspected member answers over TCP");
                 let current = {
                     let mut core = self.core();
                     core.acquit(member);

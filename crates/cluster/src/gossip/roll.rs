@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use quorate_base::internal::probe;
 use uuid::Uuid;
 
 use super::card::Gone;
@@ -45,6 +46,7 @@ impl GossipExt for Gossip {
         Box::pin(async move {
             let before = std::mem::replace(&mut self.inner.core().revoked, revoked.clone());
             for id in revoked.difference(&before).filter(|id| **id != self.inner.identity.node) {
+                probe!("a node excludes a revoked host from gossip");
                 if let Err(error) = self.inner.dismiss(|card| card.id == *id, Gone::Forgotten).await {
                     tracing::debug!(%error, "cannot forget a revoked host");
                 }
@@ -89,6 +91,7 @@ impl Inner {
             return Ok(());
         }
         hosts.shared().notice.send_replace(Some(notice));
+        probe!("a host has heard of a new roll, and has not fetched it");
         let acknowledged = async { while enrolled.changed().await.is_ok() && *enrolled.borrow() < notice.version {} };
         let late = || Error::Retry("it has not enrolled again yet: its log says why".into());
         self.world.timeout(limits::NOTICE_WAIT, acknowledged).await.ok_or_else(late)

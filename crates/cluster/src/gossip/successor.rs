@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
 use futures_util::future::join_all;
+use quorate_base::internal::probe;
 use uuid::Uuid;
 
 use super::card::Card;
@@ -50,6 +51,7 @@ impl Inner {
         let mut core = self.core();
         let server = core.held(peer.node).map(Known::id).filter(|card| card.server_port.is_some() && !self.server);
         if let Some(card) = server.cloned() {
+            probe!("a recovered server calls a client agent of the lost cluster");
             core.call_back(Card { address: SocketAddr::new(peer.address.ip(), card.address.port()), ..card });
             self.suspected.notify_one();
         }
@@ -81,10 +83,13 @@ impl Inner {
         self.update(|core, _, wishes| {
             if self.identity.cluster() == Some(old) {
                 tracing::warn!(%old, new = %cluster, %at, "the servers have a new cluster id: this agent follows them");
+                probe!("a client agent follows new servers");
+                probe!(!rpc::supersedes(cluster, old), "a client agent follows a rebuilt cluster");
                 self.forget_members(core, wishes);
                 core.standing = core.standing.max(Standing::Joining);
                 self.identity.follow(cluster);
                 self.rpc_identity.follow(cluster);
+                debug_assert_eq!(core.swim.num_members(), 0, "no member is carried into another cluster");
                 self.cluster_changes.send_replace(());
             }
             self.identity.cluster() == Some(cluster)

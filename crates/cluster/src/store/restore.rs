@@ -119,11 +119,14 @@ impl Store {
         let foreign = self.inner.raft.cluster() != Some(cluster);
         self.inner.raft.prepare_restore(id, Some(cluster)).await.map_err(unchanged)?;
         self.step(id, Stage::Begin { foreign }).await.map_err(unchanged)?;
+        probe!("a restore has begun, and has no part yet");
         if let Err(why) = self.stage(id, plan, kept_token, chunks).await {
+            probe!("a restore is abandoned");
             // If this fails as well, the state gives the restore up by itself.
             let _ = self.step(id, Stage::Abandon).await;
             return Err(unchanged(why));
         }
+        probe!("a restore is sealed, and has not switched yet");
         // A cluster has deleted no token of a stranger. After a recovery or a rebuild, it has a new id.
         let is_related = !foreign || self.here(State::first_cluster) == Some(first_cluster);
         // The anonymous token cannot be deleted, so a cluster without tokens has never had any.
@@ -165,6 +168,7 @@ impl Store {
         }
         if let Some(accessor) = kept_token {
             settled(self.submit(None, Command::Cluster(ClusterChange::KeepToken { restore: id, accessor })).await?)?;
+            probe!("a restore keeps the token of its caller");
         }
         // With its headroom, the revision must not rise faster than a rebuild from a backup assumes (G2).
         let interval = Duration::from_millis(limits::RESTORE_HEADROOM / limits::JUMP_PER_MILLISECOND);
@@ -174,6 +178,7 @@ impl Store {
             clock.sleep_until(began + interval * number).await;
             self.inner.raft.throttle_bulk_write().await;
             self.advance(id, Stage::Part { number, rows }).await?;
+            probe!("a restore has staged a part");
         }
         self.advance(id, Stage::Seal { parts }).await.map(drop)
     }
@@ -185,6 +190,7 @@ impl Store {
         loop {
             match self.submit(None, Command::Restore { id, stage: stage.clone() }).await {
                 Err(Error::Retry(_) | Error::Busy(_)) if world.clock.now() < deadline => {
+                    probe!("a restore repeats a step");
                     world.sleep(limits::RESTORE_RETRY).await;
                 }
                 answered => return settled(answered?),

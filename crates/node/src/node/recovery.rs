@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use quorate_base::internal::probe;
 use quorate_cluster::internal::hosts::revoke_lost_servers;
 use uuid::Uuid;
 
@@ -86,6 +87,7 @@ pub(super) async fn apply(
     };
     let (Some(cluster), Some(last)) = (Cluster::open(world, dir, data.id).await?.id(), data.wal.last()) else {
         if let Some(recovered) = raft::read_id(world, dir, JOINING).await? {
+            probe!("a survivor resumes joining a recovered cluster after a crash");
             enter_cluster(world, dir, recovered).await?;
             return finish(world, dir, data).await.map(|()| open_checkpoint);
         }
@@ -107,8 +109,14 @@ pub(super) async fn apply(
             let store = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
             let mut survivor = Survivor::load(world, &data.wal, store.clone()).await?;
             election.check_lost(&survivor).await?;
+            probe!("a survivor is chosen, and has stored nothing yet");
             revoke_lost_servers(&mut survivor, &peers, world)?;
             survivor.recover(world, dir, cluster, (data.id, member)).await?;
+            debug_assert!(
+                survivor.members().map(|(id, _)| id).eq([data.id]),
+                "the other survivors join as new servers"
+            );
+            probe!("a minority recovers the cluster");
             tracing::warn!(
                 index = survivor.state().revision(),
                 lock_delay = ?survivor.state().lock_delay(),
@@ -117,12 +125,17 @@ pub(super) async fn apply(
             open_checkpoint = Box::new(|_, _| Box::pin(async { Ok(store) }));
         }
         Outcome::Join(recovered) => {
+            debug_assert!(rpc::supersedes(recovered, cluster), "data is set aside only for a successor");
             let noted = small::replace(world, &dir.join(JOINING), |_| format!("{recovered}\n").into_bytes()).await;
             noted.map_err(|error| Error::io(format!("cannot write {}", dir.join(JOINING).display()), &error))?;
+            probe!("a survivor is about to set its data aside");
             data.wal.close().await;
             let old = set_aside(world, dir, cluster).await?;
+            probe!("a survivor has set its data aside, and has the old cluster id");
             enter_cluster(world, dir, recovered).await?;
             data.wal = Wal::open(world, &data::wal(dir), config.log_segment_bytes).await?;
+            debug_assert!(data.wal.last().is_none(), "no entry of the lost cluster enters the recovered one");
+            probe!("a survivor joins a recovered cluster");
             tracing::warn!(old_data = %old.display(), "another server has recovered the cluster; joining it");
         }
     }
@@ -186,6 +199,7 @@ async fn set_aside(world: &World, dir: &Path, cluster: Uuid) -> Result<PathBuf> 
     world.disk.create_dir_all(&old).await.map_err(failed)?;
     // The log moves last: after a crash, a server without a log must have no old checkpoint.
     for (from, name) in [(data::checkpoint(dir), "checkpoint"), (data::wal(dir), "wal")] {
+        probe!(name == "wal", "a survivor has moved its checkpoint, but not its log");
         if let Err(error) = world.disk.rename(&from, &old.join(name)).await {
             // An earlier attempt has moved it. A look at the data since then has created an empty one.
             let is_empty = world.disk.list(&from).await.is_ok_and(|names| names.is_empty());

@@ -7,6 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use quorate_agent::internal::{BackupReader, Identity, InitFile, has_implied_deny};
+use quorate_base::internal::probe;
 use quorate_cluster::internal::StoreExt;
 use quorate_cluster::internal::hosts::Endorsements;
 use quorate_state::internal::SHARES_VERSION;
@@ -117,6 +118,7 @@ impl Host {
     pub(super) async fn prepare_init(&mut self, config: &mut Config) -> Result<()> {
         config.bootstrap = true;
         if let Some(signer) = self.rebuild_key().filter(|_| self.settings.init_from.is_some()) {
+            probe!("a server rebuilds a cluster with the CA of a backup");
             let own = Endorsements::default().extended(&signer, self.id, self.guards.passport().key.public(), 0);
             self.update(|credentials| credentials.endorsements = Some(Compact(own))).await?;
         }
@@ -143,6 +145,7 @@ impl Host {
         // The first write waits for the cluster version. A state with tokens and no version exempts all agents.
         let (name, hash, key) = (host.row.name.clone(), host.row.hash, Some(self.guards.passport().key.public()));
         commit(store, Command::Enrollment(Change::Init(ca, host).into())).await?;
+        probe!("a new cluster has its CA, but no roll and no admin token");
         if let Some(rebuild_key) = self.rebuild_key().filter(|_| store.here(State::cluster_version) >= SHARES_VERSION) {
             commit(store, RollChange::Identify { name, hash, id: self.id, key }.into()).await?;
             commit(store, RollChange::Start(roll::rebuild_key(&rebuild_key)).into()).await?;
@@ -172,6 +175,7 @@ impl Host {
         let comment =
             "# This token has all permissions, and no other host has this file. Keep a copy in a safe place.\n";
         write(&self.world, &path, comment.to_owned() + &exports.concat()).await?;
+        probe!("the first server has written admin.env, and has not noted that");
         self.update(|it| (it.admin, it.rebuild_secret, it.first_join_tokens) = Default::default()).await?;
         tracing::info!("created the cluster. To add hosts, run: . {} && quorate join-token create", path.display());
         Ok(())

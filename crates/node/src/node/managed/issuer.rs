@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use quorate_base::internal::probe;
 use quorate_cluster::internal::StoreExt;
 use quorate_cluster::internal::hosts::Registrar;
 use quorate_state::internal::SHARES_VERSION;
@@ -166,6 +167,7 @@ impl Issuer {
                     let members = self.members.borrow().clone();
                     in_place::check_join(&state, (self.store.cluster_id(), &members), request)?;
                     self.store.submit(None, command).await?.reply?;
+                    probe!("a server has admitted a host, and has not answered it");
                     tracing::info!(node = %host.row.name, server = host.row.server, %source, "enrolled a host");
                 }
             }
@@ -215,6 +217,7 @@ impl Issuer {
                 )));
             }
             check_id()?;
+            probe!(is_revoked, "a join token readmits a revoked host");
             let (host, replaces) = (host.clone(), state.enrolled_host(name).map(|old| old.accessor));
             return Ok(Decision::Join(match key.cloned() {
                 Some(key) => RollChange::Join { token, host, replaces, key }.into(),
@@ -240,10 +243,12 @@ impl Issuer {
         if let Some(Compact((revocations, attestation))) = &request.revocations
             && attestation.is_news(revocations, state)
         {
+            probe!("a host brings a recovered cluster the roll that it has missed");
             return Ok(Decision::Write(RollChange::Repeat(revocations.clone()).into()));
         }
         let is_due = RotationRow::of(state).is_token_due(state, row);
         let Some(token) = state.acl().token(row.accessor).filter(|_| !is_due) else {
+            probe!("a host gets a new ACL token");
             let agent_token = Secret(self.store.world().entropy.uuid().to_string());
             let accessor = self.store.world().entropy.uuid();
             let host = NewHost { row: HostRow { accessor, ..host.row.clone() }, agent_token, ..host.clone() };

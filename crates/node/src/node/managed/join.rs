@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use quorate_agent::internal::{has_implied_deny, has_token_file};
+use quorate_base::internal::probe;
 use quorate_cluster::internal::hosts::{
     Endorsements, ServerCheck, adopt_keys, enroll_host, is_rebuilt_from, server_in,
 };
@@ -53,6 +54,7 @@ impl Host {
                 Err(EnrollError::Unavailable(why))
                     if timeout.is_zero() || world.clock.now().since(started) < timeout =>
                 {
+                    probe!("a joining host finds no server that can enroll it");
                     tracing::warn!("cannot join the cluster yet: {why}");
                 }
                 Err(error) => return Err(Error::Operator(format!("cannot join the cluster: {error}"))),
@@ -84,6 +86,7 @@ impl Host {
         {
             self.save_certificate(certificate, (&response.ca, &response.other_cas), &key.pem()).await?;
         }
+        probe!("an enrolled host has its keys, but has not stored its credentials");
         let (address, token, pinned) = (self.advertise, self.join_token_hash(), self.pinned_ca());
         let token_addresses = self.token_addresses().to_vec();
         let own = &self.guards.passport().endorsements;
@@ -115,6 +118,7 @@ impl Host {
         });
         stored.await?;
         self.renew_passport().await?;
+        debug_assert!(self.guards.passport().key.public() == key.public(), "a host shows the key that it has enrolled");
         Ok(roll.map_or(0, |roll| roll.version))
     }
 
@@ -142,6 +146,7 @@ impl Host {
                 Err(error @ (EnrollError::NotEnrolled | EnrollError::Revoked)) => error,
                 outcome => return Ok((claim, outcome?)),
             };
+            probe!(matches!(error, EnrollError::Revoked), "a host learns that it was revoked");
             // The token in its command line must not undo an operator's revocation.
             join_secret.take_if(|_| matches!(error, EnrollError::Revoked) && !self.has_new_join_token());
             if join_secret.is_none() && pending.is_none() {
@@ -152,6 +157,7 @@ impl Host {
             claim.secret = pending.unwrap_or_else(|| Secret(self.world.entropy.uuid().to_string()));
             let next = (Some(claim.secret.clone()), Some(Secret(claim.key.pem())));
             self.update(|credentials| (credentials.next_secret, credentials.next_key) = next).await?;
+            probe!("a host has stored a new key, with which it joins again");
         }
         let response = self.request(via, &claim, join_secret).await?;
         Ok((claim, response))

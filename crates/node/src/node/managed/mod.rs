@@ -32,6 +32,7 @@ use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, OptionFuture};
 use quorate_agent::internal::{InitFile, is_in_place};
+use quorate_base::internal::probe;
 use quorate_cluster::internal::hosts::{Hosts, Registrar};
 use quorate_world::internal::host::HostKey;
 use uuid::Uuid;
@@ -222,6 +223,7 @@ async fn open_credentials(world: &World, config: &Config, settings: &Managed, id
     let stored = Credentials::load(world, dir).await?;
     // An unfinished join keeps its secret, which the servers may have recorded. Another cluster never sees that secret.
     if let Some(stored) = stored.filter(|it| it.ca.is_some() || Some(&it.identity) == joining.as_ref()) {
+        probe!(stored.ca.is_none(), "a restarted host resumes its join");
         return Ok(stored);
     }
     if let Some(identity) = joining.clone().filter(|_| is_in_place(settings)) {

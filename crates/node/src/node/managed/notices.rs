@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures_util::{StreamExt, stream};
+use quorate_base::internal::probe;
 use quorate_cluster::internal::hosts::GossipExt;
 use quorate_state::internal::roll::RollExt;
 use uuid::Uuid;
@@ -57,7 +58,7 @@ impl Notices {
             tokio::select! {
                 biased;
                 _ = stream::iter(notices).buffer_unordered(limits::NOTICES_AT_ONCE).count() => {}
-                () = superseded => {}
+                () = superseded => probe!("the roll changes while the leader announces it"),
             }
         }
     }

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use quorate_base::internal::probe;
 use quorate_cluster::internal::hosts::Notice;
 use uuid::Uuid;
 
@@ -94,6 +95,7 @@ impl Host {
             match (self.enroll(keyring, via).await, via) {
                 (Ok(version), Via::State) => outcome = Ok(Some(version)),
                 (Ok(version), Via::Servers(_)) => {
+                    probe!(is_isolated, "a host without a live server enrolls again");
                     let jitter = limits::HOST_REFRESH / 100 * self.world.entropy.below(50) as u32;
                     (outcome, *confirmed) = (Ok(Some(version)), Some(now + (limits::HOST_REFRESH - jitter)));
                 }
@@ -112,6 +114,7 @@ impl Host {
             }
         }
         if is_server && self.is_certificate_due().await {
+            probe!("a running server renews its own certificate");
             self.sign_own_certificate().await?;
             self.renew_passport().await?;
         }

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use quorate_base::internal::probe;
 use quorate_state::internal::SHARES_VERSION;
 use quorate_state::internal::in_place::InPlaceExt;
 use quorate_state::internal::roll::{RebuildKey, RollChange, RollExt, RollRow};
@@ -56,10 +57,14 @@ impl Duty<'_> {
             return self.propose_all(start).await;
         };
         if let Some(revoked) = servers.iter().find(|server| !is_admitted(&row, server.id)) {
+            probe!("a revoked server is still a member of Raft");
+            probe!(revoked.id == self.store.identity().id, "a revoked leader hands over");
             return self.remove(revoked).await;
         }
+        probe!(!row.leaving.is_empty(), "a revoked server has left Raft, and is still in the roll");
         self.propose_all(row.leaving.keys().map(|id| RollChange::Dismiss(*id))).await?;
         if row.leaving.is_empty() && row.rebuild_secret.is_none() {
+            probe!("the leader replaces the rebuild key");
             let key = rebuild_key(&HostKey::generate(self.store.world()));
             self.propose_all([RollChange::SetRebuildKey(key)]).await?;
         }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_base::internal::probe;
 use quorate_cluster::internal::hosts::GossipExt;
 use quorate_state::internal::roll::RollExt;
 use quorate_state::internal::rotation::{Action, Progress, ROTATION_NAMES, RotationRow};
@@ -60,6 +61,7 @@ impl Driver<'_> {
         let known = self.store.here(RotationRow::of);
         if known.step == RotationStep::Done {
             if known.former.iter().any(|former| former.until <= now()) {
+                probe!("the overlap of two CAs ends");
                 raft.propose_in(term, Action::EndOverlap { now: now() }.into()).await?;
             }
             return Ok(());
@@ -73,6 +75,7 @@ impl Driver<'_> {
         if seen != known.position() {
             return Ok(());
         }
+        debug_assert!(row.step != RotationStep::Done, "a finished rotation has no step to wait for");
         wait.take_if(|wait| wait.position != position);
         let wait = wait.get_or_insert_with(|| Wait {
             position,
@@ -97,10 +100,14 @@ impl Driver<'_> {
         let is_overdue = row.plan.compromised && clock.now().since(wait.began) >= limits::COMPROMISED_STEP_WAIT;
         // The last step has voided the rebuild key, and hosts must learn the next one.
         if (progress.waiting_for.is_empty() || is_overdue) && roll.rebuild_key.is_some() {
+            probe!(!progress.waiting_for.is_empty(), "a rotation of stolen secrets stops waiting for a host");
             wait.ended.get_or_insert(clock.now());
         }
         if wait.ended.is_some_and(|ended| clock.now().since(ended) >= limits::ROTATION_STEP_PAUSE) {
             tracing::info!(step = ?row.step, hosts = progress.done, "a step of the rotation of secrets is complete");
+            probe!(row.step == RotationStep::Trust, "the hosts trust the new secrets of a rotation");
+            probe!(row.step == RotationStep::Use, "the hosts use the new secrets of a rotation");
+            probe!(row.step == RotationStep::Retire, "the hosts have retired the old secrets of a rotation");
             raft.propose_in(term, Action::Advance { seen, progress, now: now() }.into()).await?;
         } else if progress != row.progress {
             raft.propose_in(term, Action::Report { seen, progress }.into()).await?;
@@ -141,6 +148,9 @@ impl Driver<'_> {
             self.gossip.insist_on_key(key, &Vec::from_iter(others.cloned())).await?;
         }
         for (change, key) in key_changes(step, key, own) {
+            probe!(matches!(change, KeyStep::Install), "a rotation installs a gossip key");
+            probe!(matches!(change, KeyStep::Use), "a rotation switches to its gossip key");
+            probe!(matches!(change, KeyStep::Remove), "a rotation removes an old gossip key");
             match self.gossip.change_keys(change, key).await {
                 // Some members have not answered.
                 Ok(()) | Err(Error::Retry(_)) => {}
