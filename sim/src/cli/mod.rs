@@ -254,7 +254,7 @@ fn hunt<E: Engine>(args: &Args, options: &Options, most: Duration) -> String {
         runs += 1;
         let seconds = began.took().busy.as_secs_f64();
         if let Some(alarm) = report.alarms.first() {
-            return format!("found {seed} {runs} {seconds:.2} {}", alarm.checker);
+            return format!("found {seed} {runs} {seconds:.2} {} {}", alarm.source.unwrap_or("-"), alarm.checker);
         }
         if began.took().busy >= most {
             break;

@@ -56,7 +56,7 @@ pub fn page(engine: &str, report: &Report, replay: &str) -> String {
          <p>Replay: <code>{}</code></p>\n",
         escaped(replay)
     );
-    for Alarm { checker, text, at } in &report.alarms {
+    for Alarm { checker, text, at, .. } in &report.alarms {
         let when = at.map(|at| format!(" at {:.3} s", at.as_secs_f64())).unwrap_or_default();
         page += &format!("<h2 class=\"bad\">[{checker}]{when}</h2>\n<pre>{}</pre>\n", escaped(text));
     }
@@ -241,7 +241,7 @@ mod tests {
     fn report() -> Report {
         let options = Options { nodes: Some(3), ..Options::of_everything() };
         let text = "read <nothing> & \"more\"".into();
-        let alarm = Alarm { checker: "engine", text, at: Some(Duration::from_secs(2)) };
+        let alarm = Alarm { source: None, checker: "engine", text, at: Some(Duration::from_secs(2)) };
         let mut report = run::failed(Scene::draw(7, &options), vec![alarm]);
         report.time = Duration::from_secs(3);
         report.film.happenings.push(Happening {

@@ -97,7 +97,7 @@ pub fn violations(report: &Report, replay: &str) -> String {
     if text.is_empty() { text } else { format!("{text}\n{:<INDENT$}{replay}\n", "Replay") }
 }
 
-fn violation(Alarm { checker, text, at }: &Alarm) -> String {
+fn violation(Alarm { checker, text, at, .. }: &Alarm) -> String {
     let mut lines = text.lines();
     let mut shown = String::from("\n") + &field("VIOLATION", lines.next().unwrap_or_default());
     // The further lines have their own layout.
@@ -185,7 +185,7 @@ mod tests {
     #[test]
     fn a_violation_has_its_details_its_guarantee_and_its_replay() {
         let text = "G2: a fence fell\n  request:  PUT /v1/lock/a".into();
-        let report = report(vec![Alarm { checker: "model", text, at: Some(Duration::from_secs(2)) }]);
+        let report = report(vec![Alarm { source: None, checker: "model", text, at: Some(Duration::from_secs(2)) }]);
         let expected = "
 VIOLATION  G2: a fence fell
              request:  PUT /v1/lock/a

@@ -399,6 +399,8 @@ impl Draw {
         for &kind in Kind::value_variants() {
             // Every kind draws for itself, allowed or not: so `--faults` takes some away and leaves the others as they were.
             let mut rng = Rng::named(seed, &format!("nemesis/{kind}"));
+            // A trap does nothing unless a node passes its probe, so traps are always set often.
+            let (odds, rarest) = if kind == Kind::Trap { (800, 4_000) } else { (odds, rarest) };
             let (drawn, pace) = (rng.chance(odds), Duration::from_millis(rng.between(2_000, rarest)));
             let wanted = (drawn || allowed.len() == 1) && allowed.contains(&kind);
             if !wanted || !kind.possible(size) {

@@ -10,6 +10,8 @@ use crate::trace;
 /// Something that must not be.
 #[derive(Debug, Clone)]
 pub struct Alarm {
+    /// The workload or the audit that has raised it, if there is one.
+    pub source: Option<&'static str>,
     /// Who found it.
     pub checker: &'static str,
     /// What it is.

@@ -10,6 +10,8 @@ pub struct Observations {
     pub views: Vec<NodeView>,
     /// How long it took to come together once nothing went wrong any more.
     pub together_after: Option<Duration>,
+    /// The audit that has begun last.
+    pub audit: Option<&'static str>,
     /// What did not come to pass in calm.
     pub violation: Option<String>,
 }

@@ -149,33 +149,46 @@ pub fn play<E: Engine>(
         Ok((outcome, panic)) => (outcome, panic),
         Err(_) => (Err("the engine's thread panicked".into()), None),
     };
-    let panic = panic.map(|text| Alarm { checker: "panic", text, at: None });
+    let panic = panic.map(|text| Alarm { source: None, checker: "panic", text, at: None });
     match outcome {
         Ok(mut report) => {
             report.alarms.splice(0..0, panic);
             Ok(report)
         }
-        Err(text) => Err(panic.into_iter().chain([Alarm { checker: "engine", text, at: None }]).collect()),
+        Err(text) => {
+            Err(panic.into_iter().chain([Alarm { source: None, checker: "engine", text, at: None }]).collect())
+        }
     }
 }
 
 fn report(stage: Stage, trace: (u64, u64)) -> Report {
     let seen = stage.shared.evidence();
     let observations = std::mem::take(&mut *hold(&stage.shared.observations));
-    let mut checks = check::Report::default();
+    let (mut checks, mut sources) = (check::Report::default(), Vec::new());
     for (done, workload) in stage.scene.workloads.iter().enumerate() {
         stage.scene.progress.set(Step::Checks(done, stage.scene.workloads.len()));
         workload.check(&seen, &mut checks);
+        sources.resize(checks.violations().count(), workload.about().name);
     }
     checks.add("raft", None, check::raft::check(&observations.views));
     let mut alarms = Vec::new();
     let now = Some(stage.ended);
-    alarms.extend(stage.violation.map(|text| Alarm { checker: "process", text, at: now }));
-    alarms.extend(observations.violation.map(|text| Alarm { checker: audit_or_liveness(&text), text, at: now }));
+    alarms.extend(stage.violation.map(|text| Alarm { source: None, checker: "process", text, at: now }));
+    alarms.extend(observations.violation.map(|text| Alarm {
+        source: observations.audit,
+        checker: audit_or_liveness(&text),
+        text,
+        at: now,
+    }));
     alarms.extend(std::mem::take(&mut *hold(&stage.shared.contradictions)));
-    alarms.extend(checks.violations().map(|(checker, violation)| {
+    alarms.extend(checks.violations().enumerate().map(|(nth, (checker, violation))| {
         let last = violation.proof.iter().map(|operation| operation.end.unwrap_or(operation.start)).max();
-        Alarm { checker, text: violation.to_string(), at: last.map(|event| seen.recorder.time_of(event)) }
+        Alarm {
+            source: sources.get(nth).copied(),
+            checker,
+            text: violation.to_string(),
+            at: last.map(|event| seen.recorder.time_of(event)),
+        }
     }));
     for node in &stage.nodes {
         let address = node.http_addr().to_string();

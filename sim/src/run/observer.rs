@@ -61,6 +61,7 @@ const DISTURBING: [&str; 6] = ["members", "bystanders", "minority", misconfigure
 /// Which audits follow those of the workloads.
 #[derive(Clone, Copy)]
 pub struct LastAudits {
+    pub tamper: bool,
     pub isolation: bool,
     pub catch_up: bool,
 }
@@ -150,35 +151,43 @@ async fn audit(
     let reconnected = client.world.clock.now() + quorate::limits::RPC_SILENCE;
     let first = workloads.iter().position(|workload| DISTURBING.contains(&workload.about().name));
     // The last audit is `let_go`.
-    let (mut done, all) = (0, workloads.len() + 3 + usize::from(last.isolation) + 2 * usize::from(last.catch_up));
-    let mut begin_next = || {
+    let optional = [last.tamper, last.isolation, last.catch_up, last.catch_up, first.is_some()];
+    let (mut done, all) = (0, workloads.len() + 2 + optional.into_iter().map(usize::from).sum::<usize>());
+    let mut begin = |name: &'static str| {
+        event!("audit", "{name}");
+        hold(&client.shared.observations).audit = Some(name);
         client.shared.progress.set(Step::Audits(done, all));
         done += 1;
     };
     for (place, workload) in workloads.iter().enumerate() {
-        begin_next();
         if Some(place) == first {
+            begin("copies");
             rest::audit(&calm, services).await?;
+            // These audits repeat no write. The engines do not resend a lost segment, so its connection hangs until a
+            // node gives it up.
+            client.world.sleep(reconnected.since(client.world.clock.now())).await;
         }
+        begin(workload.about().name);
         workload.audit(&calm).await?;
     }
-    begin_next();
+    begin("copies");
     rest::audit(&calm, services).await?;
-    begin_next();
-    // It repeats no write. The engines do not resend a lost segment, so its connection hangs until a node gives it up.
-    client.world.sleep(reconnected.since(client.world.clock.now())).await;
-    tamper::run(&calm, services).await?;
+    if last.tamper {
+        begin("tamper");
+        client.world.sleep(reconnected.since(client.world.clock.now())).await;
+        tamper::run(&calm, services).await?;
+    }
     if last.isolation {
-        begin_next();
+        begin("isolation");
         isolation::audit(&calm).await?;
     }
     if last.catch_up {
-        begin_next();
+        begin("catch-up");
         catch_up::audit(&calm).await?;
-        begin_next();
+        begin("truncation");
         truncation::audit(&calm).await?;
     }
-    begin_next();
+    begin("leaks");
     Ok(())
 }
 

@@ -121,7 +121,11 @@ impl Stage {
         let (seed, workload, workloads) =
             (self.scene.seed, self.scene.workload_of(player), self.scene.workloads.clone());
         let (machine, shared, nodes) = (machine.clone(), self.shared.clone(), self.nodes.clone());
-        let last = LastAudits { isolation: self.scene.audits_isolation, catch_up: self.scene.limits == Limits::Scaled };
+        let last = LastAudits {
+            tamper: self.scene.tampers,
+            isolation: self.scene.audits_isolation,
+            catch_up: self.scene.limits == Limits::Scaled,
+        };
         Box::new(move |world| {
             let rng = Rng::named(seed, &format!("{player}/choices"));
             let client = Client::new(player, world, machine, shared.clone(), rng);

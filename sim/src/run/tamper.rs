@@ -1,4 +1,4 @@
-//! At the end of half of the runs, somebody changes what the catalog has of each node. The agents and the leader must repair
+//! At the end of some runs, somebody changes what the catalog has of each node. The agents and the leader must repair
 //! it (S4, N1). The change is one drawn field of a real row, or a whole row.
 
 use std::collections::BTreeSet;
@@ -18,9 +18,6 @@ const REMOVED: Duration = Duration::from_secs(150);
 
 pub async fn run(calm: &Calm, services: &BTreeSet<String>) -> Result<(), String> {
     let (mut client, mut expected) = (calm.client(), Vec::new());
-    if client.rng.chance(500) {
-        return Ok(());
-    }
     let kinds = if client.rng.chance(250) { 10 } else { 8 };
     let mut changes = Vec::new();
     for node in calm.shared.hosts.iter().filter(|node| node.enlisted()) {

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use super::{Options, Scene, fault_points, lasting, model};
+use super::{Options, Scene, fault_points, lasting, model, short};
 use crate::nemesis::{Fault, Host, Kind, Planned};
 use crate::node::{Autopilot, Timeouts};
 use crate::rng::Rng;
@@ -36,12 +36,12 @@ const fn row(name: &'static str, percent: u64, about: &'static str, enable: fn(&
 
 /// All of them.
 pub const FEATURES: &[Feature] = &[
-    row("agents", 60, "one to four client agents, which need gossip", agents),
-    row("gossip", 55, "nodes find each other by gossip", |scene, _| scene.setup.gossip = true),
-    row("acl", 60, "access control with default deny, and rights that change", |scene, _| scene.setup.access = true),
-    row("encryption", 25, "nodes encrypt their traffic", |scene, _| scene.setup.encrypted = true),
-    row("autopilot", 35, "autopilot has other settings, and acts within seconds", autopilot),
-    row("mixed-versions", 20, "servers begin as an earlier release, and most are upgraded under faults", versions),
+    row("agents", 50, "one to four client agents, which need gossip", agents),
+    row("gossip", 35, "nodes find each other by gossip", |scene, _| scene.setup.gossip = true),
+    row("acl", 50, "access control with default deny, and rights that change", |scene, _| scene.setup.access = true),
+    row("encryption", 15, "nodes encrypt their traffic", |scene, _| scene.setup.encrypted = true),
+    row("autopilot", 25, "autopilot has other settings, and acts within seconds", autopilot),
+    row("mixed-versions", 12, "servers begin as an earlier release, and most are upgraded under faults", versions),
     row("short-timeouts", 40, "tokens, blocking queries and failed nodes time out within a run", timeouts),
     row("lease-reads", 40, "the leader answers default reads alone", |scene, _| scene.setup.lease_reads = true),
     row("dns-cache", 30, "client agents cache DNS answers", |scene, _| scene.setup.dns_cache = true),
@@ -49,17 +49,18 @@ pub const FEATURES: &[Feature] = &[
         scene.setup.max_stale = Some(time(rng, 0, 2))
     }),
     row("session-limit", 20, "a client has at most 40 sessions", |scene, _| scene.setup.sessions_per_client = Some(40)),
-    row("read-replica", 30, "a server joins later, and gets no vote", read_replica),
-    row("datacenters", 25, "one or two other datacenters, whose links fail; promotions and rebuilds", datacenters),
-    row(quota::NAME, 20, "the storage quota is full for a while", |scene, _| scene.setup.fills_quota = true),
-    row(misconfigured::NAME, 25, "with acl, a server joins or restarts without it in its file", misconfigure),
-    row(fault_points::FEATURE, 70, "a few retries, hand-overs or steps of a sync often fail or stall", |_, _| {}),
-    row(SLOW_FOLLOWER, 35, "the log is small, and at last a follower must catch up over a slow link", slow_follower),
-    row(lasting::FEATURE, 33, "faults outside a majority never end, and this majority must serve", lasting::enable),
-    row(lasting::IDLE, 12, "with lasting-faults, most clients stay away", |scene, _| {
+    row("read-replica", 10, "a server joins later, and gets no vote", read_replica),
+    row("datacenters", 12, "one or two other datacenters, whose links fail; promotions and rebuilds", datacenters),
+    row(quota::NAME, 8, "the storage quota is full for a while", |scene, _| scene.setup.fills_quota = true),
+    row(misconfigured::NAME, 10, "with acl, a server joins or restarts without it in its file", misconfigure),
+    row(fault_points::FEATURE, 50, "a few retries, hand-overs or steps of a sync often fail or stall", |_, _| {}),
+    row(SLOW_FOLLOWER, 6, "the log is small, and at last a follower must catch up over a slow link", slow_follower),
+    row(lasting::FEATURE, 12, "faults outside a majority never end, and this majority must serve", lasting::enable),
+    row(lasting::IDLE, 30, "with lasting-faults, most clients stay away", |scene, _| {
         scene.the::<Majority>().set_idle()
     }),
-    row(model::FEATURE, 75, "the scenario is model or model-under-faults, without scripted clients", model::enable),
+    row(short::LONG, 2, "up to five servers, most kinds of clients at once, and faults for 15 to 35 s", |_, _| {}),
+    row(model::FEATURE, 45, "the scenario is model or model-under-faults, without scripted clients", model::enable),
 ];
 
 impl Feature {
@@ -93,7 +94,7 @@ fn agents(scene: &mut Scene, rng: &mut Rng) {
     scene.setup.gossip = true;
     // A scenario may have its own number.
     if scene.agents == 0 {
-        scene.agents = *rng.pick(&[1, 2, 2, 3, 3, 4]);
+        scene.agents = *rng.pick(if scene.is_short { &[1, 1, 1, 2, 2, 3] } else { &[1, 2, 2, 3, 3, 4] });
     }
 }
 

@@ -174,10 +174,10 @@ mod tests {
     }
 
     #[test]
-    fn in_a_third_of_the_scripted_seeds_faults_last_and_spare_a_majority() {
+    fn in_an_eighth_of_the_scripted_seeds_faults_last_and_spare_a_majority() {
         let mut scenes: Vec<Scene> = (1..=600).map(|seed| Scene::draw(seed, &Options::of_scripts())).collect();
         scenes.retain(|scene| scene.features.contains(&FEATURE));
-        assert!((170..230).contains(&scenes.len()), "{}", scenes.len());
+        assert!((50..100).contains(&scenes.len()), "{}", scenes.len());
         for mut scene in scenes {
             let majority = scene.the::<Majority>();
             let (faulty, from) = (majority.faulty.clone(), majority.from);

@@ -39,6 +39,7 @@ pub const SCENARIO: Scenario = Scenario {
         Kind::Loss,
         Kind::Clock,
         Kind::Transfer,
+        Kind::Trap,
         Kind::Restore,
         Kind::Join,
         Kind::Revoke,

@@ -12,6 +12,7 @@ mod model;
 mod patterns;
 pub mod scenario;
 mod shapes;
+mod short;
 mod small;
 
 use std::any::{Any, type_name};
@@ -40,7 +41,7 @@ const DRAWN_NODES: &[usize] = &[1, 3, 3, 5];
 const WITH_SCENARIO: u64 = 550;
 /// Of a thousand workloads that such a scenario does not name, so many play all the same.
 const BESIDE_SCENARIO: u64 = 350;
-/// These always do.
+/// In a long run, these always do.
 const ALWAYS: [&str; 4] = ["generated", "locks", "bystanders", "minority"];
 /// These play whenever their features are on.
 const OF_FEATURES: [&str; 4] = [datacenters::NAME, majority::NAME, quota::NAME, misconfigured::NAME];
@@ -135,6 +136,8 @@ impl Options {
 pub struct Scene {
     /// The seed.
     pub seed: u64,
+    /// Whether it is one of the many short runs.
+    pub is_short: bool,
     /// Servers that found the cluster.
     pub founders: usize,
     /// Servers that may join it later.
@@ -171,6 +174,8 @@ pub struct Scene {
     pub headquarters: bool,
     /// Clients that do nothing, by name.
     pub without: BTreeSet<String>,
+    /// Whether somebody changes the catalog at the end, which the nodes must repair.
+    pub tampers: bool,
     /// Whether the run ends with the clients of R10. A scenario that is asked for by name has only its own clients.
     pub audits_isolation: bool,
     /// How far the run is.
@@ -185,7 +190,11 @@ impl Scene {
         let scenario = options.scenario.or_else(|| small::draw(seed, options)).or_else(|| managed::draw(seed, options));
         let options = &Options { scenario, ..options.clone() };
         let mut rng = Rng::named(seed, "scene");
-        let (drawn_nodes, drawn_span) = (*rng.pick(DRAWN_NODES), rng.between(15, 35));
+        let is_short = short::is_short(seed, options);
+        let (drawn_nodes, drawn_span) = match is_short {
+            true => (*rng.pick(DRAWN_NODES).min(&3), rng.between(8, 15)),
+            false => (*rng.pick(DRAWN_NODES), rng.between(15, 35)),
+        };
         let mut swarm = Rng::named(seed, "scenarios");
         let of_model = options.scenario.is_none().then(|| model::draw(seed, options)).flatten();
         // Lasting faults take the place of a scenario, and need servers that a majority can do without.
@@ -210,6 +219,7 @@ impl Scene {
         };
         let mut scene = Scene {
             seed,
+            is_short,
             founders,
             spare,
             agents: 0,
@@ -229,6 +239,7 @@ impl Scene {
             datacenters: 0,
             headquarters: true,
             without: options.without.clone(),
+            tampers: Rng::named(seed, "tamper").chance(500),
             audits_isolation: options.scenario.is_none(),
             scenario,
         };
@@ -241,6 +252,9 @@ impl Scene {
 
     /// Sets what the scenario and the options do not leave to the seed.
     fn shape(&mut self, options: &Options) {
+        if self.is_short {
+            short::shape(self);
+        }
         if let Some(scenario) = self.scenario {
             (scenario.shape)(self);
         }
@@ -289,9 +303,13 @@ impl Scene {
         self.setup.servers = self.servers();
         self.workloads.retain(|workload| {
             let name = workload.about().name;
-            let drawn = Rng::named(self.seed, &format!("beside/{name}")).chance(BESIDE_SCENARIO);
-            let beside = has_others && (drawn || ALWAYS.contains(&name));
-            let is_chosen = !is_idle && (only.is_empty() || only.contains(&name) || beside);
+            let mut rng = Rng::named(self.seed, &format!("beside/{name}"));
+            let is_drawn = match self.is_short {
+                true => rng.chance(short::WORKLOADS_PER_MILLE) || name == "registers",
+                false => rng.chance(BESIDE_SCENARIO) || ALWAYS.contains(&name),
+            };
+            let all_play = only.is_empty() && !self.is_short;
+            let is_chosen = !is_idle && (all_play || only.contains(&name) || (has_others && is_drawn));
             (is_chosen || OF_FEATURES.contains(&name)) && workload.fits(&self.setup) && workload.clients() > 0
         });
         self.workloads.iter().for_each(|workload| workload.configure(&mut self.setup));
@@ -405,16 +423,18 @@ mod tests {
 
     #[test]
     fn every_workload_plays_with_and_without_every_feature_that_it_can_do_without() {
-        let scenes: Vec<Scene> = (1..=2_000).map(|seed| Scene::draw(seed, &Options::of_scripts())).collect();
+        let scenes: Vec<Scene> = (1..=20_000).map(|seed| Scene::draw(seed, &Options::of_scripts())).collect();
         let has = |scene: &Scene, feature: &str| scene.features.contains(&feature);
         for feature in ["agents", "gossip", "acl"] {
-            assert!(scenes[..500].iter().filter(|scene| has(scene, feature)).count() >= 250, "{feature}");
+            assert!(scenes[..500].iter().filter(|scene| has(scene, feature)).count() >= 200, "{feature}");
         }
         // One workload has a scenario of its own.
         for workload in WORKLOADS.iter().map(|draw| draw(1)).filter(|one| one.about().name != revocations::NAME) {
             let name = workload.about().name;
             let plays = || scenes.iter().filter(|scene| scene.workloads.iter().any(|one| one.about().name == name));
-            for feature in FEATURES.iter().map(|feature| feature.name).filter(|name| *name != model::FEATURE) {
+            for feature in
+                FEATURES.iter().map(|feature| feature.name).filter(|name| ![model::FEATURE, short::LONG].contains(name))
+            {
                 let off = Options { features: [(feature, false)].into(), ..Options::of_everything() };
                 // This feature brings its own clients.
                 let own = (name, feature) == (majority::NAME, lasting::FEATURE);

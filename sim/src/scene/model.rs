@@ -1,4 +1,4 @@
-//! The seeds in which only the model's clients play. They judge the most responses in a CPU second, so they are the majority.
+//! The seeds in which only the model's clients play. They judge the most responses in a CPU second.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use quorate_model::{Focus, LONG_IDLE};
 
 use super::features::{FEATURES, SLOW_FOLLOWER};
 use super::scenario::Scenario;
-use super::{Options, Scene, lasting};
+use super::{Options, Scene, lasting, short};
 use crate::nemesis::{Kind, Planned};
 use crate::rng::Rng;
 use crate::workload::datacenters;
@@ -35,7 +35,7 @@ pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Scenario> {
 pub(super) fn admits(scenario: &str, feature: &str) -> bool {
     match scenario {
         // The others can fail a request, or need more nodes.
-        ALONE => [FEATURE, "acl", "lease-reads", "max-stale", "short-timeouts"].contains(&feature),
+        ALONE => [FEATURE, short::LONG, "acl", "lease-reads", "max-stale", "short-timeouts"].contains(&feature),
         // These bring clients of their own, which take more time than the model.
         UNDER_FAULTS => ![datacenters::NAME, SLOW_FOLLOWER, lasting::FEATURE, lasting::IDLE].contains(&feature),
         _ => feature != FEATURE,
@@ -55,8 +55,8 @@ pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
 /// Nothing can excuse a failed request. In the middle of the run the clients are idle, sometimes for a quarter of an hour.
 pub(super) fn alone(scene: &mut Scene) {
     let mut rng = Rng::named(scene.seed, "model/shape");
-    let half = Duration::from_secs(10);
-    let idle = if rng.chance(100) { LONG_IDLE } else { Duration::from_secs(12) };
+    let half = Duration::from_secs(if scene.is_short { 3 } else { 10 });
+    let idle = if rng.chance(50) { LONG_IDLE } else { Duration::from_secs(12) };
     let generated = scene.the::<Generated>();
     generated.mode = Mode::Alone;
     generated.runs_serial_models = true;
@@ -73,24 +73,31 @@ pub(super) fn alone(scene: &mut Scene) {
 /// A cluster costs time at each step, so many clients share it, on a fast network.
 pub(super) fn under_faults(scene: &mut Scene) {
     let mut rng = Rng::named(scene.seed, "model/shape");
+    let senders = *rng.pick(if scene.is_short { &[6, 9, 12] } else { &[12, 18, 24] });
     let generated = scene.the::<Generated>();
     generated.mode = Mode::UnderFaults;
-    generated.senders = *rng.pick(&[12, 18, 24]);
+    generated.senders = senders;
     generated.pause = 20;
-    scene.span = Duration::from_secs(35);
+    if !scene.is_short || stalls(scene) {
+        scene.span = Duration::from_secs(35);
+    }
     scene.sites = scene.sites.min(2);
     scene.latency = Duration::from_millis(rng.between(2, 8));
     scene.tick = scene.tick.max(Duration::from_millis(5));
 }
 
-/// Keeps few kinds of faults, so that most requests succeed. In a third of the runs, one fault outlasts the timeouts.
+/// Whether one fault outlasts the timeouts.
+fn stalls(scene: &Scene) -> bool {
+    Rng::named(scene.seed, "model/stall").chance(if scene.is_short { 80 } else { 333 })
+}
+
+/// Keeps few kinds of faults, so that most requests succeed.
 pub(super) fn few_faults(scene: &mut Scene) {
+    let has_stall = stalls(scene);
     let plan = &mut scene.draw.plan;
     plan.retain(|planned| Rng::named(scene.seed, &format!("model/{}", planned.fault.kind)).chance(400));
     let stalls = [Kind::Pause, Kind::Hold, Kind::Stuck, Kind::Partition];
-    if Rng::named(scene.seed, "model/stall").chance(333)
-        && let Some(first) = plan.iter().find(|planned| stalls.contains(&planned.fault.kind)).cloned()
-    {
+    if has_stall && let Some(first) = plan.iter().find(|planned| stalls.contains(&planned.fault.kind)).cloned() {
         plan.retain(|planned| planned.fault.kind != first.fault.kind);
         plan.push(Planned { until: first.at + STALL, ..first });
     }
@@ -101,14 +108,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn most_seeds_belong_to_the_model_and_have_all_protocols() {
+    fn many_seeds_belong_to_the_model_and_have_all_protocols() {
         let scenes = Vec::from_iter((1..=400).map(|seed| Scene::draw(seed, &Options::of_everything())));
         for name in [ALONE, UNDER_FAULTS] {
             let drawn = scenes.iter().filter(|scene| scene.scenario.is_some_and(|own| own.name == name));
-            assert!(drawn.clone().count() > 100, "{name}");
+            assert!(drawn.clone().count() > 60, "{name}");
             assert_eq!(drawn.clone().all(|scene| scene.draw.plan.is_empty()), name == ALONE);
         }
-        assert!(scenes.iter().filter(|scene| scene.setup.etcd && scene.setup.zookeeper).count() > 250);
+        assert!(scenes.iter().filter(|scene| scene.setup.etcd && scene.setup.zookeeper).count() > 150);
     }
 
     #[test]

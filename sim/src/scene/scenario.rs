@@ -1,6 +1,6 @@
 //! Scenarios: few kinds of faults, often or in a pattern, and the clients that they matter most for.
 //!
-//! Most seeds draw one of the model's (`model.rs`). Of the other seeds without lasting faults, the share `WITH_SCENARIO`
+//! Many seeds draw one of the model's (`model.rs`). Of the other seeds without lasting faults, the share `WITH_SCENARIO`
 //! draws one by its weight, and draws features and further clients as all seeds do.
 //! A scenario that is asked for by its name has only its own features and clients.
 
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate::limits;
 
-use super::shapes::{crowd, real_processes};
+use super::shapes::{crowd, new_servers, real_processes};
 use super::{Scene, imports, lasting, managed, model, patterns, small};
 use crate::nemesis::Kind;
 use crate::rng::Rng;
@@ -121,7 +121,7 @@ pub const SCENARIOS: &[Scenario] = &[
         about: "whoever leads is cut off, and machines lose power while their votes and entries are not synced",
         nodes: Some(3),
         features: &[],
-        faults: &[Kind::Partition, Kind::Brownout, Kind::Power, Kind::Sync, Kind::Transfer],
+        faults: &[Kind::Partition, Kind::Brownout, Kind::Power, Kind::Sync, Kind::Transfer, Kind::Trap],
         only: &["registers", "locks", "watchers", "readers", "counters"],
         shape: |scene| {
             let registers = scene.the::<Registers>();
@@ -265,6 +265,7 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Partition,
             Kind::Transfer,
             Kind::Sync,
+            Kind::Trap,
         ],
         only: ALL,
         shape: |scene| {
@@ -320,6 +321,7 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Checkpoint,
             Kind::Rot,
             Kind::Misdirect,
+            Kind::Trap,
         ],
         only: ALL,
         shape: |scene| {
@@ -348,7 +350,7 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Trap,
         ],
         only: ALL,
-        shape: |scene| scene.spare = if Rng::named(scene.seed, "two spares").chance(300) { 2 } else { 1 },
+        shape: new_servers,
         aim: |scene| if scene.spare == 2 { patterns::joint_change(scene) } else { patterns::missed_joins(scene) },
         weight: 3,
     },
@@ -374,6 +376,7 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Memory,
             Kind::Restore,
             Kind::Replace,
+            Kind::Trap,
         ],
         only: &["registers", "services", "freshness"],
         shape: |scene| {
@@ -406,6 +409,7 @@ pub const SCENARIOS: &[Scenario] = &[
             Kind::Leave,
             Kind::Outage,
             Kind::Restore,
+            Kind::Trap,
         ],
         only: &["registers", "locks", "services", "members"],
         shape: |scene| {

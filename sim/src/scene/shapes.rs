@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Scene;
+use crate::rng::Rng;
 use crate::workload::counters::Counters;
 use crate::workload::crowd::Crowd;
 use crate::workload::members::Members;
@@ -19,6 +20,12 @@ pub fn crowd(scene: &mut Scene, nodes: u32) {
     (registers.clients, registers.padding) = (1, 0);
     (scene.spare, scene.sites, scene.headquarters) = (0, 8, false);
     scene.tick = Duration::from_millis(10);
+}
+
+/// One or two servers can join, and have the time to get their votes.
+pub fn new_servers(scene: &mut Scene) {
+    scene.spare = if Rng::named(scene.seed, "two spares").chance(300) { 2 } else { 1 };
+    scene.span = scene.span.max(Duration::from_secs(22));
 }
 
 /// A cluster and clients that one machine can run in real time.

@@ -27,8 +27,6 @@ use crate::trace;
 
 /// How long a fault, or the start of the cluster, can still delay answers.
 pub const AFTERMATH: Duration = Duration::from_secs(10);
-/// How long the clients go on in the calm phase.
-const CALM: Duration = Duration::from_secs(5);
 /// How long the requests of the storm have in the calm phase. The engines resend no lost segment, so some never end.
 const GRACE: Duration = Duration::from_secs(10);
 /// The longest life of a generated session.
@@ -59,6 +57,10 @@ pub struct Generated {
     pub senders: u32,
     /// What half of their requests are about.
     pub focus: Option<Focus>,
+    /// How long they go on in the calm phase.
+    pub calm: Duration,
+    /// Whether they wait there until all timers of the storm must have run out.
+    pub awaits_timers: bool,
     /// When they only wait.
     pub idle: Range<Duration>,
     /// Whether the run ends with all serial models.
@@ -78,7 +80,7 @@ pub struct Generated {
 impl Workload for Generated {
     fn draw(seed: u64) -> Self {
         let pause = *Rng::named(seed, "generated").pick(&[20, 60, 150]);
-        Generated { pause, senders: 5, seed, ..Generated::default() }
+        Generated { pause, senders: 5, calm: Duration::from_secs(5), awaits_timers: true, seed, ..Generated::default() }
     }
 
     fn about(&self) -> About {
@@ -180,11 +182,12 @@ impl Workload for Generated {
 impl Generated {
     /// Where no other audit waits, the clients are first idle until all timers of the storm must have run out.
     async fn send_in_calm(&self, calm: &Calm) -> Result<(), String> {
-        let quiet = if self.mode == Mode::UnderFaults { AFTERMATH + LEASE } else { Duration::ZERO };
+        let quiet =
+            if self.mode == Mode::UnderFaults && self.awaits_timers { AFTERMATH + LEASE } else { Duration::ZERO };
         let idle = trace::now()..trace::now() + quiet;
-        let end = idle.end + CALM;
+        let end = idle.end + self.calm;
         let senders = (1..=4).map(|nth| self.send(calm.client(), nth, &idle, move |_| trace::now() < end));
-        let ended = calm.world.timeout(quiet + CALM + SOON, join_all(senders)).await;
+        let ended = calm.world.timeout(quiet + self.calm + SOON, join_all(senders)).await;
         ended.map(drop).ok_or_else(|| format!("after {SOON:?} a generated request has no response"))
     }
 

@@ -11,10 +11,12 @@ use quorate::state::State;
 use serde_json::Value;
 use tokio::sync::Notify;
 
+use super::WORKLOADS;
 use super::errands::Errands;
 use super::machines::Machines;
 use crate::node::{Node, Setup};
 use crate::record::evidence::{Alarm, Evidence, Recorder};
+use crate::record::player::OBSERVER;
 use crate::record::progress::Progress;
 use crate::record::restores::Restores;
 use crate::record::secrets::Secrets;
@@ -133,7 +135,12 @@ impl Shared {
     pub fn contradict(&self, invariant: &'static str, sentence: String) {
         crate::event!("wrong", "{invariant} {sentence}");
         let (text, at) = (format!("{invariant}: {sentence}"), Some(trace::now()));
-        hold(&self.contradictions).push(Alarm { checker: "contradiction", text, at });
+        let host = trace::host();
+        let letter = host.trim_end_matches(|last: char| last.is_ascii_digit());
+        let own = WORKLOADS.iter().map(|draw| draw(1).about()).find(|about| about.letter == letter);
+        let source =
+            own.map(|about| about.name).or_else(|| hold(&self.observations).audit.filter(|_| letter == OBSERVER));
+        hold(&self.contradictions).push(Alarm { source, checker: "contradiction", text, at });
     }
 
     /// A fault lasts until this time.
