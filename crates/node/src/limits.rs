@@ -315,8 +315,8 @@ pub(crate) const FEDERATION_POLL: Duration = Duration::from_millis(500);
 /// How often a leader repeats its report to such a datacenter: after a failure, and while nothing changes.
 pub(crate) const REPORT_RETRY: Duration = Duration::from_secs(1);
 pub(crate) const REPORT_PERIOD: Duration = Duration::from_secs(15);
-/// For how long the known servers of a datacenter must not report, before a recovered or rebuilt cluster can take their place.
-pub(crate) const DATACENTER_SILENCE: Duration = Duration::from_secs(60);
+/// For how long a cluster must be silent, before client agents follow its recovery, and datacenters also its rebuild.
+pub(crate) const ORIGINAL_SILENCE: Duration = Duration::from_secs(60);
 /// The local addresses in the certificate of a server, besides the advertised one.
 pub(crate) const CERTIFIED_INTERFACES: usize = 32;
 /// How often the leader looks at a rotation of secrets, and records its progress.

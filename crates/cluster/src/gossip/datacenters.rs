@@ -4,7 +4,6 @@
 //! both could give a lock two holders. So each datacenter has an identity whose handshake accepts one cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,7 +34,7 @@ pub struct Datacenter {
     pub round_trip: Option<Duration>,
 }
 
-/// The response to [`DESCRIBE`].
+/// The response to [`DESCRIBE`]. The version of the roll at its last recovery follows it, which older versions do not send.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Description {
     pub(super) cluster: Option<Uuid>,
@@ -87,6 +86,15 @@ impl Directory {
         }
     }
 
+    /// Whether this cluster was recovered from one that still stands for its datacenter.
+    pub(super) fn follows_ancestor_of(&self, cluster: Uuid) -> bool {
+        self.known()
+            .datacenters
+            .values()
+            .filter_map(|entry| entry.identity.cluster())
+            .any(|chosen| rpc::supersedes(cluster, chosen))
+    }
+
     fn note(&self, responses: Vec<(Uuid, Description, Duration)>) {
         let Known { datacenters, described } = &mut *self.known();
         for (id, description, took) in responses {
@@ -135,22 +143,25 @@ pub(super) async fn survey(inner: Opaque<Inner>) {
     loop {
         let all = members.borrow_and_update().clone();
         let others = all.iter().filter(|member| member.life == Life::Alive && member.id != inner.identity.node);
-        let asked: Vec<_> = others.map(|member| inner.describe(&pool, member.address, member.id)).collect();
+        let asked: Vec<_> = others.map(|member| inner.describe(&pool, member)).collect();
         directory.note(join_all(asked).await.into_iter().flatten().collect());
         inner.world.timeout(limits::SURVEY_PERIOD, members.changed()).await;
     }
 }
 
 impl Inner {
-    async fn describe(&self, pool: &Pool, address: SocketAddr, id: Uuid) -> Option<(Uuid, Description, Duration)> {
-        let (client, kind) = (pool.get(address, Some(id)), self.area.number(DESCRIBE));
+    async fn describe(&self, pool: &Pool, member: &Member) -> Option<(Uuid, Description, Duration)> {
+        let (client, kind) = (pool.get(member.address, Some(member.id)), self.area.number(DESCRIBE));
         // The first call may have to connect.
         client.call(kind, Bytes::new(), limits::RPC_CONNECT).await.ok()?;
         let sent = self.world.clock.now();
-        let mut description: Description =
-            read(&client.call(kind, Bytes::new(), limits::RPC_CONNECT).await.ok()?).ok()?;
+        let response = client.call(kind, Bytes::new(), limits::RPC_CONNECT).await.ok()?;
+        let (mut description, rest) = postcard::take_from_bytes::<Description>(&response).ok()?;
+        // With a roll, a recovered cluster counts once its report is accepted, which waits until the original is silent.
+        let accepted = self.identity.guard.hosts().and_then(|hosts| hosts.recovered_at_of(&member.datacenter));
+        description.cluster.take_if(|_| accepted.is_some() && read::<Option<u64>>(rest).ok() != Some(accepted));
         description.coordinate.take_if(|coordinate| coordinate.check().is_err());
-        Some((id, description, self.world.clock.now().since(sent)))
+        Some((member.id, description, self.world.clock.now().since(sent)))
     }
 }
 

@@ -115,9 +115,10 @@ impl Inner {
     }
 
     /// A client agent belongs to the first cluster that it meets. Servers learn the id when they join their cluster.
-    fn adopt(&self, cluster: Option<Uuid>) -> Result<()> {
+    fn adopt(&self, cluster: Option<Uuid>, members: &[Known]) -> Result<()> {
         if let Some(cluster) = cluster.filter(|_| !self.server && self.identity.cluster().is_none()) {
             self.refuse_ancestor(cluster)?;
+            self.require_enrollment(cluster, members)?;
             let _ = self.identity.cluster.set(cluster);
         }
         Ok(())
@@ -140,7 +141,7 @@ impl Inner {
             return Ok(());
         }
         self.check_namesake(&peer, cluster)?;
-        self.adopt(cluster)?;
+        self.adopt(cluster, &members)?;
         self.check_cluster(cluster)?;
         self.admit(&peer).await?;
         if let Some(keys) = keys.filter(|_| !self.has_roll()) {
@@ -220,7 +221,7 @@ impl Inner {
         // A newcomer reads before it shows its card. So it displaces no host with its id, and enters only one cluster.
         if !matches!(self.core().standing, Standing::Joined(_)) || !(self.server || self.identity.cluster().is_some()) {
             let known = self.peek(with, self.identity.cluster()).await?;
-            self.adopt(known.cluster).map_err(RpcError::Answered)?;
+            self.adopt(known.cluster, &known.members).map_err(RpcError::Answered)?;
             self.check_id(&known.members).await.map_err(RpcError::Answered)?;
         }
         // If the other node thinks that this one has failed, this node learns so in the first exchange. It issues a new
@@ -300,12 +301,16 @@ impl rpc::Service for Service {
             LOCATE => locate_response(Some(inner.core().swim.identity().address.port())),
             NOTICE => inner.notice_response(&peer, &body).await,
             KEYS if !peer.server && inner.has_roll() => Err(Error::Request("only a server can change the keys".into())),
+            KEYS if inner.is_unconfirmed_successor(&peer) => {
+                Err(Error::Retry("this node follows a recovered cluster only once the original is silent".into()))
+            }
             KEYS => {
                 inner.keyring.hear(&read(&body)?).await?;
                 Ok(write(&inner.keyring.told().ok_or_else(|| Error::Request(OPEN.into()))?))
             }
             DESCRIBE => {
-                Ok(write(&Description { cluster: inner.identity.cluster(), coordinate: inner.place().known() }))
+                let description = Description { cluster: inner.identity.cluster(), coordinate: inner.place().known() };
+                Ok(write(&(description, inner.identity.guard.hosts().and_then(|hosts| hosts.recovered_at()))))
             }
             LOCATE_WAN => {
                 Err(Error::Request("this port is for gossip within its datacenter: name ports.serf_wan".into()))

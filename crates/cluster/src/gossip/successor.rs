@@ -2,6 +2,9 @@
 //!
 //! The agent first forgets all members and takes a new `run_id`. So it carries no member from one cluster to the other,
 //! and the old members reach it neither by TCP nor by UDP. A server never changes its cluster here.
+//!
+//! A stolen disk can be recovered too. So an agent with a roll enters only the cluster in which it has enrolled, and the
+//! enrollment waits until the original is silent.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -10,6 +13,7 @@ use futures_util::future::join_all;
 use quorate_base::internal::probe;
 use uuid::Uuid;
 
+use super::area::Area;
 use super::card::Card;
 use super::conflict::Standing;
 use super::swim::{self, Known};
@@ -69,6 +73,41 @@ impl Inner {
         }
     }
 
+    /// The cluster that has issued the roll of this host, if it is not this one.
+    fn enrolled_elsewhere(&self, cluster: Uuid) -> Option<Uuid> {
+        self.identity.guard.hosts()?.cluster().filter(|own| *own != cluster)
+    }
+
+    /// Refuses a cluster with these members, unless this agent has enrolled there or has no roll.
+    pub(super) fn require_enrollment(&self, cluster: Uuid, members: &[Known]) -> Result<()> {
+        let Some(own) = self.enrolled_elsewhere(cluster) else { return Ok(()) };
+        if rpc::supersedes(cluster, own) {
+            self.note_successors(members);
+        }
+        Err(Error::Operator(format!(
+            "it belongs to the cluster {cluster}, which this agent follows only once its own cluster {own} is silent"
+        )))
+    }
+
+    /// Tells the enrollment where the servers of a recovered cluster are, because they may have new addresses.
+    fn note_successors(&self, members: &[Known]) {
+        let live = members.iter().filter(|member| swim::lives(member)).map(Known::id);
+        let servers = live.filter_map(|card| Some(SocketAddr::new(card.address.ip(), card.server_port?)));
+        let servers = Vec::from_iter(servers.take(limits::SEARCHED_SERVERS));
+        if let Some(hosts) = self.identity.guard.hosts().filter(|_| !servers.is_empty()) {
+            hosts.set_successors(servers);
+        }
+    }
+
+    /// Whether a peer belongs to a recovered cluster that this host does not follow. The handshake admits such a peer to
+    /// the WAN pool, and to an agent that has just started.
+    pub(super) fn is_unconfirmed_successor(&self, peer: &rpc::Peer) -> bool {
+        peer.cluster.is_some_and(|theirs| match &self.area {
+            Area::Wan { directory, .. } => self.has_roll() && directory.follows_ancestor_of(theirs),
+            Area::Lan => self.enrolled_elsewhere(theirs).is_some_and(|own| rpc::supersedes(theirs, own)),
+        })
+    }
+
     /// The node at an address has refused this one, because it belongs to `cluster`. Changes to that cluster if it has
     /// replaced ours, and returns whether this node belongs to it now. `configured` says that the operator has named
     /// the address.
@@ -76,6 +115,14 @@ impl Inner {
         let Some(old) = self.identity.cluster().filter(|_| !self.server) else { return false };
         if old == cluster || rpc::supersedes(old, cluster) {
             return old == cluster;
+        }
+        if self.enrolled_elsewhere(cluster).is_some() {
+            if rpc::supersedes(cluster, old)
+                && let Ok(known) = self.peek(at, Some(cluster)).await
+            {
+                self.note_successors(&known.members);
+            }
+            return false;
         }
         if !rpc::supersedes(cluster, old) && !self.is_rebuilt(old, at, cluster, configured).await {
             return false;

@@ -5,7 +5,7 @@
 //! a roll, the CA decides. The WAN port admits only servers, also those in the rolls of other datacenters.
 //! Start with [`Hosts`].
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock, Weak};
 
 use async_trait::async_trait;
@@ -145,6 +145,10 @@ pub(crate) struct Shared {
 struct Known {
     /// From this host's last enrollment. After a rebuild, it can have a lower version than the one before.
     issued: Option<Arc<Roll>>,
+    /// The cluster that has issued it.
+    cluster: Option<Uuid>,
+    /// The servers of the other cluster that gossip has last refused to follow.
+    successors: Vec<SocketAddr>,
     /// From the state of this server.
     applied: Option<Arc<Roll>>,
     /// `None` on a client agent.
@@ -235,6 +239,34 @@ impl Hosts {
     /// Takes the roll that a server has read after the leader's confirmation.
     pub fn set_issued(&self, roll: Arc<Roll>) {
         self.change(|known| known.issued = Some(roll));
+    }
+
+    /// The cluster that has issued the roll. The gossip of a client agent enters no other.
+    pub fn cluster(&self) -> Option<Uuid> {
+        self.0.known.borrow().cluster
+    }
+
+    pub fn set_cluster(&self, cluster: Option<Uuid>) {
+        self.change(|known| known.cluster = cluster);
+    }
+
+    /// Where gossip has seen the servers of a recovered cluster. They have proven nothing yet.
+    pub fn successors(&self) -> Vec<SocketAddr> {
+        self.0.known.borrow().successors.clone()
+    }
+
+    pub(crate) fn set_successors(&self, servers: Vec<SocketAddr>) {
+        self.change(|known| known.successors = servers);
+    }
+
+    /// [`Roll::recovered_at`] in the state of this server.
+    pub(crate) fn recovered_at(&self) -> Option<u64> {
+        self.0.known.borrow().applied.as_ref().map(|roll| roll.recovered_at)
+    }
+
+    /// The same of another datacenter, by the last report that this one has accepted.
+    pub(crate) fn recovered_at_of(&self, datacenter: &str) -> Option<u64> {
+        self.0.known.borrow().datacenters.get(datacenter).map(|row| row.datacenter.roll.recovered_at)
     }
 
     /// Takes the newest state of this server.

@@ -301,6 +301,13 @@ pub async fn recovered_copy_replaces_no_running_datacenter(t: &Testbed) -> Check
     t.start("t3", &[]).await?;
     t.sleep(70.0).await;
     cluster.reads("t1", "dc1").await?;
+    cluster.at("t1").put("/v1/kv/original", Value::Null).await?;
+    cluster.at("s1").get("/v1/kv/original?dc=dc2").await?;
+    let key = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
+    cluster.at("t3").send("POST /v1/operator/keyring", json!({"Key": key})).await;
+    let listed = cluster.at("t3").get("/v1/operator/keyring?local-only=true").await?.to_string();
+    let keys = cluster.at("s1").get("/v1/operator/keyring?local-only=true").await?.to_string();
+    ensure!(listed.contains(key) && !keys.contains(key), "the copy has {listed}, and dc1 has {keys}")?;
 
     // A true recovery counts.
     for server in ["t1", "t2"] {

@@ -24,7 +24,7 @@ fn names(list: &Value, field: &str) -> Vec<String> {
 }
 
 impl<'a> Cluster<'a> {
-    async fn with_hosts(t: &'a Testbed, hosts: &[&'static str]) -> Checked<Cluster<'a>> {
+    pub async fn with_hosts(t: &'a Testbed, hosts: &[&'static str]) -> Checked<Cluster<'a>> {
         let cluster = Cluster::init(t, INIT).await?;
         for host in hosts {
             cluster.add(host).await?;
@@ -39,7 +39,7 @@ impl<'a> Cluster<'a> {
         self.t.join(node, &[&setting(&text(&token["Token"]).parse()?)]).await
     }
 
-    async fn has_servers(&self, at: &'static str, expected: &[&str]) -> Checked {
+    pub async fn has_servers(&self, at: &'static str, expected: &[&str]) -> Checked {
         let servers = names(&self.at(at).get(SERVERS).await?["Servers"], "Node");
         ensure!(servers == expected, "{at} has the servers {servers:?}")
     }
@@ -236,7 +236,7 @@ pub async fn revoked_server_takes_over_no_agent(t: &Testbed) -> Checked {
         }
         cluster.at("s3").soon(30.0, READ, status(200)).await?;
         t.start("a1", &[&only_s3]).await?;
-        t.sleep(60.0).await;
+        t.sleep(100.0).await;
         let answer = cluster.at("a1").send(READ, Value::Null).await;
         ensure!(answer.status != 200, "the agent follows the thief (rebuilt: {is_rebuilt})")?;
     }
@@ -318,7 +318,7 @@ pub async fn recovery_from_a_survivor_that_missed_revocations(t: &Testbed) -> Ch
     }
     t.prepare_recovery("s3").await;
     t.start("s3", &[]).await?;
-    cluster.at("a2").soon(90.0, READ, status(200)).await?;
+    cluster.at("a2").soon(120.0, READ, status(200)).await?;
     t.start("s4", &[]).await?;
     t.sleep(30.0).await;
     let survivor = cluster.at("s3");
@@ -333,6 +333,8 @@ pub async fn recovery_from_a_survivor_that_missed_revocations(t: &Testbed) -> Ch
     ensure!(is_reported().await?, "doctor does not report the loss")?;
 
     cluster.add_through("s3", "a1").await?;
+    // It has never followed the recovery, so it first waits for the lost servers.
+    cluster.at("a1").soon(120.0, READ, status(200)).await?;
     survivor.put("/v1/operator/rotation", json!({"Secrets": ["gossip", "ca", "hosts"]})).await?;
     survivor.soon(120.0, "GET /v1/operator/rotation", ok(json!({"Step": "done"}))).await?;
     t.sleep(10.0).await;

@@ -307,7 +307,7 @@ pub async fn gossip_key_after_a_recovery(t: &Testbed) -> Checked {
     }
     t.prepare_recovery("s1").await;
     t.start("s1", &[]).await?;
-    cluster.at("a1").soon(90.0, READ, status(200)).await?;
+    cluster.at("a1").soon(120.0, READ, status(200)).await?;
     t.sleep(60.0).await;
     cluster.rotate(gossip).await?;
     cluster.gossip_key(2).await.map(drop)

@@ -12,7 +12,7 @@ use quorate_cluster::internal::StoreExt;
 use quorate_cluster::internal::hosts::Registrar;
 use quorate_state::internal::SHARES_VERSION;
 use quorate_state::internal::in_place::InPlaceExt;
-use quorate_state::internal::roll::{HostKeyRow, PublicKey, Roll, RollChange, RollExt, RollRow};
+use quorate_state::internal::roll::{HostKeyRow, PublicKey, Revocations, Roll, RollChange, RollExt, RollRow};
 use quorate_state::internal::rotation::{OtherCas, RotationRow};
 use quorate_world::internal::succession;
 use tokio::sync::watch;
@@ -88,6 +88,10 @@ impl Issuer {
         serde_json::to_vec(&self.issue(source.to_canonical(), key, request).await).ok()
     }
 
+    pub(super) fn cluster(&self) -> Option<Uuid> {
+        self.store.cluster_id()
+    }
+
     /// Whether the state lacks the key or the ACL token of this server.
     pub(super) fn is_incomplete(&self, id: Uuid) -> bool {
         self.store.here(|state| {
@@ -103,6 +107,14 @@ impl Issuer {
         key: Option<PublicKey>,
         request: EnrollRequest,
     ) -> Result<EnrollResponse, EnrollError> {
+        if request.cluster.is_some() && request.cluster != self.store.cluster_id() {
+            // The revocations that a recovery has missed must not wait until the host follows.
+            if self.store.here(|state| missed_revocations(state, &request).is_some()) {
+                let request = EnrollRequest { join_secret: None, ..request };
+                let _ = Box::pin(self.authenticate(source, key.as_ref(), &request)).await;
+            }
+            return Err(EnrollError::OtherCluster);
+        }
         let (Record { roll, agent_token, since }, ca, other_cas) =
             Box::pin(self.authenticate(source, key.as_ref(), &request)).await?;
         let own = self.guards.passport();
@@ -130,6 +142,7 @@ impl Issuer {
             primary: self.primary.clone(),
             keyring,
             servers,
+            cluster: self.store.cluster_id(),
             roll,
             attestation,
             agent_token,
@@ -240,9 +253,7 @@ impl Issuer {
         let Some(own) = state.host_key(id).filter(|_| key.is_some()) else {
             return Ok(Decision::Issue(Record::default()));
         };
-        if let Some(Compact((revocations, attestation))) = &request.revocations
-            && attestation.is_news(revocations, state)
-        {
+        if let Some(revocations) = missed_revocations(state, request) {
             probe!("a host brings a recovered cluster the roll that it has missed");
             return Ok(Decision::Write(RollChange::Repeat(revocations.clone()).into()));
         }
@@ -289,6 +300,11 @@ impl Issuer {
         }
         Ok(())
     }
+}
+
+fn missed_revocations<'a>(state: &State, request: &'a EnrollRequest) -> Option<&'a Revocations> {
+    let Compact((revocations, attestation)) = request.revocations.as_ref()?;
+    attestation.is_news(revocations, state).then_some(revocations)
 }
 
 /// Only a decision about this host undoes its revocation, and no join token that it had anyway or that all hosts get.

@@ -1,20 +1,15 @@
-//! The host's side of an enrollment. It sends its secrets only to a server of its roll. Without a roll, or with a new join
-//! token, a server of the CA whose fingerprint it has will do.
+//! The host's side of an enrollment: what it claims, and what it stores of the response.
 
-use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::net::IpAddr;
 
 use quorate_agent::internal::{has_implied_deny, has_token_file};
 use quorate_base::internal::probe;
-use quorate_cluster::internal::hosts::{
-    Endorsements, ServerCheck, adopt_keys, enroll_host, is_rebuilt_from, server_in,
-};
+use quorate_cluster::internal::hosts::adopt_keys;
 use quorate_state::internal::roll::Revocations;
-use quorate_world::internal::host::{HostCertificate, HostKey, Proof};
+use quorate_world::internal::host::HostKey;
 
+use super::Host;
 use super::messages::{Compact, EnrollError, EnrollRequest, EnrollResponse, Grant};
-use super::{Host, server_name};
 use crate::backoff::Backoff;
 use crate::config::Join;
 use crate::error::{Error, Result};
@@ -69,10 +64,12 @@ impl Host {
     /// version of the roll, or 0.
     pub(super) async fn enroll(&mut self, keyring: &Keyring, via: Via) -> Result<u64, EnrollError> {
         let (Claim { secret, key }, response) = Box::pin(self.authenticate(via)).await?;
+        self.heard = self.world.clock.now();
         let roll = response.roll.clone().map(|roll| roll.0);
         // Before any write, because a full disk must not keep a revoked server trusted.
         if let Some(roll) = &roll {
             self.guards.hosts.set_issued(roll.clone());
+            self.guards.hosts.set_cluster(response.cluster);
         }
         match response.grant {
             Grant::Client { .. } if roll.is_some() => adopt_keys(keyring, &response.keyring).await?,
@@ -126,12 +123,12 @@ impl Host {
         self.settings.join_token.as_ref().map(|token| SecretHash::of(&token.secret))
     }
 
-    fn token_addresses(&self) -> &[String] {
+    pub(super) fn token_addresses(&self) -> &[String] {
         self.settings.join_token.as_ref().map_or(&self.credentials.token_addresses, |token| &token.addresses)
     }
 
     /// Whether an operator has given this host a join token since its last enrollment.
-    fn has_new_join_token(&self) -> bool {
+    pub(super) fn has_new_join_token(&self) -> bool {
         self.join_token_hash().is_some_and(|hash| Some(hash) != self.credentials.used_join_token)
     }
 
@@ -182,92 +179,13 @@ impl Host {
             has_implied_deny: has_implied_deny(&self.settings),
             has_token_file: has_token_file(&self.settings),
             revocations: attested.map(|(roll, signed)| Compact((Revocations::of(&roll.0), signed.0.clone()))),
+            cluster: None,
         };
         let first = match (via, &self.issuer) {
             (Via::State, Some(issuer)) => return issuer.issue(self.advertise, Some(claim.key.public()), request).await,
             (Via::State, None) => None,
             (Via::Servers(first), _) => first,
         };
-        let request = serde_json::to_vec(&request).map_err(|error| Error::Bug(error.to_string()))?;
-        let own = HostCertificate::new(&claim.key, "", &Endorsements::default().encode(), true)?;
-        let mut failures = Vec::new();
-        let mut servers = self.candidates(&mut failures).await;
-        servers.sort_by_key(|server| Some(server.ip()) != first);
-        let trust = Trust::default();
-        for follows_rebuild in [false, true] {
-            for server in &servers {
-                let check = |proof: &Proof| self.check_server(proof, &trust, follows_rebuild);
-                match self.ask(*server, (&own, &check), &request).await {
-                    Err(EnrollError::Unavailable(why)) => failures.push(format!("{server}: {why}")),
-                    decided => return decided,
-                }
-            }
-            if trust.has_met_known.load(Relaxed) || !trust.has_met_rebuilt.load(Relaxed) {
-                break;
-            }
-            failures.clear();
-        }
-        let failures = failures.join("; ");
-        Err(EnrollError::Unavailable(format!("{failures}. Check that a server runs there, and that its port is open")))
+        Box::pin(self.ask_servers(first, &claim.key, request)).await
     }
-
-    async fn ask(
-        &self,
-        server: SocketAddr,
-        (own, check): (&HostCertificate, &ServerCheck<'_>),
-        request: &[u8],
-    ) -> Result<EnrollResponse, EnrollError> {
-        let identity = &self.credentials.identity;
-        let pin = (self.pinned_ca(), &*server_name(&identity.datacenter));
-        let response = enroll_host(&self.world, (own, pin), (server, check), request).await;
-        // A server that is starting responds in the format of `auto_encrypt`.
-        let decode = |bytes: Vec<u8>| serde_json::from_slice(&bytes).map_err(|_| "it is not ready".to_owned());
-        response.and_then(decode).map_err(EnrollError::Unavailable)?
-    }
-
-    /// A revoked server has the CA's key, so the CA counts only where nothing else can. A client agent follows a rebuilt
-    /// cluster only if no server of its roll answers, because a stolen backup can be rebuilt too.
-    fn check_server(&self, proof: &Proof, trust: &Trust, follows_rebuild: bool) -> Result<(), String> {
-        let certified = proof.objection.clone().map_or(Ok(()), Err);
-        let Some(roll) = self.guards.hosts.roll() else { return certified };
-        if server_in(&roll, proof).is_some() {
-            trust.has_met_known.store(true, Relaxed);
-            return Ok(());
-        }
-        let is_rebuilt = !self.credentials.identity.server && is_rebuilt_from(&roll, proof);
-        trust.has_met_rebuilt.fetch_or(is_rebuilt, Relaxed);
-        if is_rebuilt && follows_rebuild {
-            Ok(())
-        } else if self.has_new_join_token() {
-            certified
-        } else {
-            Err("it is no server that this host knows, so it was sent no secret. If it has replaced the cluster, restart \
-                 this host with a new join token"
-                .into())
-        }
-    }
-
-    /// The last known servers from a random one on, and then the addresses of the join token and the configuration.
-    async fn candidates(&self, failures: &mut Vec<String>) -> Vec<SocketAddr> {
-        let mut servers = self.credentials.servers.clone();
-        let first = self.world.entropy.below(servers.len().max(1) as u64);
-        servers.rotate_left(first as usize);
-        let configured = self.retry_join.iter().filter(|text| !text.starts_with("exec="));
-        for text in self.token_addresses().iter().chain(configured) {
-            match self.world.addresses(text, limits::SERVER_PORT).await {
-                Ok(addresses) => servers.extend(addresses),
-                Err(error) => failures.push(format!("{text}: {error}")),
-            }
-        }
-        let mut seen = BTreeSet::new();
-        servers.retain(|server| seen.insert(*server));
-        servers
-    }
-}
-
-/// What the handshakes of one enrollment have shown.
-#[derive(Default)]
-struct Trust {
-    has_met_known: AtomicBool,
-    has_met_rebuilt: AtomicBool,
 }

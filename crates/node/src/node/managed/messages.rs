@@ -42,6 +42,8 @@ pub(super) struct EnrollRequest {
     pub has_token_file: bool,
     /// Those of the host's last roll.
     pub revocations: Option<Compact<(Revocations, Attestation)>>,
+    /// The only cluster that may decide this request. `None` for any.
+    pub cluster: Option<Uuid>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -55,6 +57,7 @@ pub(super) struct EnrollResponse {
     /// As [`Keyring::export`](crate::gossip::Keyring::export) makes it.
     pub keyring: Vec<u8>,
     pub servers: Vec<SocketAddr>,
+    pub cluster: Option<Uuid>,
     /// This and the following ones are only for a host whose key the cluster has.
     pub roll: Option<Compact<Arc<Roll>>>,
     pub attestation: Option<Compact<Attestation>>,
@@ -101,6 +104,9 @@ pub(super) enum EnrollError {
     /// Releases without host keys know only `NotEnrolled`.
     #[error("this host was revoked: stop it, or restart it with a new join token")]
     Revoked,
+    /// Only for a request that names a cluster.
+    #[error("it belongs to another cluster, such as a recovered copy of this one")]
+    OtherCluster,
 }
 
 impl From<Error> for EnrollError {

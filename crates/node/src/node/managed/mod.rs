@@ -6,7 +6,8 @@
 //! Start with [`Host::open`]. `init.rs` creates a cluster, `join.rs` and `issuer.rs` are the two sides of an enrollment,
 //! and `renewal.rs` keeps a running host's credentials current. `guards.rs` admits the peers of the roll. The leader makes
 //! the cluster follow the roll (`roll.rs`), and tells the hosts of each new one (`notices.rs`). `federation` adds other
-//! datacenters. `in_place.rs` is for the hosts of a cluster that has run without join tokens.
+//! datacenters. `in_place.rs` is for the hosts of a cluster that has run without join tokens. `servers.rs` decides which
+//! servers may enroll a host.
 
 mod attestation;
 mod cas;
@@ -25,6 +26,7 @@ mod prepared;
 mod renewal;
 mod roll;
 mod rotation;
+mod servers;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -49,12 +51,12 @@ use crate::config::{Config, HostIdentity, Managed};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::gossip::{Gossip, Keyring};
-use crate::raft::Observer;
+use crate::raft::{self, Observer};
 use crate::rpc::Guard;
 use crate::secret::Secret;
 use crate::storage::small;
 use crate::store::Store;
-use crate::world::World;
+use crate::world::{Instant, World};
 
 /// This node as a managed host.
 pub(super) struct Host {
@@ -68,6 +70,8 @@ pub(super) struct Host {
     /// The addresses in the configuration, where servers may be.
     retry_join: Vec<String>,
     guards: Arc<Guards>,
+    /// When this process has started, or has last known of a live server of its cluster.
+    heard: Instant,
     /// That of this server, once it runs.
     issuer: Option<Arc<Issuer>>,
     federator: Option<Arc<Federator>>,
@@ -103,9 +107,14 @@ impl Host {
             }
             let hosts = if config.server { Hosts::of_server() } else { Hosts::default() };
             credentials.roll.iter().for_each(|roll| hosts.set_issued(roll.0.clone()));
+            if credentials.roll.is_some() && !config.server {
+                // Gossip reports a file that cannot be read.
+                hosts.set_cluster(raft::read_id(world, &settings.dir, "last-cluster-id").await.unwrap_or_default());
+            }
             let mut host = Box::new(Host {
                 world: world.clone(),
                 guards: Guards::new(world, hosts, certificate::passport(&credentials, &chain)?).into(),
+                heard: world.clock.now(),
                 issuer: None,
                 federator: None,
                 credentials,

@@ -157,10 +157,10 @@ impl Federator {
         // A stolen backup can be rebuilt too, and a stolen disk recovered. So both count only once the original is gone.
         let is_original = is_known && report.sender.roll.recovered_at == roll.recovered_at;
         let heard = self.heard.locked().get(&report.sender.name).copied().unwrap_or(self.started);
-        if !is_original && now.since(heard) < limits::DATACENTER_SILENCE {
+        if !is_original && now.since(heard) < limits::ORIGINAL_SILENCE {
             return Err(EnrollError::Unavailable(format!(
                 "it follows a recovered or rebuilt cluster only after the original has been silent for {:?}",
-                limits::DATACENTER_SILENCE
+                limits::ORIGINAL_SILENCE
             )));
         }
         if is_known && report.sender.roll.version < roll.version {

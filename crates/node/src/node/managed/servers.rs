@@ -1,0 +1,185 @@
+//! Which server may enroll a host. The host sends its secrets only to a server of its roll. Without a roll, or with a new
+//! join token, a server of the CA whose fingerprint it has will do.
+//!
+//! A stolen disk can be recovered, and a stolen backup rebuilt. So a host with a roll names its cluster in each request,
+//! and a client agent turns to a successor only if the original does not answer. Its gossip then follows the enrollment.
+//! A server never changes its cluster here.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::OnceLock;
+
+use quorate_base::internal::probe;
+use quorate_cluster::internal::hosts::{Endorsements, enroll_host, is_rebuilt_from, server_in};
+use quorate_world::internal::host::{HostCertificate, HostKey, Proof};
+use uuid::Uuid;
+
+use super::messages::{EnrollError, EnrollRequest, EnrollResponse};
+use super::{Host, server_name};
+use crate::error::Error;
+use crate::{limits, rpc};
+
+type Outcome = Result<EnrollResponse, EnrollError>;
+
+/// What vouches for a server.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Voucher {
+    Roll,
+    RebuildKey,
+    Ca,
+}
+
+/// Whose decision a host accepts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wanted {
+    Original,
+    Successor,
+}
+
+/// What the servers have shown in a round in which none has decided.
+#[derive(Default)]
+struct Round {
+    /// A server of the roll runs, and has not named another cluster. It may only lack a leader.
+    has_original: bool,
+    /// Servers of the roll that have another cluster id.
+    recovered: Vec<SocketAddr>,
+    rebuilt: Vec<SocketAddr>,
+    failures: Vec<String>,
+}
+
+impl Host {
+    /// Asks the servers until one decides, first the one with this address.
+    pub(super) async fn ask_servers(
+        &self,
+        first: Option<IpAddr>,
+        key: &HostKey,
+        mut request: EnrollRequest,
+    ) -> Outcome {
+        let own = HostCertificate::new(key, "", &Endorsements::default().encode(), true)?;
+        let (mut failures, mut round) = (Vec::new(), Round::default());
+        let mut servers = self.candidates(&mut failures).await;
+        servers.sort_by_key(|server| Some(server.ip()) != first);
+        // The original gets a second round, because a cut of this host may have ended in the middle of the first one.
+        for wanted in [Wanted::Original, Wanted::Original, Wanted::Successor] {
+            request.cluster = self.cluster().filter(|_| wanted == Wanted::Original);
+            if wanted == Wanted::Successor {
+                probe!("a client agent enrolls with the successor of its cluster");
+                servers = self.successors(&round).to_vec();
+            }
+            round = Round::default();
+            for server in &servers {
+                if let Some(response) = self.ask(*server, (&own, &request), wanted, &mut round).await? {
+                    return Ok(response);
+                }
+            }
+            if self.successors(&round).is_empty() {
+                break;
+            }
+        }
+        if !round.recovered.is_empty() && !self.credentials.identity.server {
+            probe!("a client agent waits until its lost servers are silent");
+            tracing::warn!(
+                servers = ?round.recovered,
+                "this agent follows a recovered cluster only after the original has been silent for {:?}",
+                limits::ORIGINAL_SILENCE
+            );
+        }
+        let failures = [failures, round.failures].concat().join("; ");
+        Err(EnrollError::Unavailable(format!("{failures}. Check that a server runs there, and that its port is open")))
+    }
+
+    /// The cluster of a host that has a roll.
+    fn cluster(&self) -> Option<Uuid> {
+        self.guards.hosts.roll()?;
+        self.issuer.as_ref().and_then(|issuer| issuer.cluster()).or(self.guards.hosts.cluster())
+    }
+
+    /// The servers of another cluster that this host may follow now.
+    fn successors<'a>(&self, round: &'a Round) -> &'a [SocketAddr] {
+        if self.credentials.identity.server || round.has_original {
+            &[]
+        } else if round.recovered.is_empty() {
+            &round.rebuilt
+        } else if self.world.clock.now().since(self.heard) >= limits::ORIGINAL_SILENCE {
+            &round.recovered
+        } else {
+            &[]
+        }
+    }
+
+    /// `None` if this server does not decide. The round then has the reason.
+    async fn ask(
+        &self,
+        server: SocketAddr,
+        (own, request): (&HostCertificate, &EnrollRequest),
+        wanted: Wanted,
+        round: &mut Round,
+    ) -> Result<Option<EnrollResponse>, EnrollError> {
+        let request = serde_json::to_vec(request).map_err(|error| Error::Bug(error.to_string()))?;
+        let pin = (self.pinned_ca(), &*server_name(&self.credentials.identity.datacenter));
+        let voucher = OnceLock::new();
+        let check = |proof: &Proof| {
+            let found = self.voucher(proof)?;
+            match (voucher.get_or_init(|| found), wanted) {
+                (Voucher::RebuildKey, Wanted::Original) => Err("it belongs to a rebuilt cluster".to_owned()),
+                _ => Ok(()),
+            }
+        };
+        let response = enroll_host(&self.world, (own, pin), (server, &check), &request).await;
+        // A server that is starting responds in the format of `auto_encrypt`.
+        let decode =
+            |bytes: Vec<u8>| serde_json::from_slice::<Outcome>(&bytes).map_err(|_| "it is not ready".to_owned());
+        let is_lost = |theirs| self.cluster().is_some_and(|ours| rpc::supersedes(ours, theirs));
+        let error = match response.and_then(decode) {
+            Ok(Ok(response)) if response.cluster.is_some_and(is_lost) => EnrollError::OtherCluster,
+            Ok(Err(error @ (EnrollError::Unavailable(_) | EnrollError::OtherCluster))) => error,
+            Ok(decided) => return decided.map(Some),
+            Err(why) => EnrollError::Unavailable(why),
+        };
+        match (voucher.get(), &error) {
+            (Some(Voucher::Roll), EnrollError::OtherCluster) => round.recovered.push(server),
+            (Some(Voucher::Roll), _) => round.has_original = true,
+            (Some(Voucher::RebuildKey), _) | (Some(Voucher::Ca), EnrollError::OtherCluster) => {
+                round.rebuilt.push(server)
+            }
+            (Some(Voucher::Ca) | None, _) => {}
+        }
+        round.failures.push(format!("{server}: {error}"));
+        Ok(None)
+    }
+
+    /// A revoked server has the CA's key, so the CA counts only where nothing else can.
+    fn voucher(&self, proof: &Proof) -> Result<Voucher, String> {
+        let certified = proof.objection.clone().map_or(Ok(Voucher::Ca), Err);
+        let Some(roll) = self.guards.hosts.roll() else { return certified };
+        if server_in(&roll, proof).is_some() {
+            Ok(Voucher::Roll)
+        } else if !self.credentials.identity.server && is_rebuilt_from(&roll, proof) {
+            Ok(Voucher::RebuildKey)
+        } else if self.has_new_join_token() {
+            certified
+        } else {
+            Err("it is no server that this host knows, so it was sent no secret. If it has replaced the cluster, restart \
+                 this host with a new join token"
+                .into())
+        }
+    }
+
+    /// The last known servers from a random one on, and then the addresses from the join token, the configuration and gossip.
+    async fn candidates(&self, failures: &mut Vec<String>) -> Vec<SocketAddr> {
+        let mut servers = self.credentials.servers.clone();
+        let first = self.world.entropy.below(servers.len().max(1) as u64);
+        servers.rotate_left(first as usize);
+        let configured = self.retry_join.iter().filter(|text| !text.starts_with("exec="));
+        for text in self.token_addresses().iter().chain(configured) {
+            match self.world.addresses(text, limits::SERVER_PORT).await {
+                Ok(addresses) => servers.extend(addresses),
+                Err(error) => failures.push(format!("{text}: {error}")),
+            }
+        }
+        servers.extend(self.guards.hosts.successors());
+        let mut seen = BTreeSet::new();
+        servers.retain(|server| seen.insert(*server));
+        servers
+    }
+}
