@@ -112,9 +112,10 @@ impl Store {
         if restorer.keep_token {
             self.inner.raft.require_version(KEPT_TOKEN_VERSION).await?;
         }
-        let keeps_by_default =
-            |state: &State| state.cluster_ca().is_some() && state.cluster_version() >= KEPT_TOKEN_VERSION;
-        let kept_token = caller.filter(|_| restorer.keep_token || self.here(keeps_by_default));
+        let kept_token = match caller {
+            Some(_) if restorer.keep_token || self.keeps_token_by_default().await? => caller,
+            _ => None,
+        };
         let cluster = meta.own.cluster;
         let foreign = self.inner.raft.cluster() != Some(cluster);
         self.inner.raft.prepare_restore(id, Some(cluster)).await.map_err(unchanged)?;
@@ -152,6 +153,12 @@ impl Store {
             tracing::warn!(users = ?report.revived_users, "the restore has brought back earlier passwords");
         }
         Ok((revision, report))
+    }
+
+    /// This server may lag, so the leader confirms the state that decides.
+    async fn keeps_token_by_default(&self) -> Result<bool> {
+        let view = Box::pin(self.inner.raft.linearizable()).await.map_err(unchanged)?;
+        Ok(view.state.cluster_ca().is_some() && view.state.cluster_version() >= KEPT_TOKEN_VERSION)
     }
 
     /// `None` if no leader answers.

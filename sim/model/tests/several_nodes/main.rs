@@ -140,7 +140,7 @@ cases! {
     in_place: moves_that_are_refused move_with_crashes_and_restores;
     lag: server_that_lags revocations_at_a_server_that_lags server_without_a_leader leases_at_a_server_that_lags
         users_at_a_server_that_lags login_while_its_method_changes renewals_at_a_server_that_lags
-        lookup_after_a_revocation option_of_a_newer_version_at_a_new_server;
+        lookup_after_a_revocation option_of_a_newer_version_at_a_new_server token_of_a_restore_at_a_server_that_lags;
     leases: lease_at_a_server_that_dies lease_of_a_client_that_dies lease_under_a_new_leader lease_closed_behind_requests
         lease_of_a_deleted_token lease_of_a_token_deleted_in_an_outage lease_without_its_permission lease_after_a_restore
         lease_that_followed_the_backup lease_of_a_lost_cluster lease_after_a_recovery kubernetes_after_a_rebuild;
