@@ -332,8 +332,10 @@ pub async fn recovery_from_a_survivor_that_missed_revocations(t: &Testbed) -> Ch
         async || survivor.get("/v1/agent/problems").await.map(|it| it.to_string().contains("secrets_lost"));
     ensure!(is_reported().await?, "doctor does not report the loss")?;
 
+    t.failure("s4").await?;
+    // The roll of `a1` still has this server, so that agent follows only a minute after its end.
+    t.kill("s4").await;
     cluster.add_through("s3", "a1").await?;
-    // It has never followed the recovery, so it first waits for the lost servers.
     cluster.at("a1").soon(120.0, READ, status(200)).await?;
     survivor.put("/v1/operator/rotation", json!({"Secrets": ["gossip", "ca", "hosts"]})).await?;
     survivor.soon(120.0, "GET /v1/operator/rotation", ok(json!({"Step": "done"}))).await?;
