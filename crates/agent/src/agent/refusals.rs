@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_base::internal::probe;
+
 use super::local::Item;
 use crate::backoff::Backoff;
 use crate::limits;
@@ -26,6 +28,7 @@ impl Refusals {
     /// Notes a refusal, and returns the pause before the retry. The first pauses are short, because a token is often
     /// created just after its agent has started.
     pub fn record(&mut self, item: &Item, reason: String) -> Duration {
+        probe!("the cluster refuses an agent's sync");
         let same = self.items.get(item).filter(|last| last.reason == reason);
         let mut backoff = same.map_or(Backoff::new(limits::TELL_AGAIN, limits::REFUSED_AGAIN), |last| last.backoff);
         let pause = backoff.advance();

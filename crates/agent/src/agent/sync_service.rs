@@ -14,6 +14,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::select;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_base::internal::probe;
 use quorate_cluster::internal::AuthorizedStoreExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -201,6 +202,7 @@ impl SyncService {
         let (seen, authorizer, _) = self.read_catalog(sender, &node, stale, if stale { 0 } else { since }).await?;
         let continues = seen.epoch == epoch && since <= seen.index;
         let delta = continues.then(|| delta(&seen.catalog, &authorizer, &node, since)).flatten();
+        probe!(delta.is_none(), "a server has no delta for the copy of a node");
         Ok(ReadNodeDeltaResponse { index: seen.index, delta })
     }
 
@@ -307,6 +309,7 @@ impl Servers for SyncService {
     /// A write that has begun here also ends here. A copy at another server would have another request id, so the first
     /// one could overwrite a later change.
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError> {
+        probe!(self.context.diversion().is_some(), "a lagging server syncs through another one");
         match self.remote() {
             Some(remote) => remote.sync(command, token).await,
             None => self.write(SyncRequest { sender: self.own(token), id: None, command }).await,

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future;
+use quorate_base::internal::probe;
 
 use super::Inner;
 use super::cluster::Seen;
@@ -237,6 +238,11 @@ pub(super) async fn tell(agent: Opaque<Inner>) {
             let batches = commands(&local, &agent.node, items).into_iter().map(|batch| Batch::new(&local, batch));
             (batches.collect::<Vec<_>>(), failures, upto)
         };
+        debug_assert!(batches.iter().all(|batch| !batch.items.is_empty()), "a command syncs nothing");
+        debug_assert!(
+            batches.is_sorted_by_key(|batch| matches!(batch.command, Command::Deregister { .. })),
+            "a deregistration precedes a registration"
+        );
         let outcomes = future::join_all(batches.iter().map(|batch| batch.send(&agent))).await;
         for (batch, outcome) in batches.into_iter().zip(outcomes) {
             settle(&agent, batch, outcome, &mut owed);
@@ -281,6 +287,7 @@ fn settle(agent: &Inner, batch: Batch, outcome: Result<(), SyncError>, owed: &mu
             return;
         }
         Err(SyncError::Failed(error)) => {
+            probe!("a sync fails, and the agent repeats it");
             tracing::debug!(%error, "cannot send a change to the cluster: the agent tries again");
             owed.extend(items.iter().cloned());
             limits::TELL_AGAIN
@@ -295,6 +302,7 @@ fn settle(agent: &Inner, batch: Batch, outcome: Result<(), SyncError>, owed: &mu
                 };
                 agent.refused().record(&lead, reason)
             } else {
+                probe!("a refused check is synced again with its service");
                 // A restored backup may lack the services of these checks. Callers wait for the second attempt.
                 items.extend(services.into_iter().chain(agent.local().node_failures()));
                 owed.extend(items.iter().cloned());
@@ -377,6 +385,10 @@ pub(super) async fn look(agent: Opaque<Inner>) {
                 Ok(NodeView { seen, filtered }) => {
                     backoff.reset();
                     let Seen { index: newest, epoch, ref catalog } = seen;
+                    probe!(
+                        copy.as_ref().is_some_and(|older| older.epoch != epoch),
+                        "anti-entropy finds a restored catalog"
+                    );
                     let extent = match &copy {
                         _ if cleaning.is_due(&agent.node, catalog, epoch, agent.world.clock.now()) => {
                             Extent::OwnAndForeign

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_base::internal::probe;
 use serde::{Deserialize, Serialize};
 
 use crate::acl::{Resolution, Rights};
@@ -94,6 +95,7 @@ pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<Resolution>
             response => response,
         };
         if let Ok(ResolveTokenResponse { rights, life, .. }) = response {
+            probe!(stale, "a server without a leader resolves a token for an agent");
             return Ok(Resolution { rights, life });
         }
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use quorate_base::internal::{expensive_check, probe};
 use tokio::sync::watch;
 
 use crate::acl::{Access, Bearer, Rights, Rules};
@@ -104,6 +105,8 @@ impl TokenCache {
         let done = async { result.wait_for(Option::is_some).await.ok().and_then(|done| done.clone()) };
         let left = wait.saturating_sub(now.since(started));
         let resolved = if left.is_zero() { None } else { self.world.timeout(left, done).await.flatten() };
+        probe!(resolved.is_none() && !left.is_zero(), "no server resolves a token in time");
+        probe!(wait.is_zero(), "a token is refreshed behind its cached answer");
         Ok(match (resolved.unwrap_or_else(|| Err(timed_out())), self.down_policy) {
             (Ok(resolution), _) => resolution.rights,
             (Err(_), _) if fresh.is_some() => fresh,
@@ -111,6 +114,7 @@ impl TokenCache {
             (Err(_), DownPolicy::Deny) => Some(Rights::new(Bearer::Anonymous, Rules::default(), Access::Deny)),
             // Whatever became of the call, the client's request was not executed.
             (Err(error), DownPolicy::Extend) => {
+                probe!(cached.is_some(), "the down policy extends the cached rights of a token");
                 self.cached(secret).ok_or_else(|| Error::Retry(error.to_string()))?.1.rights
             }
         })
@@ -127,6 +131,7 @@ impl TokenCache {
     pub fn follow(&self, generation: u64) {
         let mut tables = self.tables();
         if generation > tables.generation.0 {
+            probe!(!tables.cached.is_empty(), "replaced data empties the token cache");
             tables.eviction.clear();
             (tables.cached, tables.generation) = (BTreeMap::new(), (generation, self.world.clock.now()));
         }
@@ -155,6 +160,8 @@ impl TokenCache {
     {
         let (started, mut tables) = (self.world.clock.now(), self.tables());
         if let Some(lookup) = tables.pending.get(secret) {
+            debug_assert!(lookup.result.borrow().is_none(), "A4: a finished lookup answers a later request");
+            probe!("a request joins the running lookup of its token");
             return Ok(lookup.clone());
         }
         if tables.pending.len() >= limits::RIGHTS_KEPT && !tables.cached.contains_key(secret) {
@@ -162,6 +169,22 @@ impl TokenCache {
             self.world.problems().report(ProblemKind::Overloaded, "tokens", &busy);
             return Err(busy);
         }
+        debug_assert_eq!(
+            tables.cached.len(),
+            tables.eviction.len(),
+            "the order of eviction differs from the cached tokens"
+        );
+        debug_assert!(tables.cached.len() <= limits::RIGHTS_KEPT, "too many tokens are cached");
+        expensive_check(|| {
+            for (is_known, since, secret) in &tables.eviction {
+                let cached = tables.cached.get(secret).map(|(since, resolution)| (resolution.rights.is_some(), *since));
+                debug_assert!(
+                    cached == Some((*is_known, *since)),
+                    "a token has a wrong position in the order of eviction"
+                );
+                debug_assert!(*since >= tables.generation.1, "A4: cached rights outlive their generation");
+            }
+        });
         let (done, result) = watch::channel(None);
         let lookup = Lookup { started, result };
         tables.pending.insert(secret.into(), lookup.clone());

@@ -7,6 +7,8 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
 
+use quorate_base::internal::probe;
+
 use super::suspects::{Dispatch, Suspects};
 use super::{Inner, Server};
 
@@ -46,6 +48,8 @@ impl<'a, F: Future> Attempts<'a, F> {
                 if !self.tried.contains(&server) {
                     self.tried.push(server);
                 }
+                probe!(!self.open.is_empty(), "a request is hedged at a better server");
+                debug_assert!(self.hedged || self.open.is_empty(), "R3: a write without an id is at two servers");
                 let copy = Dispatch::new(health, server, inner.world.clock.now());
                 self.open.push(Attempt { copy, outcome: Box::pin(start(server)) });
             }

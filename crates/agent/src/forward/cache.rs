@@ -15,6 +15,7 @@ use http::header::{AGE, CACHE_CONTROL};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, response};
 use http_body_util::BodyExt;
+use quorate_base::internal::probe;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::question::{Question, question, with};
@@ -174,6 +175,7 @@ impl AnswerCache {
                 () = forwarder.generation_ended(generation) => {}
                 response = self.respond(forwarder, &head, age, (index, wait)) => return response,
             }
+            probe!("the servers' data is replaced during a cached query");
             // The client's index is one of the replaced data, so any answer is newer.
             index = 0;
             head = with(&head, "index=0").unwrap_or(head);
@@ -198,6 +200,7 @@ impl AnswerCache {
             let fresh = forwarder.send(head.clone(), Content::nothing()).await;
             let failed = fresh.as_ref().map_or(true, |fresh| fresh.status().is_server_error());
             let good = old().filter(|old| failed && age.without_server.is_some_and(|most| *old <= most));
+            probe!(good.is_some(), "stale-if-error answers from the cache");
             return match (&there, good) {
                 (Some((answer, _)), Some(age)) => Ok(answer.given(Some(age))),
                 _ => fresh.map(missed),
@@ -312,6 +315,7 @@ async fn refresh(
         let next = tokio::select! {
             biased;
             () = outdated => {
+                probe!("a cached answer is read again after an outage");
                 index = 0;
                 continue;
             }
@@ -325,6 +329,7 @@ async fn refresh(
                 if index == 0 { limits::KEPT_AGAIN } else { Duration::ZERO }
             }
             (Known::Failed(why), Known::Answer(answer, lost)) if why.as_ref().map_or(true, |why| why.is_passing()) => {
+                probe!("a cached answer outlasts a failed refresh");
                 known.send_replace(Known::Answer(answer, lost.or(Some(forwarder.now()))));
                 index = 0;
                 limits::TELL_AGAIN
@@ -371,6 +376,10 @@ async fn read(forwarder: &Forwarder, room: &Arc<Semaphore>, request: Parts) -> K
         return Known::Failed(Err(error));
     }
     let index = head.headers.get(INDEX).and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or(0);
+    debug_assert!(
+        !is_success || permits.iter().map(OwnedSemaphorePermit::num_permits).sum::<usize>() * 1024 >= body.len(),
+        "a cached answer is not charged"
+    );
     let answer = Arc::new(Answer { head, body: body.into_boxed_slice().into(), index, asked, _room: permits });
     if is_success { Known::Answer(answer, None) } else { Known::Failed(Ok(answer)) }
 }
@@ -394,6 +403,7 @@ impl Answer {
 
     /// A copy for a client. `age` is `None` if the answer was not in the cache.
     fn given(&self, age: Option<Duration>) -> Response<Body> {
+        debug_assert!(age.is_none() || self.head.status.is_success(), "a refusal was cached");
         let mut response = Response::from_parts(self.head.clone(), Body::from(self.body.clone()));
         match age {
             None => missed(response),

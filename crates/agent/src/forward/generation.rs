@@ -6,6 +6,7 @@
 //! The epoch comes from [probes](super::health) alone. Other responses may carry that of another datacenter, also
 //! without `dc`, because servers pass some requests on to the primary one.
 
+use quorate_base::internal::probe;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -30,6 +31,7 @@ impl Generation {
                 return false;
             }
             let replaced = seen.cluster.is_some();
+            probe!(replaced, "another cluster ends the generation of an agent's caches");
             *seen = Seen { number: seen.number + u64::from(replaced), cluster, epoch: None };
             replaced
         });
@@ -42,6 +44,7 @@ impl Generation {
                 return false;
             }
             let replaced = seen.epoch.is_some_and(|highest| epoch > highest);
+            probe!(replaced, "a restore ends the generation of an agent's caches");
             seen.epoch = seen.epoch.max(Some(epoch));
             seen.number += u64::from(replaced);
             replaced

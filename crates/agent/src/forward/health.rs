@@ -13,6 +13,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use http::{HeaderName, Request, Response};
 use http_body_util::{BodyExt, Limited};
+use quorate_base::internal::probe;
 use tokio::sync::watch;
 
 use super::{AGENT, ITSELF, Inner, Server};
@@ -165,6 +166,7 @@ pub(super) async fn monitor(inner: Opaque<Inner>) {
                 server
             });
         }
+        debug_assert_eq!(probes.len(), probed.len(), "a server has two probes, or is never probed again");
         tokio::select! {
             biased;
             Some(server) = probes.next() => {
@@ -198,6 +200,7 @@ async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     let (head, body) = inner.link(server).await.ok()?.send_request(request).await.ok()?.into_parts();
     let leader = Limited::new(body, limits::RPC_ERROR_TEXT).collect().await.ok()?.to_bytes();
     if !head.status.is_success() || leader.trim_ascii() == b"\"\"" {
+        probe!("a forwarder finds a server without a leader");
         return Some(Status::Leaderless);
     }
     if let Some(confirmed) = inner.health.used.locked().get(&server) {
@@ -216,6 +219,7 @@ async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     let mut healthy = inner.health.healthy.locked();
     let now = inner.world.clock.now();
     if healthy.is_some_and(|last| now.since(last) > limits::SERVER_OUTAGE) {
+        probe!("a forwarder finds a healthy server after an outage");
         inner.health.recovered.send_replace(now);
     }
     *healthy = healthy.max(Some(sent));

@@ -6,6 +6,7 @@
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderName};
+use quorate_base::internal::probe;
 
 use super::health::Status;
 use super::shared_queries::shortened;
@@ -60,6 +61,7 @@ impl Relay {
             return std::future::pending().await;
         }
         self.diverted(|_| true).await;
+        probe!("a lagging server relays a query that already waits");
         shortened(head, until, self.forwarder.now())
     }
 

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use quorate_base::internal::{expensive_check, probe};
+
 use super::health::Status;
 use super::{Content, Forwarder, Inner, Servers};
 use crate::budget::Client;
@@ -59,6 +61,10 @@ impl Remote {
         queued.all += bytes;
         queued.by_client.insert(client, own + bytes);
         self.open.fetch_add(1, Ordering::Relaxed);
+        debug_assert!(queued.all <= limits::WAN_QUEUE_BYTES, "the queue of a datacenter is too long");
+        expensive_check(|| {
+            debug_assert_eq!(queued.all, queued.by_client.values().sum::<usize>(), "the queue is miscounted");
+        });
         Ok(Reservation { remote: self, client, bytes })
     }
 }
@@ -67,6 +73,10 @@ impl Drop for Reservation<'_> {
     fn drop(&mut self) {
         self.remote.open.fetch_sub(1, Ordering::Relaxed);
         let mut queued = self.remote.queued();
+        debug_assert!(
+            queued.by_client.get(&self.client) >= Some(&self.bytes),
+            "a client frees more than it has reserved"
+        );
         queued.all -= self.bytes;
         if let Some(own) = queued.by_client.remove(&self.client).filter(|own| *own > self.bytes) {
             queued.by_client.insert(self.client, own - self.bytes);
@@ -80,6 +90,7 @@ impl Inner {
         let name = &self.remote.as_ref()?.datacenter;
         let down = self.known().into_iter().all(|server| self.health.status(server) == Status::Down);
         down.then(|| {
+            probe!("a request for an unreachable datacenter fails at once");
             let error = Error::Retry(format!(
                 "Datacenter {name} is unreachable: none of its servers answers on its WAN port (quorate members -wan). \
                  If it was built anew, force-leave -wan its former servers"

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use http::request::Parts;
 use http::{HeaderName, HeaderValue};
+use quorate_base::internal::probe;
 use uuid::Uuid;
 
 use crate::limits;
@@ -83,6 +84,7 @@ impl RequestIds {
         }
         // After an outage, the servers may have another log.
         let outage = writer.observed.is_some_and(|(_, last)| at.since(last) > limits::ENTRIES_MAX_AGE);
+        probe!(outage && writer.incarnation.is_some(), "an outage ends the incarnation of an agent's request ids");
         writer.incarnation.take_if(|incarnation| outage || entries < incarnation.born);
         writer.observed = Some((entries, at));
     }
@@ -106,6 +108,8 @@ impl RequestIds {
             return None;
         }
         let id = RequestId { incarnation: own.id, born: own.born, sequence, acknowledged_below: watermark };
+        debug_assert!(own.open.last().is_none_or(|last| *last < sequence), "R3: two writes have one request id");
+        debug_assert!(own.open.len() < limits::OPEN_REQUESTS, "more writes are open than the state remembers");
         own.last = sequence;
         own.open.insert(sequence);
         Some(OpenWrite { ids: self, id })
@@ -115,6 +119,8 @@ impl RequestIds {
 impl Drop for OpenWrite<'_> {
     fn drop(&mut self) {
         if let Some(own) = self.ids.writer().incarnation.as_mut().filter(|own| own.id == self.id.incarnation) {
+            debug_assert!(own.open.contains(&self.id.sequence), "R3: the watermark could pass an open write");
+            debug_assert_eq!(own.born, self.id.born, "R3: an incarnation was born again during a write");
             own.open.remove(&self.id.sequence);
         }
     }

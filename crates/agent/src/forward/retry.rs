@@ -7,6 +7,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::TryFutureExt;
+use quorate_base::internal::probe;
 
 use super::attempts::Attempts;
 use super::suspects::{Risk, Suspects};
@@ -86,6 +87,30 @@ impl Rule {
                 false => attempts.next_open().await,
             } {
                 has_waited = suspects.has_survived(&copy);
+                debug_assert!(
+                    repeatable || unknown.is_none(),
+                    "R3: a write without an id was repeated after it may have been done"
+                );
+                probe!(
+                    self.has_id && matches!(outcome, Outcome::Lost(_)),
+                    "a forwarded write with a request id loses its response"
+                );
+                probe!(
+                    !repeatable && matches!(outcome, Outcome::Lost(_)),
+                    "a forwarded write without a request id loses its response"
+                );
+                probe!(
+                    unknown.is_some() && matches!(outcome, Outcome::Done(_)),
+                    "a second copy of a forwarded write succeeds"
+                );
+                probe!(
+                    matches!(outcome, Outcome::Unknown(_)),
+                    "a server does not know the outcome of a forwarded write"
+                );
+                probe!(
+                    has_waited && matches!(outcome, Outcome::Interrupted(_)),
+                    "a forwarded blocking query loses its server"
+                );
                 if matches!(outcome, Outcome::Lost(_) | Outcome::Interrupted(_)) {
                     suspects.add(copy, inner.world.clock.now());
                 }
@@ -123,6 +148,7 @@ fn explain(error: Error, inner: &Inner, suspects: &Suspects) -> Error {
     if inner.known().into_iter().all(|server| suspects.allows(server, std::iter::empty(), &inner.health)) {
         return error;
     }
+    probe!("a request that may have stopped servers goes to no other");
     match (error, &inner.members) {
         // After `Retry`, an agent in front of this server would try the others itself.
         (Error::Retry(why), Servers::Raft(_)) => Error::Busy(format!("{why}. {WITHHELD}")),

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use http::Response;
 use http::request::Parts;
 use http_body_util::{BodyExt, Limited};
+use quorate_base::internal::probe;
 use tokio::sync::oneshot;
 
 use super::question::{Question, question, with};
@@ -76,6 +77,7 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, head
     loop {
         let mut group = {
             let mut lines = lines.locked();
+            debug_assert!(lines.contains_key(&question), "two tasks serve one question");
             let mut group = lines.get_mut(&question).map(std::mem::take).unwrap_or_default();
             group.retain(|one| !one.answer.is_closed());
             if group.is_empty() {
@@ -90,6 +92,7 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, head
         let request = if first { head.clone() } else { shortened(&head, until, now) };
         (first, rights_changed) = (false, false);
         let count = group.len();
+        probe!(count > 1, "several blocking queries are forwarded as one");
         let asked = async {
             let answer = forwarder.send(request, Content::nothing()).await;
             // Other rights end a wait without raising the index, so the next group would wait for what has happened.
@@ -106,6 +109,11 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, head
             answers = asked => answers,
             () = gone => Vec::new(),
         };
+        probe!(answers.is_empty(), "all clients of a shared query disconnect");
+        debug_assert!(
+            answers.len() == count || group.iter().all(|one| one.answer.is_closed()),
+            "a waiting query gets no answer"
+        );
         for (one, answer) in group.into_iter().zip(answers) {
             // A client that has disconnected needs no answer.
             let _ = one.answer.send(answer);

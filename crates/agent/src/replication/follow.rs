@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
+use quorate_base::internal::probe;
 
 use super::Replica;
 use super::lineage::Offer;
@@ -68,6 +69,8 @@ impl Replica {
             let mut attempt = Attempt::default();
             let Err(error) = self.follow_stream(&mut attempt, resumes).await;
             resumes = attempt.exceeded.is_none() && (resumes || attempt.advanced);
+            probe!(attempt.advanced, "the stream of a replica breaks after it has advanced");
+            probe!(attempt.fetched > 0, "the stream of a replica breaks within a batch");
             self.monitor.fail(self, &error);
             self.monitor.set_obstacle(attempt.exceeded.map(|_| error.to_string()));
             let end = store.world().clock.now() + backoff.pause_after(&attempt);
@@ -142,10 +145,17 @@ impl Replica {
             if position.cluster != offer.position.cluster {
                 return Err(Error::Retry(format!("two clusters answer for {}", self.source.datacenter)));
             }
+            probe!(complete && cursor.position.is_some(), "a complete copy replaces an earlier one");
+            probe!(
+                cursor.position.is_some_and(|own| own.cluster != position.cluster),
+                "a replica follows another cluster of its source"
+            );
+            debug_assert!(proposed.len() < limits::REPLICA_PIPELINE, "too many batches are proposed at once");
             self.keep_secrets(&offer, &mut batch);
             let (updates, large) = (std::mem::take(&mut batch), attempt.fetched > self.part_size as u64);
             if complete || large {
                 while proposed.next().await.transpose()?.is_some() {}
+                debug_assert!(proposed.is_empty(), "D3: a large batch overtakes earlier ones");
                 let mut updates = if complete { self.differences(updates).await? } else { updates };
                 // A server of an earlier release sends no protections, which does not end them.
                 updates.retain(|update| extended || !matches!(update, Update::Delete(Item::Protection(_))));

@@ -1,5 +1,6 @@
 //! Decides whether the data of a source may replace those of this datacenter (D5). The last copy is never erased unasked.
 
+use quorate_base::internal::probe;
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
@@ -102,6 +103,7 @@ impl Offer {
             }
             (_, None, _) => return Ok(()),
         };
+        probe!("a replica refuses a source that would erase it");
         Err(Error::Operator(format!(
             "{why}: restore a backup in {name}, or, to lose the copy, restart the servers here with replication.overwrite"
         )))

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_base::internal::probe;
 use quorate_state::internal::datacenters::DatacentersExt;
 
 use super::lineage;
@@ -165,6 +166,7 @@ impl Source {
                 rights.demand_all(Resource::Key, prefix.as_bytes(), wanted)
             }
         };
+        probe!(allowed.is_err(), "a source refuses the replication token");
         allowed.map_err(|denied| refused(denied.to_string()))
     }
 
@@ -206,6 +208,7 @@ impl Source {
             if protected.is_none() && Protection::digest(protections.iter()) != subscription.protections {
                 sent = None;
             }
+            probe!(sent.is_some_and(|sent| sent < floor), "a replica is behind the history of its source");
             let since = match sent.filter(|sent| (floor..=revision).contains(sent)) {
                 Some(since)
                     if let Some(old) = &protected

@@ -11,6 +11,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use async_trait::async_trait;
 use domain::base::iana::OptRcode;
 use futures_util::future::join_all;
+use quorate_base::internal::probe;
 use tokio::sync::{Semaphore, watch};
 
 use super::answer::{Aliases, Better, Reply, foreign, reverse_lookup};
@@ -257,7 +258,10 @@ impl Edge {
             Some(Cached::Stale(answer)) => Some(complete(answer)),
             None => None,
         };
-        let Some(reply) = self.resolve(lookup, has_fallback || stale.is_some()).await else { return stale };
+        let Some(reply) = self.resolve(lookup, has_fallback || stale.is_some()).await else {
+            probe!(stale.is_some(), "the DNS cache answers without a server");
+            return stale;
+        };
         cache.set(key, (reply.better != Better::All).then_some(&reply.alone), now);
         Some(reply)
     }

@@ -17,6 +17,7 @@ use futures_util::StreamExt;
 use futures_util::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use http::Response;
 use prost::Message;
+use quorate_base::internal::probe;
 use quorate_cluster::internal::{Changes, EtcdStoreExt, KeptView};
 
 use self::long::Long;
@@ -168,6 +169,7 @@ impl Watches {
 
     /// Fills the empty queue from the newest state, once the client has room for events.
     async fn prepare<T>(&mut self, fill: impl FnOnce(&mut Watches, &State) -> T) -> Result<T, Status> {
+        debug_assert!(self.queue.is_empty(), "events are prepared before the last ones are sent");
         self.call.account.room(Resource::Decoded).await;
         self.call.refresh_token().await?;
         let filled = self.call.service.clone().store().here(|state| fill(self, state));
@@ -244,6 +246,7 @@ impl Watches {
             id = (self.next_id..).find(|id| !self.open.contains_key(id)).unwrap_or_default();
             self.next_id = id + 1;
         }
+        debug_assert!(id != NO_WATCH && !self.open.contains_key(&id), "a new watch takes an id that is in use");
         let (own, wakes) = stream::abortable(watch.wakes().map(move |()| id).boxed());
         self.wakes.push(own);
         let (WatchCreateRequest { progress_notify, prev_kv, fragment, .. }, filters) = (&request, &request.filters);
@@ -270,6 +273,12 @@ impl Watches {
                 return false;
             }
             Ok(Changes::Batch(Batch::Events { events, is_complete })) => {
+                probe!(!is_complete, "an etcd watch catches up in several batches");
+                debug_assert!(events.is_sorted_by_key(|event| event.revision), "E2: events are out of order");
+                debug_assert!(
+                    events.last().is_none_or(|event| event.revision <= revision),
+                    "E2: an event is ahead of its header"
+                );
                 for (events, fragment) in open.shown(&events) {
                     open.is_quiet = false;
                     service.counters.sent(events.len());
@@ -287,6 +296,7 @@ impl Watches {
                 return is_complete;
             }
             Ok(Changes::Batch(Batch::Compacted(oldest))) => {
+                probe!("a compaction cancels an etcd watch");
                 let (header, compact_revision) = (service.header(revision), oldest.cast_signed());
                 WatchResponse { header, watch_id: id, canceled: true, compact_revision, ..WatchResponse::default() }
             }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::HeaderMap;
+use quorate_base::internal::expensive_check;
 
 use super::server::document::{Chunked, Chunks, Document};
 use super::server::held::{self, Reservation};
@@ -25,7 +26,12 @@ pub(super) struct Sharing<'a> {
     pub index: u64,
     /// See [`Unchanged`](super::server::rendered::Unchanged).
     pub unchanged: Box<dyn Fn(u64, u64) -> bool + Send + Sync + 'a>,
+    /// Whether the selection charges nobody and reads no clock, so that the simulator can repeat it.
+    pub is_pure: bool,
 }
+
+/// The simulator compares shared bodies up to this size with fresh ones.
+const CHECKED_BYTES: usize = 16 * 1024;
 
 type Select = dyn Fn() -> Result<Box<dyn Chunked>, Failure> + Send + Sync;
 
@@ -109,11 +115,12 @@ impl<'a> Responder<'a> {
     async fn response(&self) -> Outcome {
         let (edge, headers) = (&self.call.edge, self.headers.clone());
         let mut own = None;
-        if let Some(Sharing { question, index, unchanged }) = &self.sharing {
+        if let Some(Sharing { question, index, unchanged, .. }) = &self.sharing {
             let rendered = edge.bodies.get(question, (*index, &**unchanged), self.render(&mut own));
             // The builder can be a client that waits behind its own work, which is no reason to fail this one.
             match edge.world.timeout(limits::OFFLOAD_WAIT * 2, rendered).await.unwrap_or(Err(NotRendered::NoRoom)) {
                 Ok(Rendered { body: Some(body), hides }) => {
+                    expensive_check(|| self.assert_fresh(&body, hides));
                     self.call.caller.filtered().set(hides);
                     return Ok(body.response(edge, headers));
                 }
@@ -137,6 +144,16 @@ impl<'a> Responder<'a> {
                 reply::json_chunks((&self.call.offload(), &self.call.account), self.gzip, headers, chunks)
             }
         })
+    }
+
+    /// Panics unless this request would have rendered the same body from its own state and permissions.
+    fn assert_fresh(&self, body: &SharedBody, hides: bool) {
+        if body.size() > CHECKED_BYTES || self.sharing.as_ref().is_none_or(|sharing| !sharing.is_pure) {
+            return;
+        }
+        let Ok(selection) = (self.select)() else { return };
+        body.assert_content(&Vec::from_iter(selection.chunks(self.call.style(), self.chunk)).concat());
+        debug_assert_eq!(self.call.caller.filtered().get(), hides, "a shared body is filtered for another audience");
     }
 
     /// Selects the rows, and encodes the first chunks. The permit of a long body is still empty.

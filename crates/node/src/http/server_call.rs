@@ -214,6 +214,7 @@ impl ServerCall {
         Sharing {
             question: Question::of(&self.head, audience, state.epoch()).near(origin.unwrap_or_default()),
             index: state.index_of(subject).max(others),
+            is_pure: true,
             unchanged: Box::new(move |from, to| {
                 others <= from && (own <= from || store.unchanged_between(&scope, from, to))
             }),
@@ -225,6 +226,7 @@ impl ServerCall {
         self.shares(Reuse::Watchers).then(|| Sharing {
             question: Question::of(&self.head, Audience::of(authorizer), epoch),
             index,
+            is_pure: true,
             unchanged: Box::new(|_, _| false),
         })
     }
@@ -240,6 +242,7 @@ impl ServerCall {
     ) -> BoxFuture<'_, Outcome> {
         let seen = answer.value.as_ref().filter(|_| self.shares(reuse));
         let sharing = seen.and_then(|seen| self.sharing_at((answer.epoch, seen.0.revision()), &seen.1));
+        let sharing = sharing.map(|sharing| Sharing { is_pure: false, ..sharing });
         let seen = answer.value;
         self.respond(headers, is_long, sharing, move || {
             let (state, authorizer) = seen.as_deref().ok_or_else(no_state)?;

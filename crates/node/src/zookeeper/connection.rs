@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_base::internal::probe;
 use quorate_cluster::internal::evicted;
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncWriteExt, ReadHalf};
@@ -76,6 +77,7 @@ async fn run(
     };
     // The client should try the next server at once.
     if !service.store().knows_leader() {
+        probe!("a server without a leader turns a ZooKeeper client away");
         return Err(Closed::NoLeader);
     }
     service.store().require_data().await?;
@@ -89,6 +91,7 @@ async fn run(
         () = disconnected(&mut stream, &mut frames) => return Err(Closed::ByClient),
     };
     let Some((session, lease)) = connected else {
+        probe!("a ZooKeeper client returns to an expired session");
         answer = Hello { timeout: 0, session: 0, password: vec![0; PASSWORD], ..answer };
         let mut out = Writer::default();
         out.frame(|out| answer.write(out.int(0)));

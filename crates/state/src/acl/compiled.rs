@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quorate_base::internal::expensive_check;
 use uuid::Uuid;
 
 use super::{Access, Resource, Rules};
@@ -51,7 +52,11 @@ impl Compiled {
         gather(acl, Owner::Token(accessor), grants, datacenter, &mut sources);
         sources.sort_unstable();
         sources.dedup();
-        self.of(acl, &sources).0
+        let (rules, _) = self.of(acl, &sources);
+        expensive_check(|| {
+            debug_assert!(rules == Compiled::default().of(acl, &sources).0, "A1: the cached rules are outdated");
+        });
+        rules
     }
 
     /// A small cache stays, because every request would have to fill it again.
@@ -88,6 +93,13 @@ impl Compiled {
 
 impl Cache {
     fn insert(&mut self, sources: &[Source], new: (Arc<Rules>, usize)) -> (Arc<Rules>, usize) {
+        expensive_check(|| {
+            debug_assert_eq!(
+                self.bytes,
+                self.rules.values().map(|(_, size)| size).sum::<usize>(),
+                "the cached rules are miscounted"
+            );
+        });
         while self.bytes + new.1 > limits::COMPILED_RULES_BYTES {
             // The neighbour is as good as a random choice, so a cache that is a little too small still serves most.
             let next = self.rules.range(sources.to_vec()..).next().or(self.rules.first_key_value());

@@ -18,6 +18,8 @@ pub(super) trait Declared: Sync {
     fn decisions(&self) -> Decisions;
     fn digest(&self, state: &State) -> Digest;
     fn bytes(&self, state: &State) -> u64;
+    /// Panics if what the table has counted differs from its rows.
+    fn assert_consistent(&self, _state: &State) {}
     /// The memory of the rows and their indexes. A history counts that as its bytes.
     fn footprint(&self, state: &State) -> u64 {
         self.bytes(state)
@@ -103,6 +105,10 @@ pub(super) struct Rows<R: 'static> {
 }
 
 impl<R: Row> Declared for Rows<R> {
+    fn assert_consistent(&self, state: &State) {
+        (self.of)(state).assert_consistent();
+    }
+
     fn id(&self) -> u8 {
         R::TABLE
     }
@@ -237,6 +243,10 @@ pub(super) struct Changes<R: 'static> {
 }
 
 impl<R: Recorded> Declared for Changes<R> {
+    fn assert_consistent(&self, state: &State) {
+        (self.of)(state).assert_consistent();
+    }
+
     fn id(&self) -> u8 {
         R::HISTORY
     }

@@ -86,6 +86,7 @@ impl Delays {
         let ended = self.by_end.iter().take(DUE_DELAYS).take_while(|(until, _)| *until <= now);
         let ended: Vec<_> = ended.filter(|(_, key)| !waited_for(key)).cloned().collect();
         for end in ended {
+            debug_assert!(!self.holds_own(&end.1, now), "G1.6: a lock-delay ends early");
             self.rows.remove(end.1.as_bytes());
             self.by_end.remove(&end);
         }
@@ -112,5 +113,11 @@ impl Delays {
             self.by_end.remove(&(old.until, key.clone()));
         }
         self.by_end.insert((until, key));
+    }
+}
+
+impl Delays {
+    pub(super) fn assert_consistent(&self) {
+        self.by_end.assert_entries(self.iter().map(|(key, until)| (until, key.clone())));
     }
 }

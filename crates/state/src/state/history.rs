@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::Vector;
+use quorate_base::internal::expensive_check;
 use serde::{Deserialize, Serialize};
 
 use super::digest::{Digest, RowHash};
@@ -137,6 +138,13 @@ impl<R> History<R> {
     /// [floor](History::floor).
     pub fn after(&self, revision: u64) -> impl Iterator<Item = &Arc<Change<R>>> {
         let start = self.position_after(revision);
+        expensive_check(|| {
+            debug_assert!(
+                self.changes.get(start).is_none_or(|first| first.revision > revision),
+                "R5: a change is repeated"
+            );
+            debug_assert!(start == 0 || self.changes[start - 1].revision <= revision, "R5: a change is skipped");
+        });
         self.changes.focus().narrow(start..).into_iter().inspect(|_| quorate_base::visits::record())
     }
 
@@ -215,6 +223,23 @@ impl<R: Recorded> History<R> {
     pub(super) fn bind(&mut self, bounds: Bounds) {
         self.frame.bounds = bounds;
         self.shrink();
+    }
+
+    pub(super) fn assert_consistent(&self) {
+        let (mut last, mut revisions, mut bytes) = ((0, 0), 0, 0);
+        for change in &self.changes {
+            debug_assert!(change.revision > self.frame.floor, "R5: the history has a change below its floor");
+            let follows = if change.ordinal == 0 {
+                change.revision > last.0
+            } else {
+                (change.revision, change.ordinal - 1) == last
+            };
+            debug_assert!(follows, "R5: the history is out of order, or has a part of a revision");
+            revisions += u64::from(change.revision != last.0);
+            bytes += change.bytes();
+            last = (change.revision, change.ordinal);
+        }
+        debug_assert_eq!((self.revisions, self.bytes), (revisions, bytes), "the history has miscounted its size");
     }
 
     fn append(&mut self, change: Change<R>) {

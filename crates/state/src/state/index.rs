@@ -3,6 +3,7 @@
 //! An index is derived from rows. It is built again when they are loaded, and no digest covers it.
 
 use std::borrow::Borrow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut, RangeBounds};
 
 use imbl::shared_ptr::DefaultSharedPtr;
@@ -112,5 +113,37 @@ impl<I: DoubleEndedIterator> DoubleEndedIterator for Counted<I> {
     fn next_back(&mut self) -> Option<I::Item> {
         visits::record();
         self.0.next_back()
+    }
+}
+
+impl<T: Ord> OrdSet<T> {
+    /// Panics unless the index has exactly these entries.
+    #[track_caller]
+    pub(super) fn assert_entries(&self, expected: impl Iterator<Item = T>) {
+        debug_assert!(self.0.iter().eq(&BTreeSet::from_iter(expected)), "an index differs from its rows");
+    }
+}
+
+impl<K: Ord, V: PartialEq> OrdMap<K, V> {
+    /// Panics unless the index has exactly these entries, and no key is among them twice.
+    #[track_caller]
+    pub(super) fn assert_entries(&self, expected: impl Iterator<Item = (K, V)>) {
+        let mut count = 0;
+        for (key, value) in expected {
+            debug_assert!(self.0.get(&key) == Some(&value), "an index lacks a row");
+            count += 1;
+        }
+        debug_assert_eq!(self.0.len(), count, "an index has an entry without a row");
+    }
+
+    /// Panics unless the index says how often each of these keys occurs.
+    #[track_caller]
+    pub(super) fn assert_counts(&self, keys: impl Iterator<Item = K>)
+    where
+        V: From<u8> + std::ops::AddAssign,
+    {
+        let mut counts = BTreeMap::new();
+        keys.for_each(|key| *counts.entry(key).or_insert(V::from(0)) += V::from(1));
+        self.assert_entries(counts.into_iter());
     }
 }

@@ -1,16 +1,23 @@
 //! What holds after every entry. Debug builds and the simulator check it, so they stop at the entry that breaks it.
 //!
-//! The checks look only at the rows that the entry has changed, so their cost does not grow with the state.
+//! The checks look only at the rows that the entry has changed, so their cost does not grow with the state. The
+//! simulator also compares each state with the one before, and now and then checks all rows. That computes the indexes
+//! without the code that maintains them, which loading a state would use again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
 use super::catalog::Status;
-use super::{Command, Key, LeaseEnds, State, Subject, Touched};
+use super::session::Behavior;
+use super::table::{Row, Table};
+use super::tables::TABLES;
+use super::{Command, Holder, Key, LeaseEnds, State, Subject, Touched, etcd, history, semaphore};
 
 /// How many sessions of a changed node are checked.
 const SAMPLED_SESSIONS: usize = 4;
+/// The entries between two checks of all rows.
+const ALL_ROWS_EVERY: u64 = 53;
 
 impl State {
     /// Panics if an entry has left the state in disorder. `before` is the revision before the entry.
@@ -94,6 +101,159 @@ impl State {
             assert!(self.catalog.checks_on(name).next().is_none(), "a check outlives its node {name}");
             let mut sessions = self.sessions.on_node(name);
             assert!(sessions.all(|(_, row)| !row.session.ttl.is_zero()), "G1: a session outlives its node {name}");
+        }
+    }
+}
+
+/// The checks that only the simulator runs.
+impl State {
+    pub(super) fn assert_all_rows(&self) {
+        if !self.entries.is_multiple_of(ALL_ROWS_EVERY) {
+            return;
+        }
+        TABLES.iter().for_each(|table| table.assert_consistent(self));
+        self.kv.assert_consistent();
+        self.sessions.assert_consistent();
+        self.delays.assert_consistent();
+        self.queues.assert_consistent(self);
+        self.requests.assert_consistent(self.entries);
+        self.catalog.assert_consistent();
+        self.etcd.assert_consistent();
+        self.zookeeper.assert_consistent();
+        self.replicas.assert_consistent();
+        self.staging.assert_consistent();
+        self.kv.holds().for_each(|(_, key)| self.assert_key(key));
+        self.sessions.iter().for_each(|(id, _)| self.assert_session(id));
+    }
+
+    /// Compares the rows themselves, so it also sees a change that the command has not reported.
+    pub(super) fn assert_transition(&self, before: &State, term: u64, command: &Command) {
+        assert!(self.kv.index() >= before.kv.index(), "R4: the index of the keys went back");
+        assert!(self.kv.history.floor() >= before.kv.history.floor(), "R5: the floor of the history went back");
+        assert!(self.kv.tombstones.floor() >= before.kv.tombstones.floor(), "R4: the floor of the lists went back");
+        assert!(self.etcd.revision() >= before.etcd.revision(), "E1: the revision went back");
+        assert!(self.etcd.compacted() >= before.etcd.compacted(), "E2: a compaction was undone");
+        assert!(self.zookeeper.zxid() >= before.zookeeper.zxid(), "Z1: the zxid went back");
+        if self.epoch != before.epoch {
+            if matches!(command, Command::Restore { .. }) {
+                self.assert_restored(before);
+            }
+            return;
+        }
+        assert!(self.revision <= before.revision.max(1) + 1, "a command has skipped a revision");
+        self.assert_stamps(before, |state| &state.kv.rows, |row| row.create_index);
+        self.assert_stamps(before, |state| &state.catalog.nodes, |row| row.create_index);
+        self.assert_stamps(before, |state| &state.catalog.services, |row| row.create_index);
+        self.assert_stamps(before, |state| &state.catalog.checks, |row| row.create_index);
+        self.assert_key_changes(before);
+        match command {
+            Command::SessionExpire { term: decided, .. } if *decided != term => {
+                assert!(self.sessions.rows == before.sessions.rows, "L7: an expiry counts in another term");
+            }
+            Command::SessionDestroy { id } | Command::SessionExpire { id, .. } => self.assert_session_end(before, *id),
+            Command::Register(_) | Command::Deregister { .. } => {
+                before.sessions.rows.changes(&self.sessions.rows, &mut |_, ended| {
+                    assert!(
+                        ended.is_some_and(|row| row.session.ttl.is_zero()),
+                        "G1.7: the catalog has cut a lease short"
+                    );
+                });
+            }
+            Command::Etcd(change) => match **change {
+                etcd::Change::Expire { term: decided, .. } if decided != term => {
+                    assert!(self.etcd.leases == before.etcd.leases, "E4: an expiry counts in another term");
+                }
+                etcd::Change::Import(_) => {}
+                _ => self.assert_etcd_changes(before),
+            },
+            _ => {}
+        }
+    }
+
+    fn assert_stamps<R: Row>(&self, before: &State, table: fn(&State) -> &Table<R>, created: fn(&R) -> u64) {
+        table(self).changes(table(before), &mut |key, row| {
+            assert!(self.revision > before.revision, "R4: {key:?} has changed without a revision");
+            let Some(row) = row else { return };
+            assert_eq!(R::changed(row), self.revision, "R4: {key:?} has changed, and has an old index");
+            let is_kept = table(before).get(key.as_bytes()).is_some_and(|old| created(old) == created(row));
+            assert!(is_kept || created(row) == self.revision, "{key:?} has a wrong CreateIndex");
+        });
+    }
+
+    fn assert_key_changes(&self, before: &State) {
+        let events = history::net(self.kv.history.after(before.revision));
+        let events = BTreeMap::from_iter(events.iter().map(|it| (&it.key, (it.before.as_ref(), it.after.as_ref()))));
+        let is_recorded = self.kv.history.floor() < self.revision;
+        self.kv.rows.changes(&before.kv.rows, &mut |key, row| {
+            let old = before.kv.get(key.as_bytes());
+            assert!(!is_recorded || events.get(key) == Some(&(old, row)), "R5: the history lacks a change of {key:?}");
+            assert_eq!(
+                self.kv.prefix_index(&key.as_bytes()[..1]),
+                self.revision,
+                "R4: a list hides a change of {key:?}"
+            );
+            let Some(row) = row else { return };
+            let granted = row.holder.filter(|holder| Some(*holder) != old.and_then(|old| old.holder));
+            if let Some(holder) = granted {
+                let grants = old.filter(|old| old.create_index == row.create_index).map_or(0, |old| old.lock_index);
+                assert_eq!(row.lock_index, grants + 1, "the LockIndex of {key:?} does not count a grant");
+                self.assert_grant(before, key, holder);
+            }
+        });
+    }
+
+    fn assert_grant(&self, before: &State, lock: &Key, holder: Holder) {
+        assert_eq!(holder.fence, self.revision, "L2: {lock:?} is granted with an old fence");
+        // The key of a semaphore's contender excludes nobody.
+        if semaphore::delay_key(lock, holder.session).is_some() {
+            return;
+        }
+        assert!(!before.delays.holds(lock, self.log_time), "L10: {lock:?} is granted during its delay");
+        let place = before.queues.place_of(lock, holder.session).unwrap_or(u64::MAX);
+        assert!(self.queues.of(lock).all(|(other, _)| other > place), "L11: a waiter for {lock:?} was overtaken");
+    }
+
+    fn assert_session_end(&self, before: &State, id: Uuid) {
+        let Some(ended) = before.sessions.get(id) else { return };
+        assert!(self.sessions.get(id).is_none(), "session {id} has survived its end");
+        assert!(self.queues.waits_of(id).next().is_none(), "L8: session {id} has ended and waits");
+        let delay = ended.session.lock_delay;
+        for key in before.kv.locks_of(id) {
+            let is_kept = self.kv.get(key.as_bytes()).is_some_and(|row| row.create_index < self.revision);
+            assert_eq!(
+                is_kept,
+                ended.session.behavior == Behavior::Release,
+                "L9: {key:?} ignores its session's behavior"
+            );
+            assert!(
+                delay.is_zero() || self.delays.until(key) >= Some(self.log_time + delay),
+                "L10: {key:?} has no delay"
+            );
+        }
+    }
+
+    fn assert_etcd_changes(&self, before: &State) {
+        let revision = self.etcd.revision();
+        self.etcd.rows.changes(&before.etcd.rows, &mut |key, row| {
+            assert_eq!(revision, before.etcd.revision() + 1, "E1: a change of {key:?} does not take one revision");
+            let Some(row) = row else { return };
+            assert_eq!(row.mod_revision, revision, "E1: {key:?} has changed, and has an old revision");
+            let old = before.etcd.get(key).filter(|old| old.create_revision == row.create_revision);
+            let follows = old.map_or(row.create_revision == revision, |old| row.version > old.version);
+            assert!(follows, "E1: {key:?} is neither new nor a later version");
+        });
+    }
+
+    fn assert_restored(&self, before: &State) {
+        assert_eq!(self.epoch, self.revision, "the epoch is not the revision of the restore");
+        assert!(self.sessions.is_empty() && self.queues.is_empty(), "L17: a session outlives a restore");
+        assert!(!self.is_sealed(), "a finished restore still blocks renewals");
+        for (key, row) in self.kv.prefix(b"") {
+            assert!(row.holder.is_none() && row.modify_index == self.revision, "L17: {key:?} is restored as it was");
+        }
+        for (id, key) in before.kv.holds() {
+            let lease = before.sessions.get(id).map(|row| self.log_time + row.session.life());
+            assert!(self.delays.until(key) >= lease, "G1.8: {key:?} is free while its old holder may rely on it");
         }
     }
 }

@@ -455,3 +455,18 @@ pub(super) fn check_length(key: &Key) -> Result<()> {
     }
     Ok(())
 }
+
+impl KvTable {
+    pub(super) fn assert_consistent(&self) {
+        self.held.assert_entries(
+            self.rows.prefix(b"", None).filter_map(|(key, row)| Some((row.holder?.session, key.clone()))),
+        );
+        let newest = self.prefix(b"").map(|(_, row)| row.modify_index).max();
+        debug_assert_eq!(self.rows.newest(b""), newest, "R4: the tree has lost its newest change");
+        debug_assert!(
+            self.newest >= newest.unwrap_or(0).max(self.tombstones.newest_under(b"")),
+            "R4: the index of the keys lags"
+        );
+        self.tombstones.assert_consistent();
+    }
+}

@@ -98,6 +98,7 @@ pub use subject::Subject;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use quorate_base::internal::{expensive_check, is_observed, probe};
 use uuid::Uuid;
 
 use delays::Delays;
@@ -247,6 +248,7 @@ impl StateExt for State {
         guard: Option<Guard>,
         touched: &mut Vec<Touched>,
     ) -> TypedResponse {
+        expensive_check(|| self.assert_all_rows());
         self.entries += 1;
         self.log_time = self.log_time.max(entry.time);
         self.kv.tombstones.reap_due(self.log_time);
@@ -259,11 +261,14 @@ impl StateExt for State {
         let admission = entry.request.as_ref().map(|id| (id, self.requests.judge(id, caller, place)));
         let first = matches!(admission, None | Some((_, Admission::First)));
         if first && self.is_outdated(entry, guard) {
+            probe!("a change of permissions overtakes a write");
             // Does not store this answer, because a client that still has the right repeats the write with the same
             // request id.
             return TypedResponse { revision: self.revision, reply: Ok(Reply::RightsChanged) };
         }
         let Some((id, admission)) = admission else { return self.execute(term, &entry.command, touched) };
+        probe!(matches!(admission, Admission::Repeat(_)), "a repeated write gets its first response");
+        probe!(admission == Admission::Forgotten, "a write arrives after its request id is forgotten");
         self.requests.admit(id, place, &admission);
         let reply = match admission {
             Admission::First => {
@@ -295,7 +300,7 @@ impl State {
         // and wakes a client that waits for a change after 1.
         let revision = self.revision.max(1) + 1;
         let (before, previous) = (touched.len(), self.revision);
-        let checked = (cfg!(debug_assertions) && self.has_leases()).then(|| Box::new(self.clone()));
+        let checked = (is_observed() || (cfg!(debug_assertions) && self.has_leases())).then(|| Box::new(self.clone()));
         let mut step = Step::new(revision, term, self.log_time, touched);
         let dispatched = self.dispatch_reviewed(command, &mut step);
         debug_assert!(dispatched.is_ok() || !step.changed, "a refused command must change nothing");
@@ -308,6 +313,7 @@ impl State {
         }
         if let Some(older) = checked {
             self.assert_lease_ends(&older, command, &touched[before..]);
+            expensive_check(|| self.assert_transition(&older, term, command));
         }
         if cfg!(debug_assertions) {
             self.assert_invariants(previous, &touched[before..]);

@@ -10,6 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::internal::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -168,6 +169,7 @@ impl State {
         if wait.is_zero() {
             return Ok(Reply::Done(false));
         }
+        probe!(self.queues.place_of(lock, session).is_some(), "a waiter for a lock asks again, and keeps its place");
         let place = match self.queues.place_of(lock, session) {
             Some(place) => place,
             None if self.queues.len() >= MAX_WAITERS => {
@@ -187,6 +189,7 @@ impl State {
         let Some(key) = self.queues.place_of(lock, session).map(|place| row_key(lock, place)) else { return false };
         let latest = self.queues.rows.get(key.as_bytes()).is_some_and(|waiter| waiter.asked == asked);
         if latest {
+            probe!("the wait for a lock is cancelled");
             self.leave(&key, step);
         }
         latest
@@ -219,6 +222,7 @@ impl State {
     /// Removes an ended session from all queues.
     pub(super) fn leave_all(&mut self, session: Uuid, step: &mut Step<'_>) {
         let keys: Vec<Key> = self.queues.waits_of(session).cloned().collect();
+        probe!(!keys.is_empty(), "a session ends while it waits for a lock");
         keys.iter().for_each(|key| self.leave(key, step));
     }
 
@@ -292,6 +296,7 @@ impl State {
             let Some(first) = self.queues.parked.get_min().filter(|(until, _)| *until <= step.time).cloned() else {
                 break;
             };
+            probe!("a lock is passed on at the end of its delay");
             self.queues.parked.remove(&first);
             self.hand_over(&first.1, step)?;
         }
@@ -324,6 +329,27 @@ impl State {
             if let Some(until) = self.delays.until(&lock).filter(|_| !held) {
                 self.queues.parked.insert((until, lock));
             }
+        }
+    }
+}
+
+impl Queues {
+    pub(super) fn assert_consistent(&self, state: &State) {
+        self.by_session.assert_entries(self.rows.prefix(b"", None).map(|(key, row)| (row.session, key.clone())));
+        self.by_end.assert_entries(self.rows.prefix(b"", None).map(|(key, row)| (row.until, key.clone())));
+        for (key, waiter) in self.rows.prefix(b"", None) {
+            let lock = lock_of(key);
+            debug_assert!(state.sessions.get(waiter.session).is_some(), "L8: an ended session waits for {lock:?}");
+            debug_assert_eq!(self.place_of(&lock, waiter.session), Some(place(key)), "G6: a session waits twice");
+            debug_assert!(
+                (place(key)..=state.revision).contains(&waiter.asked),
+                "the revisions of a waiter are out of order"
+            );
+            let is_held = state.kv.get(lock.as_bytes()).is_some_and(|row| row.holder.is_some());
+            debug_assert!(
+                is_held || self.parked.iter().any(|(_, own)| *own == lock),
+                "G6: nothing will pass on {lock:?}"
+            );
         }
     }
 }

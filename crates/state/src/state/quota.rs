@@ -93,3 +93,9 @@ impl State {
         Ok(created)
     }
 }
+
+impl Owners {
+    pub(super) fn assert_consistent(&self) {
+        self.counts.assert_counts(self.rows.prefix(b"", None).map(|(_, row)| row.client.clone()));
+    }
+}

@@ -34,6 +34,7 @@ mod evicted;
 mod responses;
 mod shares;
 
+use quorate_base::internal::{expensive_check, probe};
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::evicted::EVICTED_IDS;
@@ -177,6 +178,9 @@ impl Requests {
 
     /// Stores the result of a first copy, and forgets another writer if there are too many results.
     pub fn remember(&mut self, id: &RequestId, guard: Guard, response: &TypedResponse, version: u8) {
+        expensive_check(|| {
+            debug_assert!(self.answers.get(id).is_none(), "R3: a request was executed twice");
+        });
         // An answer can be larger than a row, which must also fit into a part of a snapshot. Servers of format 8 leave
         // no room for that, and must have the same digest.
         let margin = if version < super::cluster::FACTS_VERSION { 0 } else { KIB };
@@ -245,6 +249,7 @@ impl Requests {
         self.evicted.remove_due(now);
         let oldest = self.by_use.get_min().and_then(|(_, key)| self.incarnations.get(key.as_bytes()));
         if oldest.is_some_and(|oldest| oldest.time + REQUEST_MEMORY <= now) {
+            probe!("the request ids of an idle writer are forgotten");
             self.forget_oldest();
         }
     }
@@ -310,6 +315,26 @@ impl Requests {
 /// Whether both are known, and not equal. A retry can follow an upgrade, or the start of access control.
 fn differ<T: PartialEq>(first: Option<T>, second: Option<T>) -> bool {
     first.is_some() && second.is_some() && first != second
+}
+
+impl Requests {
+    pub(super) fn assert_consistent(&self, entries: u64) {
+        self.by_use.assert_entries(self.incarnations.prefix(b"", None).map(|(key, row)| (row.used, key.clone())));
+        debug_assert!(self.forgotten_before <= entries, "R3: requests of the future count as forgotten");
+        for (key, _) in self.answers.rows.prefix(b"", None) {
+            let (incarnation, sequence) = key.as_bytes().split_at(16);
+            let watermark = self.incarnations.get(incarnation).map(|row| row.watermark.to_be_bytes());
+            debug_assert!(
+                watermark.is_some_and(|it| sequence >= &it[..]),
+                "a response outlives its writer or its watermark"
+            );
+        }
+        self.shares.assert_consistent(self.incarnations.prefix(b"", None).filter_map(|(key, row)| {
+            let (_, owner) = self.answers.of_client(key.as_bytes()).next()?;
+            Some((key.clone(), Share { owner, used: row.used, responses: self.answers.rows.count(key.as_bytes()) }))
+        }));
+        self.answers.assert_consistent();
+    }
 }
 
 #[cfg(test)]

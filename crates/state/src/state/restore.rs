@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_base::internal::probe;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use uuid::Uuid;
 
@@ -120,6 +121,7 @@ impl Staging {
     /// Gives the restore up if nobody has continued it.
     pub fn drop_due(&mut self, now: LogTime) {
         if self.until().is_some_and(|until| until <= now) {
+            probe!("a restore that nobody continues is given up");
             *self = Staging::default();
         }
     }
@@ -341,6 +343,8 @@ impl State {
         step.revision = revision;
         step.changed = true;
 
+        debug_assert!(revision > self.revision.max(backup.revision), "R4: a restore uses a revision again");
+        probe!(self.kv.holds().next().is_some(), "a restore ends sessions that hold locks");
         let mut restored = State {
             revision: self.revision,
             entries: self.entries,
@@ -456,4 +460,18 @@ impl KvRow {
 // The server that staged the parts has read them. So this happens only if another version made them.
 fn unreadable(error: Error) -> Refusal {
     Refusal::UnreadableBackup { cause: Diagnostic::of(&error) }
+}
+
+impl Staging {
+    pub(super) fn assert_consistent(&self) {
+        debug_assert_eq!(
+            self.bytes,
+            self.parts.prefix(b"", None).map(|(_, part)| part.0.len() as u64).sum::<u64>(),
+            "the staged parts are miscounted"
+        );
+        debug_assert!(
+            self.head.is_some() || (self.parts.len() == 0 && self.rows.is_none()),
+            "staged rows outlive their restore"
+        );
+    }
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_base::internal::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -281,6 +282,7 @@ impl State {
     /// Ends the sessions without a TTL that depend on a check that is gone or critical.
     pub(super) fn end_sessions_of_check(&mut self, check: Key, step: &mut Step<'_>) {
         let ended = Vec::from_iter(self.sessions.by_check.group(check).copied());
+        probe!(!ended.is_empty(), "a session ends with its check");
         ended.into_iter().for_each(|id| self.end_session(id, step));
     }
 }
@@ -300,4 +302,16 @@ fn check(session: &Session) -> Result<()> {
         return Err(Refusal::SessionNameTooLong);
     }
     Ok(())
+}
+
+impl SessionTable {
+    pub(super) fn assert_consistent(&self) {
+        self.by_node.assert_entries(self.iter().map(|(id, row)| (node_key(&row.session.node), id)));
+        let bound = self.iter().flat_map(|(id, row)| row.session.binding_checks().map(move |check| (check, id)));
+        self.by_check.assert_entries(bound);
+        self.owners.assert_consistent();
+        for (key, _) in self.owners.rows.prefix(b"", None) {
+            debug_assert!(self.get(id_of(key)).is_some(), "an ended session counts against a quota");
+        }
+    }
 }

@@ -326,3 +326,15 @@ pub(super) fn row_digest<R: Row>(key: &Key, row: &R) -> Digest {
 fn stored<R: Row>(key: &Key, row: Option<&Arc<R>>) -> StoredRow {
     StoredRow { table: R::TABLE, key: key.as_bytes().to_vec(), row: row.map(|row| seal(&**row)) }
 }
+
+impl<R: Row> Table<R> {
+    pub fn assert_consistent(&self) {
+        let (mut count, mut overhead) = (0, 0);
+        for (_, row) in self.prefix(b"", None) {
+            count += 1;
+            overhead += row_overhead(R::TABLE) + row.overhead();
+        }
+        debug_assert_eq!(self.len(), count, "table {} has miscounted its rows", R::TABLE);
+        debug_assert_eq!(self.overhead, overhead, "table {} has miscounted its memory", R::TABLE);
+    }
+}

@@ -5,6 +5,7 @@
 //! tombstone is removed, the floor rises to its revision. No list answers an index below the floor. So indexes do not
 //! go back even when tombstones are gone.
 
+use quorate_base::internal::probe;
 use serde::{Deserialize, Serialize};
 
 use super::digest::RowHash;
@@ -85,6 +86,7 @@ impl Tombstones {
             if oldest.is_none_or(|tombstone| tombstone.time + TOMBSTONE_TTL > now) {
                 return;
             }
+            probe!("a tombstone expires");
             self.reap_oldest();
         }
     }
@@ -106,6 +108,13 @@ impl Tombstones {
 
     pub fn load_floor(&mut self, floor: u64) {
         self.floor = floor;
+    }
+}
+
+impl Tombstones {
+    pub(super) fn assert_consistent(&self) {
+        self.by_age.assert_entries(self.rows.prefix(b"", None).map(|(key, row)| (row.revision, key.clone())));
+        debug_assert!(self.rows.len() <= MAX_TOMBSTONES, "there are too many tombstones");
     }
 }
 

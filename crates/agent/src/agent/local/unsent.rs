@@ -1,5 +1,7 @@
 //! Keeps track of what must be sent to the cluster, and when.
 
+use quorate_base::internal::{expensive_check, probe};
+
 use super::{Item, Local};
 use crate::state::catalog::Status;
 use crate::state::index::{OrdMap, OrdSet};
@@ -20,6 +22,7 @@ impl Unsent {
             self.order.insert((when, item.clone()));
             self.times.insert(item, when);
         }
+        debug_assert_eq!(self.times.len(), self.order.len(), "an unsent item has no time, or two");
     }
 
     /// Removes an item, and says whether it was there.
@@ -73,6 +76,7 @@ impl Local {
         let Some((next, _)) = due.find(|(_, item)| matches!(item, Item::Service(_))) else { return Vec::new() };
         let earlier = self.node_failures().filter(|item| self.unsent.times.get(item).is_some_and(|when| when <= next));
         let taken = Vec::from_iter(earlier.take(most));
+        probe!(!taken.is_empty(), "failing checks of a node are synced before its services");
         taken.iter().for_each(|item| _ = self.unsent.remove(item));
         taken
     }
@@ -111,6 +115,13 @@ impl Local {
             let checks = service.map(|service| self.ids_under(&service)).unwrap_or_default();
             taken.extend(checks.into_iter().map(Item::Check).filter(|check| self.unsent.remove(check)));
         }
+        debug_assert_eq!(self.unsent.times.len(), self.unsent.order.len(), "a taken item is still unsent");
+        expensive_check(|| {
+            debug_assert!(
+                self.unsent.order.iter().all(|(when, item)| self.unsent.times.get(item) == Some(when)),
+                "an unsent item has two times"
+            );
+        });
         taken
     }
 }

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::HeaderMap;
 use hyper::body::Body as _;
+use quorate_base::internal::{expensive_check, probe};
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 use super::messages::{Position, Update};
@@ -33,6 +34,9 @@ use crate::lru::Lru;
 use crate::state::{Key, State};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{FaultPoint, Instant};
+
+/// The simulator compares lists of up to so many rows with fresh ones.
+const CHECKED_ROWS: usize = 100;
 
 type ListKey = (String, Visibility);
 
@@ -179,6 +183,7 @@ impl ListQuery {
         })?;
         let deltas = digest.and_then(|digest| list.deltas_after(digest));
         let is_snapshot = deltas.is_none();
+        probe!(is_snapshot && digest.is_some(), "a view is behind the deltas of its server, and gets a snapshot");
         if is_snapshot && list.snapshot.is_none() {
             list.snapshot = Some(Delta::encode(&call.offload(), list.rows.snapshot()).await?);
         }
@@ -238,7 +243,33 @@ impl List {
             *self = List { overflowed: Some(clock.now()), ..List::default() };
             return Err(NoRows::TooLarge);
         }
+        expensive_check(|| position.iter().for_each(|position| self.assert_fresh(call, query, rights, position)));
         position
+    }
+
+    /// Panics unless the handler selects the same rows at once.
+    fn assert_fresh(&self, call: &ServerCall, query: &ListQuery, rights: &Rights, position: &Position) {
+        debug_assert_eq!(
+            self.delta_bytes,
+            self.deltas.iter().map(|(_, delta)| delta.size()).sum::<usize>(),
+            "the deltas are miscounted"
+        );
+        debug_assert!(self.deltas.len() <= limits::LIST_DELTAS, "a list keeps too many deltas");
+        let view = call.store.unchecked().raft().view();
+        // The state can have changed while the rows were encoded.
+        if view.state.revision() != self.revision || self.rows.count() > CHECKED_ROWS {
+            return;
+        }
+        debug_assert_eq!(
+            position.index,
+            view.state.index_of(query.table.scope().subject()),
+            "R4: a list has an old index"
+        );
+        debug_assert_eq!(position.epoch, view.state.epoch(), "a list has missed a restore");
+        let filtered = Filtered::default();
+        let fresh = (query.select)(&view.state, &Authorizer::new(rights.clone(), filtered.clone()), Part::ALL);
+        self.rows.assert_content(&Vec::from_iter(fresh.chunks(call.style(), limits::LIST_CHUNK)).concat());
+        debug_assert_eq!(position.is_filtered, filtered.get(), "a list is wrong about its hidden rows");
     }
 
     async fn apply_changes(
@@ -264,6 +295,7 @@ impl List {
         let last_change = store.last_change(&scope, index);
         let prefix = query.table.prefix().as_bytes().len();
         let is_rebuilt = changes.is_none();
+        probe!(is_rebuilt && self.position.is_some(), "a list is rebuilt because its changes are forgotten");
         let keys: BTreeSet<Key> = match changes {
             Some(changes) => changes.iter().map(|(key, _)| Key::from(&key.as_bytes()[prefix..])).collect(),
             None => {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderMap;
+use quorate_base::internal::{expensive_check, probe};
 use tokio::sync::oneshot;
 
 use super::messages::{Class, Grant, NewSubscription, PollRequest, PollResponse, Position};
@@ -140,6 +141,14 @@ impl Queries {
         self.remove_members(|member| now.since(member.used) > limits::VIEW_IDLE);
         let leaves = self.leaves.iter().copied().take(limits::POLL_LEAVES).collect();
         let request = PollRequest { subscription: self.subscription.id, joins, leaves, ..PollRequest::default() };
+        debug_assert!(blocks.is_none() || request.joins.is_empty(), "a new token waits for a change before it joins");
+        debug_assert!(request.joins.len() <= limits::POLL_JOINS, "a poll has too many joins");
+        expensive_check(|| {
+            debug_assert!(
+                self.members.values().all(|member| !request.joins.contains_key(&member.number)),
+                "A1: two tokens have one number"
+            );
+        });
         Some(Poll { request, blocks, covers: self.last_query })
     }
 
@@ -149,6 +158,7 @@ impl Queries {
             self.leaves.remove(number);
         }
         if let Some(subscription) = response.new_subscription {
+            probe!(!self.members.is_empty(), "a server has forgotten the subscription of a view");
             self.subscription = subscription;
             self.members.clear();
             self.leaves.clear();
@@ -173,6 +183,7 @@ impl Queries {
                 };
                 query.permissions.get_or_insert(grant.permissions);
                 let is_ready = self.confirmation_time(&query).is_some() || self.remaining_wait(&query, now).is_zero();
+                probe!(is_ready && id > poll.covers, "a change comes for a query that its poll does not cover");
                 if is_ready && id <= poll.covers {
                     answered.push((query, grant.class, position));
                     continue;
@@ -211,6 +222,10 @@ impl Queries {
                 && old.epoch == update.position.epoch
                 && old.is_filtered == update.position.is_filtered
             {
+                probe!(
+                    query.index < update.position.last_change,
+                    "a view skips a change that leaves its rows as they were"
+                );
                 query.index = query.index.max(update.position.index);
             }
         }

@@ -186,6 +186,21 @@ impl Delta {
     }
 }
 
+impl Rows {
+    pub(super) fn assert_content(&self, fresh: &[u8]) {
+        let (mut digest, mut bytes) = (0_u64, 0);
+        for (key, row) in &self.rows {
+            let (hash, size) = measure(key, row);
+            digest = digest.wrapping_add(hash);
+            bytes += size;
+        }
+        debug_assert_eq!((self.digest, self.bytes), (digest, bytes), "the rows of a list are miscounted");
+        let joined = array(&Vec::from_iter(self.rows.values().cloned()));
+        debug_assert_eq!(String::from_utf8_lossy(&joined), String::from_utf8_lossy(fresh), "a cached list is outdated");
+        self.bodies.iter().flatten().for_each(|body| body.assert_content(fresh));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode};
+use quorate_base::internal::{expensive_check, probe};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex as AsyncMutex, watch};
@@ -125,6 +126,7 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
     if store.here(State::epoch) != answer.epoch {
         return Err(Error::Retry("A backup was restored during this read; repeat it".into()).into());
     }
+    expensive_check(|| subscription.assert_consistent());
     let grants = request.joins.keys().filter_map(|number| Some((*number, *subscription.grants.get(number)?))).collect();
     let response = PollResponse { new_subscription, grants, evicted: subscription.evicted.clone(), updates };
     let mut headers = reply::discovered(&answer);
@@ -195,6 +197,7 @@ impl Subscription {
     fn evict(&mut self, since: u64) {
         for number in self.group.outdated(since) {
             self.remove(number);
+            probe!("a change of permissions evicts a token from a subscription");
             self.evicted.insert(number);
         }
     }
@@ -211,4 +214,20 @@ impl Subscription {
 fn hash(value: &impl Serialize) -> u64 {
     let digest = Sha256::digest(messages::encode(value));
     u64::from_le_bytes(std::array::from_fn(|position| digest[position]))
+}
+
+impl Subscription {
+    fn assert_consistent(&self) {
+        let mut members = BTreeMap::<Class, usize>::new();
+        for (number, grant) in &self.grants {
+            debug_assert!(!self.evicted.contains(number), "A2: an evicted token is still a member");
+            debug_assert!(*number <= self.last_join, "a copy of a join would count again");
+            *members.entry(grant.class).or_default() += 1;
+        }
+        debug_assert!(
+            self.classes.iter().map(|(class, (_, count))| (*class, *count)).eq(members),
+            "A1: the classes differ from their members"
+        );
+        debug_assert!(self.classes.len() <= limits::VIEW_CLASSES, "a subscription has too many classes");
+    }
 }

@@ -13,6 +13,7 @@ use axum::body::Body;
 use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, HeaderValue, Request, StatusCode};
 use http_body_util::BodyExt;
+use quorate_base::internal::{expensive_check, probe};
 use tokio::sync::{Notify, oneshot};
 
 use super::messages::{Class, POLL, PollResponse};
@@ -280,6 +281,7 @@ impl Poller {
             () = views.shed.notified() => {}
             () = self.run() => return,
         }
+        probe!("memory pressure ends a view");
         self.suspend(&Poll::default(), &PollError::Shed).await;
     }
 
@@ -378,6 +380,7 @@ impl Poller {
             if !deltas.is_empty() && count.fetch_add(deltas.len() as u64, Relaxed) == 0 && !update.is_snapshot {
                 tracing::info!("this agent receives the deltas of watched lists");
             }
+            probe!(!update.is_snapshot && !deltas.is_empty(), "a client agent applies a delta to its view");
             let bytes = deltas.iter().map(Delta::size).sum::<usize>() * limits::LIST_COMPRESSION;
             let most = self.views.max_list;
             let apply = move || {
@@ -391,6 +394,10 @@ impl Poller {
             };
             let rows = self.offload.run_if(bytes > limits::INLINE_LIST_BYTES, apply).await;
             let rows = rows.map_err(|_| PollError::Overloaded)??;
+            // A real agent recovers by forwarding, which would hide the fault from the simulator.
+            expensive_check(|| {
+                debug_assert_eq!(rows.digest(), update.digest, "a view differs from the list of its server");
+            });
             if rows.digest() != update.digest {
                 return Err(InvalidDelta.into());
             }
@@ -428,6 +435,8 @@ impl Poller {
     }
 
     fn fail(&self, poll: &Poll, error: &PollError) {
+        probe!(matches!(error, PollError::Unavailable(_)), "no server answers the poll of a view");
+        probe!(matches!(error, PollError::Interrupted), "the response to the poll of a view breaks off");
         self.views.failures.fetch_add(1, Relaxed);
         let path = self.target.split('?').next();
         match error {
@@ -448,6 +457,8 @@ impl Poller {
         }
         self.fail(poll, error);
         self.release();
+        debug_assert_eq!(self.memory, 0, "a suspended view keeps memory");
+        debug_assert!(self.view.queries.locked().is_empty(), "R8: a query waits in a suspended view");
         self.world.sleep(limits::VIEW_RETRY).await;
         self.views.views.locked().remove(&self.target);
     }
@@ -456,6 +467,7 @@ impl Poller {
     fn charge(&mut self) -> usize {
         let members = if self.classes.is_empty() { 0 } else { self.view.queries.locked().memory() };
         let memory = members + self.classes.values().map(Rows::memory).sum::<usize>();
+        debug_assert!(self.views.memory.load(Relaxed) >= self.memory, "the memory of a view is not counted");
         self.views.memory.fetch_sub(std::mem::replace(&mut self.memory, memory), Relaxed);
         self.views.memory.fetch_add(memory, Relaxed) + memory
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use http::request::Parts;
+use quorate_base::internal::probe;
 use quorate_state::internal::RightsExt;
 use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
@@ -134,6 +135,7 @@ impl Bodies {
                 return new();
             }
             if index <= until || unchanged(until, index) {
+                probe!(index > until, "a shared body outlasts a change of other rows");
                 entry.until.fetch_max(index, Relaxed);
                 return entry;
             }

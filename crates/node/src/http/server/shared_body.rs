@@ -3,6 +3,7 @@
 //! The bodies that are being sent have a capacity of their own. While slow readers fill it, each client is charged for
 //! the whole body, as for any other response.
 
+use std::io::Read;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -49,6 +50,15 @@ impl SharedBody {
         let mut response = encoded.json(headers);
         response.extensions_mut().insert(Charged);
         response
+    }
+
+    /// Panics unless a client would decode these bytes.
+    pub fn assert_content(&self, fresh: &[u8]) {
+        let Encoded { bytes, gzip } = &self.encoded;
+        let mut inflated = Vec::new();
+        let is_inflated = *gzip && flate2::read::GzDecoder::new(&bytes[..]).read_to_end(&mut inflated).is_ok();
+        let plain = if is_inflated { &inflated[..] } else { &bytes[..] };
+        debug_assert_eq!(String::from_utf8_lossy(plain), String::from_utf8_lossy(fresh), "a shared body is outdated");
     }
 
     fn acquire(&self, capacity: &Arc<Semaphore>) -> Option<Arc<OwnedSemaphorePermit>> {

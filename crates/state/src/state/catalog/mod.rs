@@ -581,3 +581,53 @@ pub fn watch_key(name: &str, node: &str, id: &str) -> Key {
 pub fn watch_node(node: &str) -> Key {
     inner_key(node, "")
 }
+
+impl Catalog {
+    pub(in crate::state) fn assert_consistent(&self) {
+        self.by_id
+            .assert_entries(self.nodes.prefix(b"", None).filter_map(|(key, row)| Some((row.node.id?, key.clone()))));
+        self.nodes_at.assert_entries(self.nodes.prefix(b"", None).filter_map(|(key, row)| at(&row.node.address, key)));
+        self.by_meta.assert_entries(self.nodes.prefix(b"", None).flat_map(|(key, row)| {
+            row.node.meta.iter().map(move |(name, value)| (meta_hash(name, value), key.clone()))
+        }));
+        self.services_at
+            .assert_entries(self.services.prefix(b"", None).filter_map(|(key, row)| at(&row.service.address, key)));
+        self.by_target.assert_entries(
+            self.checks
+                .prefix(b"", None)
+                .map(|(key, row)| (inner_key(&row.node_name, &row.check.service_id), key.clone())),
+        );
+        let statuses = self.checks.prefix(b"", None).map(|(key, row)| (row.check.status, key.clone()));
+        self.failing.assert_entries(statuses.filter(|(status, _)| *status != Status::Passing));
+        self.offered.assert_counts(self.all_services().flat_map(|row| offers(&row.service)));
+        debug_assert_eq!(
+            self.offered_bytes,
+            self.offered.keys().map(tag_footprint).sum::<u64>(),
+            "the tags are miscounted"
+        );
+        self.numbered.assert_entries(
+            self.by_name.iter().map(|((name, _), (number, row))| ((name.clone(), *number), row.clone())),
+        );
+        for (name, number) in self.numbered.keys().filter(|(_, number)| *number > 0) {
+            debug_assert!(
+                self.numbered.contains_key(&(name.clone(), number - 1)),
+                "the numbers of {name:?} have a gap"
+            );
+        }
+        for (key, row) in self.services.prefix(b"", None) {
+            debug_assert!(self.node(&row.node_name).is_some(), "the instance {key:?} has no node");
+            for name in row.service.listings() {
+                let listed = self.by_name.get(&(node_key(&name), key.clone()));
+                debug_assert!(listed.is_some_and(|(_, own)| own == row), "{name:?} does not list {key:?} as it is");
+            }
+        }
+        for (key, row) in self.checks.prefix(b"", None) {
+            let (node, id) = (&row.node_name, &row.check.service_id);
+            debug_assert!(self.node(node).is_some(), "the check {key:?} has no node");
+            debug_assert!(id.is_empty() || self.service(node, id).is_some(), "the check {key:?} has no instance");
+        }
+        for (key, _) in self.places.prefix(b"", None) {
+            debug_assert!(self.nodes.get(key.as_bytes()).is_some(), "the coordinate of {key:?} has no node");
+        }
+    }
+}

@@ -30,6 +30,8 @@ impl Removals {
         {
             self.by_node.remove(&(node, revision, id));
         }
+        debug_assert_eq!(self.by_node.len(), self.by_age.len(), "the indexes of the removals differ");
+        debug_assert!(self.by_age.len() <= CATALOG_REMOVALS, "too many removals are remembered");
     }
 
     fn since(&self, node: Key, revision: u64) -> impl Iterator<Item = &Key> {

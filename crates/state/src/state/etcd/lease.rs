@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_base::internal::expensive_check;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -91,6 +92,9 @@ impl KeySpace {
         let keys: Vec<Key> = self.keys_of(id).cloned().collect();
         let deleted = keys.into_iter().map(|key| (key.clone(), self.rows.remove(key.as_bytes()), None)).collect();
         self.commit(deleted, step);
+        expensive_check(|| {
+            debug_assert!(self.keys_of(id).next().is_none(), "E4: a revoked lease has keys");
+        });
         Ok(())
     }
 
@@ -101,5 +105,16 @@ impl KeySpace {
             before.into_iter().for_each(|lease| drop(self.attached.remove(&(lease, key.clone()))));
             after.into_iter().for_each(|lease| drop(self.attached.insert((lease, key.clone()))));
         }
+    }
+}
+
+impl KeySpace {
+    pub(in crate::state) fn assert_consistent(&self) {
+        let leased = self.rows.prefix(b"", None).map(|(key, row)| (row.lease, key.clone()));
+        self.attached.assert_entries(leased.filter(|(lease, _)| *lease != 0));
+        self.rows.prefix(b"", None).for_each(|(key, _)| self.assert_key(key));
+        let floor = self.history.floor();
+        debug_assert!(floor == 0 || floor < self.compacted(), "E2: a lost revision does not count as compacted");
+        debug_assert!(self.history.after(self.revision()).next().is_none(), "E1: the history is ahead of the revision");
     }
 }

@@ -14,6 +14,7 @@ pub(super) mod tests;
 
 use std::sync::Arc;
 
+use quorate_base::internal::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -220,17 +221,20 @@ impl State {
                     Protocol::Etcd => self.etcd.cut_over(&row.scope, step),
                     Protocol::ZooKeeper => Arc::make_mut(&mut self.zookeeper).cut_over(step),
                 }
+                probe!("the state makes an imported copy writable");
                 self.take_originals(&row.scope);
                 self.record_cutover(row);
                 None
             }
             (Action::Cancel, Some(row)) => {
                 self.check_empty(&row.scope)?;
+                probe!("the state ends a cancelled import");
                 self.restore_originals(&row.scope, step);
                 None
             }
             _ => return Ok(Reply::Done(false)),
         };
+        probe!(matches!(change.action, Action::TakeOver(_)), "another importer takes an import over");
         let table = Arc::make_mut(&mut self.migrations);
         match next {
             Some(row) => table.insert(key, row),

@@ -8,6 +8,7 @@
 mod lineage;
 mod records;
 
+use quorate_base::internal::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -224,6 +225,7 @@ impl Replicas {
 
     /// Begins these replicas anew, because a restore has replaced their content.
     pub(super) fn restart(&mut self, replicas: &Replicas, generation: u64) {
+        probe!(replicas.rows.len() > 0, "a restore begins the replicas anew");
         let cursor = Cursor { generation, position: None };
         replicas.iter().for_each(|row| self.set(ReplicaRow { cursor, staged: None, ..row.clone() }));
     }
@@ -347,6 +349,7 @@ impl State {
             }
             (ReplicaChange::Stop, _) => self.replicas.stop(dataset),
             (ReplicaChange::Promote(owner), _) => {
+                probe!("a replica is promoted");
                 if let Some(Lineage(ancestors)) = self.replicas.lineage(dataset).cloned() {
                     self.replicas.set_lineage(dataset, &[ancestors, vec![owner.clone()]].concat())?;
                 }
@@ -371,6 +374,7 @@ impl State {
             (ReplicaChange::Apply { after, position, staged, updates }, Some(row))
                 if row.cursor == *after && staged.is_none_or(|_| row.staged == *staged) =>
             {
+                probe!(staged.is_some(), "a replicated batch is applied from staged parts");
                 let mut parts = self.replicas.take_parts(dataset);
                 parts.retain(|_| staged.is_some());
                 self.apply_updates(dataset, parts.iter().chain(updates), step)?;
@@ -394,5 +398,21 @@ impl State {
             }
         }
         Ok(true)
+    }
+}
+
+impl Replicas {
+    pub(super) fn assert_consistent(&self) {
+        let mut parts = 0;
+        for row in self.iter() {
+            let staged = row.staged.map_or(0, |staged| staged.parts as usize);
+            debug_assert_eq!(
+                self.parts.count(&row.dataset.staging_key()),
+                staged,
+                "D3: the parts of a batch are miscounted"
+            );
+            parts += staged;
+        }
+        debug_assert_eq!(self.parts.len(), parts, "staged parts outlive their replica");
     }
 }

@@ -141,3 +141,13 @@ impl Responses {
         }
     }
 }
+
+impl Responses {
+    pub(super) fn assert_consistent(&self) {
+        self.large_by_owner
+            .assert_entries(self.large.iter().map(|(size, key)| (guard(key).token, Reverse(*size), key.clone())));
+        self.owners_by_bytes.assert_entries(self.large_bytes.iter().map(|(owner, bytes)| (*bytes, *owner)));
+        let bytes: u64 = self.large.iter().map(|(size, _)| size).sum();
+        debug_assert_eq!(self.large_bytes.values().sum::<u64>(), bytes, "the large responses are miscounted");
+    }
+}

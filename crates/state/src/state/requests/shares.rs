@@ -92,3 +92,21 @@ impl Shares {
         self.by_owner.group(owner).next().copied().map(Reverse)
     }
 }
+
+impl Shares {
+    pub(super) fn assert_consistent(&self, shares: impl Iterator<Item = (Key, Share)>) {
+        self.by_incarnation.assert_entries(shares);
+        self.by_owner.assert_entries(self.by_incarnation.values().map(|share| (share.owner, share.used)));
+        let mut totals = std::collections::BTreeMap::<Owner, Totals>::new();
+        for share in self.by_incarnation.values() {
+            let own = totals.entry(share.owner).or_default();
+            own.incarnations += 1;
+            own.responses += share.responses;
+        }
+        self.by_incarnations
+            .assert_entries(totals.iter().filter_map(|(owner, own)| Some((own.incarnations, self.idlest(*owner)?))));
+        self.by_responses
+            .assert_entries(totals.iter().filter_map(|(owner, own)| Some((own.responses, self.idlest(*owner)?))));
+        self.totals.assert_entries(totals.into_iter());
+    }
+}

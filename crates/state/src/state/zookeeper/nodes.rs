@@ -92,3 +92,22 @@ fn reindex<T: Ord + Copy>(index: &mut OrdSet<(T, Key)>, key: &Key, old: Option<T
         new.into_iter().for_each(|new| drop(index.insert((new, key.clone()))));
     }
 }
+
+impl Nodes {
+    pub(super) fn assert_consistent(&self) {
+        self.ephemeral
+            .assert_entries(self.rows.prefix(b"", None).filter_map(|(key, row)| Some((row.owner()?, key.clone()))));
+        self.reapable
+            .assert_entries(self.rows.prefix(b"", None).filter_map(|(key, row)| Some((row.due()?, key.clone()))));
+        for (key, row) in self.rows.prefix(b"", None) {
+            let path = path::of(key);
+            let parent = path::parent(&path).and_then(|parent| self.get(parent));
+            debug_assert!(parent.is_some_and(|parent| parent.owner().is_none()), "{path} has no lasting parent");
+            debug_assert_eq!(
+                row.children as usize,
+                self.rows.count(&path::below(&path, 0)),
+                "the children of {path} are miscounted"
+            );
+        }
+    }
+}

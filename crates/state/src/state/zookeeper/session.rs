@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_base::internal::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -131,6 +132,7 @@ impl Namespace {
         let Some(old) = self.sessions.get(handshake.session).filter(is_known).cloned() else {
             return Ok(Outcome::Expired);
         };
+        probe!("a ZooKeeper session is resumed");
         old.touch(step);
         Ok(self.connect(Session { generation: old.generation + 1, timeout: handshake.timeout, ..(*old).clone() }, step))
     }
@@ -153,7 +155,18 @@ impl Namespace {
         self.sessions.remove(session);
         session.touch(step);
         let owned = Vec::from_iter(self.nodes.owned_by(session.id).map(path::of));
+        probe!(!owned.is_empty(), "a ZooKeeper session ends with ephemeral nodes");
         self.write(step, |writer| writer.remove_all(owned.iter().map(String::as_str)));
         self.zxid()
+    }
+}
+
+impl Namespace {
+    pub(in crate::state) fn assert_consistent(&self) {
+        self.nodes.assert_consistent();
+        self.sessions.counts.assert_counts(self.sessions.rows.prefix(b"", None).map(|(_, row)| row.client.clone()));
+        for (owner, key) in self.nodes.ephemeral.iter() {
+            debug_assert!(self.sessions.get(*owner).is_some(), "Z3: {key:?} outlives its session");
+        }
     }
 }
