@@ -122,7 +122,8 @@ impl Recent {
     }
 
     fn evict(&mut self, oldest: &Touched) {
-        self.since = oldest.revision;
+        // The changes that a start has replayed are older.
+        self.since = self.since.max(oldest.revision);
         if let Some(name) = service_of(oldest.subject, &oldest.key) {
             self.services.insert(name.into(), oldest.revision);
         }
@@ -582,6 +583,15 @@ mod tests {
         let wait = index.wait(Scope::Key(Subject::Etcd, "a".into())).unwrap();
         index.published(&Arc::new(view), Some(&[]));
         assert_eq!([3, 10].map(|seen| wait.quiet_after(seen)), [3, 10]);
+    }
+
+    #[test]
+    fn what_a_start_has_forgotten_stays_forgotten() {
+        let index = WatchIndex::remembering(2);
+        [8, 9].into_iter().for_each(|revision| touch(&index, revision, "a"));
+        index.starting_at(&View::at(10));
+        touch(&index, 11, "a");
+        assert_eq!(index.changed_since(&key("b"), 9), None);
     }
 
     #[test]
