@@ -399,8 +399,9 @@ impl Draw {
         for &kind in Kind::value_variants() {
             // Every kind draws for itself, allowed or not: so `--faults` takes some away and leaves the others as they were.
             let mut rng = Rng::named(seed, &format!("nemesis/{kind}"));
-            // A trap does nothing unless a node passes its probe, so traps are always set often.
-            let (odds, rarest) = if kind == Kind::Trap { (800, 4_000) } else { (odds, rarest) };
+            // A trap does nothing unless a node passes its probe, so most runs set a few.
+            let (odds, rarest) =
+                if kind == Kind::Trap { (750, span.as_millis() as u64 / 4 + 2_000) } else { (odds, rarest) };
             let (drawn, pace) = (rng.chance(odds), Duration::from_millis(rng.between(2_000, rarest)));
             let wanted = (drawn || allowed.len() == 1) && allowed.contains(&kind);
             if !wanted || !kind.possible(size) {
@@ -420,6 +421,9 @@ impl Draw {
                 plan.push(Planned { at, until, fault: draw_fault(kind, size, &mut rng) });
                 // One at a time of each kind: the end of one must not end another.
                 at = until;
+                if kind == Kind::Trap && rng.chance(250) {
+                    break;
+                }
                 let grown = plan.iter().filter(|planned| planned.fault.kind == Kind::Grow).count();
                 if kind == Kind::Grow && size.founders + grown == size.servers {
                     break;

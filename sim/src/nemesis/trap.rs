@@ -34,6 +34,15 @@ impl Trap {
         Trap { probes, effect, duration }
     }
 
+    /// A crash in the middle of an operator's procedure, at some probes of the modules whose paths have this word.
+    pub fn in_procedure(word: &str, rng: &mut Rng) -> Self {
+        let mut probes = Probe::all();
+        probes.retain(|probe| probe.module.contains(word));
+        assert!(!probes.is_empty(), "no module with probes has {word:?} in its path");
+        probes.retain(|_| rng.chance(250));
+        Trap { probes, effect: *rng.pick(&[Kind::Power, Kind::Kill]), duration: Duration::ZERO }
+    }
+
     /// Whether it springs at the `nth` pass of a probe in a run. It lets most passes of a frequent probe go by, because
     /// these would leave no trap for the rare ones.
     pub fn springs(&self, probe: &Probe, nth: u64) -> bool {

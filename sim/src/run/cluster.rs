@@ -13,7 +13,6 @@ use std::time::Duration;
 use quorate::limits;
 use quorate_base::internal::probe;
 
-use super::traps::{self, Sprung};
 use crate::event;
 use crate::nemesis::{Fault, Host, Kind, Nemesis, Planned, Revoked, Size, Step};
 use crate::node::{Exit, Node, RESPAWN};
@@ -21,6 +20,7 @@ use crate::record::player::Player;
 use crate::scene::Scene;
 use crate::workload::{Shared, Switch};
 use crate::world::disk::{Damage, DiskFaults};
+use crate::world::traps::{self, Sprung};
 use crate::world::wires::{Which, Wires};
 use crate::world::{Image, Machine, hold};
 
@@ -328,7 +328,8 @@ impl Cluster {
     }
 
     fn spring(&mut self, hosts: &mut dyn Hosts, now: Duration, Sprung { trap, probe, place }: &Sprung) {
-        let (fault, until) = (trap.fault(*place, self.nodes.len()), now.saturating_add(trap.duration).min(self.span));
+        let (fault, until) =
+            (trap.fault(*place, self.nodes.len()), now.saturating_add(trap.duration).min(self.span).max(now));
         if self.status[*place] == Status::Up {
             *self.happened.entry(Kind::Trap).or_default() += 1;
             self.note(now, None, format!("{:<13}at {}, {}", "trap", Host::Node(*place), probe.name));

@@ -14,7 +14,6 @@ pub mod probe;
 mod rest;
 pub mod stage;
 mod tamper;
-mod traps;
 mod truncation;
 mod warnings;
 
@@ -35,7 +34,7 @@ use crate::record::progress::Step;
 use crate::record::views::NodeView;
 use crate::scene::{Options, Scene};
 use crate::trace;
-use crate::world::{hold, syscall};
+use crate::world::{hold, syscall, traps};
 
 /// Stack of a run's thread, in bytes: the futures of a whole server are polled on it.
 const STACK: usize = 16 << 20;

@@ -39,7 +39,7 @@ pub const FEATURES: &[Feature] = &[
     row("agents", 50, "one to four client agents, which need gossip", agents),
     row("gossip", 35, "nodes find each other by gossip", |scene, _| scene.setup.gossip = true),
     row("acl", 50, "access control with default deny, and rights that change", |scene, _| scene.setup.access = true),
-    row("encryption", 15, "nodes encrypt their traffic", |scene, _| scene.setup.encrypted = true),
+    row("encryption", 20, "nodes encrypt their traffic", |scene, _| scene.setup.encrypted = true),
     row("autopilot", 25, "autopilot has other settings, and acts within seconds", autopilot),
     row("mixed-versions", 12, "servers begin as an earlier release, and most are upgraded under faults", versions),
     row("short-timeouts", 40, "tokens, blocking queries and failed nodes time out within a run", timeouts),
@@ -50,17 +50,17 @@ pub const FEATURES: &[Feature] = &[
     }),
     row("session-limit", 20, "a client has at most 40 sessions", |scene, _| scene.setup.sessions_per_client = Some(40)),
     row("read-replica", 10, "a server joins later, and gets no vote", read_replica),
-    row("datacenters", 12, "one or two other datacenters, whose links fail; promotions and rebuilds", datacenters),
+    row("datacenters", 15, "one or two other datacenters, whose links fail; promotions and rebuilds", datacenters),
     row(quota::NAME, 8, "the storage quota is full for a while", |scene, _| scene.setup.fills_quota = true),
     row(misconfigured::NAME, 10, "with acl, a server joins or restarts without it in its file", misconfigure),
     row(fault_points::FEATURE, 50, "a few retries, hand-overs or steps of a sync often fail or stall", |_, _| {}),
-    row(SLOW_FOLLOWER, 6, "the log is small, and at last a follower must catch up over a slow link", slow_follower),
+    row(SLOW_FOLLOWER, 8, "the log is small, and at last a follower must catch up over a slow link", slow_follower),
     row(lasting::FEATURE, 12, "faults outside a majority never end, and this majority must serve", lasting::enable),
     row(lasting::IDLE, 30, "with lasting-faults, most clients stay away", |scene, _| {
         scene.the::<Majority>().set_idle()
     }),
     row(short::LONG, 2, "up to five servers, most kinds of clients at once, and faults for 15 to 35 s", |_, _| {}),
-    row(model::FEATURE, 45, "the scenario is model or model-under-faults, without scripted clients", model::enable),
+    row(model::FEATURE, 35, "the scenario is model or model-under-faults, without scripted clients", model::enable),
 ];
 
 impl Feature {

@@ -15,7 +15,7 @@ use crate::world::entropy::Limits;
 
 pub const NAME: &str = "managed";
 /// Of a thousand seeds that are not small, so many draw it.
-const PER_MILLE: u64 = 60;
+const PER_MILLE: u64 = 50;
 /// By then the first hosts have joined and vote, unless faults keep them from it.
 const FOUNDED: Duration = Duration::from_secs(8);
 

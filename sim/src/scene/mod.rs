@@ -192,7 +192,7 @@ impl Scene {
         let mut rng = Rng::named(seed, "scene");
         let is_short = short::is_short(seed, options);
         let (drawn_nodes, drawn_span) = match is_short {
-            true => (*rng.pick(DRAWN_NODES).min(&3), rng.between(8, 15)),
+            true => (*rng.pick(DRAWN_NODES).min(&3), rng.between(12, 20)),
             false => (*rng.pick(DRAWN_NODES), rng.between(15, 35)),
         };
         let mut swarm = Rng::named(seed, "scenarios");
@@ -305,7 +305,7 @@ impl Scene {
             let name = workload.about().name;
             let mut rng = Rng::named(self.seed, &format!("beside/{name}"));
             let is_drawn = match self.is_short {
-                true => rng.chance(short::WORKLOADS_PER_MILLE) || name == "registers",
+                true => short::plays(name, &mut rng),
                 false => rng.chance(BESIDE_SCENARIO) || ALWAYS.contains(&name),
             };
             let all_play = only.is_empty() && !self.is_short;
@@ -323,6 +323,9 @@ impl Scene {
         let usual = |kind: &Kind| ![Kind::Rollback, Kind::Upgrade, Kind::Delay, Kind::Bandwidth].contains(kind);
         faults.retain(|kind| scenario.map_or(usual(kind), |scenario| scenario.faults.contains(kind)));
         self.draw = Draw::new(self.seed, &self.size(), self.span, &faults, scenario.is_some_and(Scenario::is_focused));
+        if self.is_short {
+            short::thin_faults(self);
+        }
         if let Some(scenario) = scenario {
             (scenario.aim)(self);
         }

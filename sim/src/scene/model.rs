@@ -112,7 +112,7 @@ mod tests {
         let scenes = Vec::from_iter((1..=400).map(|seed| Scene::draw(seed, &Options::of_everything())));
         for name in [ALONE, UNDER_FAULTS] {
             let drawn = scenes.iter().filter(|scene| scene.scenario.is_some_and(|own| own.name == name));
-            assert!(drawn.clone().count() > 60, "{name}");
+            assert!(drawn.clone().count() > 45, "{name}");
             assert_eq!(drawn.clone().all(|scene| scene.draw.plan.is_empty()), name == ALONE);
         }
         assert!(scenes.iter().filter(|scene| scene.setup.etcd && scene.setup.zookeeper).count() > 150);

@@ -3,10 +3,12 @@
 //! A bug seldom needs more than two or three things at once. So many small combinations find more in a CPU minute than a
 //! few runs with everything. The feature `long` keeps such runs as a small share.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::features::FEATURES;
 use super::{Options, Scene};
+use crate::nemesis::Kind;
 use crate::rng::Rng;
 use crate::workload::generated::Generated;
 use crate::workload::locks::Locks;
@@ -14,8 +16,12 @@ use crate::workload::registers::Registers;
 
 /// The feature of the seeds that are not short.
 pub const LONG: &str = "long";
-/// Of a thousand workloads that fit the cluster, so many play in a short run beside those of its scenario.
-pub(super) const WORKLOADS_PER_MILLE: u64 = 200;
+/// These workloads fit every cluster, and every seed gives them clients. So they need a smaller chance than the others.
+const COMMON: [&str; 6] = ["generated", "locks", "watchers", "readers", "freshness", "bystanders"];
+/// By then a cluster without faults is founded, and its clients are at work.
+const FOUNDED: Duration = Duration::from_secs(4);
+/// Without a scenario, a short run has at most so many kinds of faults, and traps.
+const KINDS: usize = 5;
 /// Of a thousand short runs, so many have each of the audits that belong to no workload.
 const AUDITS_PER_MILLE: u64 = 120;
 
@@ -34,12 +40,31 @@ pub(super) fn shape(scene: &mut Scene) {
     scene.tampers = rng.chance(AUDITS_PER_MILLE);
     let registers = scene.the::<Registers>();
     registers.clients = registers.clients.div_ceil(2);
-    registers.pause *= 3;
+    registers.pause *= 2;
     let locks = scene.the::<Locks>();
     locks.ttl = locks.ttl.div_ceil(2);
     let generated = scene.the::<Generated>();
     generated.calm = Duration::from_secs(1);
     generated.awaits_timers = rng.chance(250);
+}
+
+/// Whether a workload plays that the scenario does not name. Other workloads watch what `registers` writes.
+pub(super) fn plays(name: &str, rng: &mut Rng) -> bool {
+    name == "registers" || rng.chance(if COMMON.contains(&name) { 250 } else { 450 })
+}
+
+/// Leaves the clients some time without faults. A cluster that is always down answers nothing that could be wrong.
+pub(super) fn thin_faults(scene: &mut Scene) {
+    let plan = &mut scene.draw.plan;
+    if Rng::named(scene.seed, "short/founding").chance(800) {
+        plan.retain(|planned| planned.at > FOUNDED || planned.fault.kind == Kind::Grow);
+    }
+    let mut kinds = Vec::from_iter(BTreeSet::from_iter(plan.iter().map(|planned| planned.fault.kind)));
+    kinds.sort_by_cached_key(|kind| Rng::named(scene.seed, &format!("short/{kind}")).u64());
+    if scene.scenario.is_none() {
+        kinds.truncate(KINDS);
+    }
+    plan.retain(|planned| planned.fault.kind == Kind::Trap || kinds.contains(&planned.fault.kind));
 }
 
 #[cfg(test)]
@@ -52,6 +77,6 @@ mod tests {
         let (short, long): (Vec<Scene>, Vec<Scene>) = scenes.partition(|scene| scene.is_short);
         assert!((5..50).contains(&long.len()), "{}", long.len());
         let mean = |scenes: &[Scene]| scenes.iter().map(|scene| scene.cast().len()).sum::<usize>() / scenes.len();
-        assert!(3 * mean(&short) < 2 * mean(&long), "{} and {} clients", mean(&short), mean(&long));
+        assert!(4 * mean(&short) < 3 * mean(&long), "{} and {} clients", mean(&short), mean(&long));
     }
 }

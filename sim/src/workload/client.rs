@@ -13,10 +13,12 @@ use serde_json::Value;
 
 use super::http::{Http, Reply, Sending, excerpt, mismatch};
 use super::{Shared, Switch};
+use crate::nemesis::Trap;
 use crate::node::Node;
 use crate::record::player::Player;
 use crate::rng::Rng;
 use crate::world::Machine;
+use crate::world::traps;
 
 /// How long [`Client::call`] waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(4);
@@ -172,6 +174,12 @@ impl Calm {
         let mut client = Client { nodes: self.nodes.clone(), ..client };
         client.turn();
         client
+    }
+
+    /// Until [`traps::clear`], a node can crash once in the middle of a procedure. It starts again at once.
+    pub(crate) fn set_trap(&self, module: &str) {
+        let trap = Trap::in_procedure(module, &mut Rng::new(self.world.entropy.u64()));
+        traps::set(trap, self.shared.hosts.iter().map(|node| node.machine.clone()).collect());
     }
 
     /// Switches a node off and on, and waits until its old process can answer no request.

@@ -48,7 +48,7 @@ impl Workload for Keyring {
     async fn play(&self, mut client: Client) {
         for method in [Method::POST, Method::PUT] {
             loop {
-                client.pause(500, 5_000).await;
+                client.pause(500, 3_000).await;
                 client.turn();
                 if !client.goes_on() {
                     return;

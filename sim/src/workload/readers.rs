@@ -15,7 +15,6 @@ use quorate::client::kv::Pair;
 use quorate::client::stream::follow::{Follower, Step};
 use quorate::client::stream::{Event, WatchOptions};
 use quorate::world::{Instant, World};
-use quorate_base::internal::probe;
 
 use super::registers::Clerk;
 use super::{About, Calm, Client, Shared, Workload, display};
@@ -236,7 +235,6 @@ impl Reader<'_> {
                     );
                     self.shared.contradict("R5", sentence);
                 }
-                probe!("a reader falls behind the history");
                 tapes.begin(self.player, self.prefix, oldest);
                 return Some(oldest);
             }

@@ -12,6 +12,7 @@ pub mod fault_points;
 pub mod primitives;
 pub mod spawn;
 pub mod syscall;
+pub mod traps;
 pub mod wires;
 
 use std::sync::Arc;

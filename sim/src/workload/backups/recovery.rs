@@ -15,6 +15,7 @@ use super::{PATIENCE, restore_into};
 use crate::workload::http::Reply;
 use crate::workload::semaphores::Semaphore;
 use crate::workload::{Calm, Client, Switch, display};
+use crate::world::traps;
 
 /// How soon the cluster works again.
 pub const TIME: Duration = Duration::from_secs(60);
@@ -28,7 +29,7 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
         return Ok(false);
     }
     let raft: RaftConfiguration = client.get("/v1/operator/raft/configuration").await?;
-    let (first, count) = (client.rng.below(2) as usize, client.rng.between(1, 2) as usize);
+    let (first, count) = (client.rng.below(2) as usize, *client.rng.pick(&[1, 2, 2]));
     let survivors = &shared.hosts[first..first + count];
     let survives = |name: &str| survivors.iter().any(|host| host.machine.name == name);
     let peers = raft.servers.iter().filter(|server| survives(&server.node));
@@ -38,6 +39,7 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
     let attempt = shared.begin_restore(client.player, None);
     let servers = || shared.hosts.iter().filter(|host| host.is_server() && host.enlisted());
     servers().for_each(|host| shared.machines.switch(host.ip, Switch::Off));
+    calm.set_trap("recovery");
     for host in survivors {
         client.pause(100, 2_000).await;
         host.recover_with(peers.to_string());
@@ -50,6 +52,7 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
     }
     let (mut client, retry) = (calm.client_of(survivors[0].http_addr()), calm.retry(TIME));
     while retry.again(client.put("/v1/kv/recovery", Value::Null).await).await? {}
+    traps::clear();
     shared.end_restore(attempt, None);
 
     if let Some(fence) = lock(&mut client).await? {

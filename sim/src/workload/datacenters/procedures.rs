@@ -18,7 +18,7 @@ use crate::node::{Edit, MANAGEMENT, Node};
 use crate::rng::Rng;
 use crate::workload::backups::{restore_into, save};
 use crate::workload::{Calm, Client, Switch};
-use crate::world::hold;
+use crate::world::{hold, traps};
 
 /// The datacenter whose keys dc1 copies.
 const SECOND: &str = "dc2";
@@ -135,12 +135,14 @@ impl Operator<'_> {
         self.all_show(&pair, &revoked_secret, true).await?;
 
         event!("procedure", "{new} becomes the primary datacenter");
+        self.calm.set_trap("replication");
         for datacenter in [new].into_iter().chain(self.all_but(new)) {
             let mut edits = vec![("primary_datacenter", json!(new))];
             edits.extend((datacenter == HOME).then(|| ("acl.enable_token_replication", json!(true))));
             self.restart(datacenter, &edits).await?;
         }
         self.connect().await?;
+        traps::clear();
         self.call(new, Method::PUT, &intention, json!({"Action": "deny"})).await?;
         self.call(new, Method::DELETE, &format!("/v1/acl/token/{revoked}"), Value::Null).await?;
         self.all_show(&pair, &revoked_secret, false).await?;

@@ -75,7 +75,6 @@ impl Watcher<'_> {
                 return None;
             }
             if message["canceled"] == true {
-                probe!("an etcd watch resumes at a compacted revision");
                 self.position = number(&message["compact_revision"]).checked_sub(1)?;
                 return None;
             } else if message["created"] != true {

@@ -67,7 +67,7 @@ impl Candidate {
         for (address, response) in responses {
             let why = match response {
                 Ok(RecoveryResponse::Running { cluster: Some(cluster) }) if supersedes(*cluster, self.cluster) => {
-                    probe!("a survivor joins a recovered cluster");
+                    probe!("a survivor finds that another has recovered the cluster");
                     return Ok(Outcome::Join(*cluster));
                 }
                 Ok(RecoveryResponse::Running { cluster: None }) => continue,

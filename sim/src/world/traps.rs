@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use quorate_base::internal::Probe;
 
+use super::Machine;
 use crate::nemesis::Trap;
-use crate::world::Machine;
-use crate::{reached, trace};
+use crate::reached;
+use crate::trace;
 
 /// A trap, with the probe and the place of the node that has sprung it.
 pub struct Sprung {
@@ -38,9 +39,9 @@ pub fn set(trap: Trap, nodes: Vec<Arc<Machine>>) {
     });
 }
 
-/// Removes all traps.
+/// Removes the traps that have not sprung.
 pub fn clear() {
-    TRAPS.take();
+    TRAPS.with_borrow_mut(|traps| traps.set.clear());
 }
 
 /// The running task has passed a probe.
