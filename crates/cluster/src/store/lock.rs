@@ -133,7 +133,7 @@ impl InLine {
                     return Ok(Some(holder.fence));
                 }
                 if state.sessions().get(self.session).is_none() {
-                    probe!("a session ends while it waits for a lock");
+                    probe!("a request for a lock learns that its session has ended");
                     return Err(WriteError::Refused(Refusal::SessionEnded { session: self.session }));
                 }
                 return Ok(None);

@@ -116,7 +116,7 @@ impl Survivor {
             "a recovery would purge the log without a checkpoint"
         );
         debug_assert_eq!(self.wal.durable().vote, Some(vote), "a recovered state is newer than the vote on disk");
-        probe!("a minority recovers the cluster");
+        probe!("a survivor is chosen to recover the cluster");
         // Without a log, joining servers get a snapshot, and never see a membership in which they had a vote.
         durable(|done| self.wal.purge(position, done)).await
     }
