@@ -116,9 +116,13 @@ impl Inner {
 
     /// A client agent belongs to the first cluster that it meets. Servers learn the id when they join their cluster.
     fn adopt(&self, cluster: Option<Uuid>, members: &[Known]) -> Result<()> {
-        if let Some(cluster) = cluster.filter(|_| !self.server && self.identity.cluster().is_none()) {
-            self.refuse_ancestor(cluster)?;
-            self.require_enrollment(cluster, members)?;
+        // Agents that met without a cluster would stay in one pool when only one of them enters a recovered cluster.
+        let enrolled = self.enrolled_cluster();
+        if let Some(cluster) = cluster.or(enrolled).filter(|_| !self.server && self.identity.cluster().is_none()) {
+            if enrolled != Some(cluster) {
+                let enrollment = self.require_enrollment(cluster, members);
+                self.refuse_ancestor(cluster).and(enrollment)?;
+            }
             let _ = self.identity.cluster.set(cluster);
         }
         Ok(())

@@ -49,6 +49,11 @@ impl Servers {
     }
 }
 
+/// Whether only recoveries separate two clusters. Of two recoveries from the same data, the later can have the lower id.
+fn is_related(one: Uuid, other: Uuid) -> bool {
+    rpc::supersedes(one, other) || rpc::supersedes(other, one)
+}
+
 impl Inner {
     /// A server has recovered the cluster, and may have a new address that only its connection shows.
     pub(super) fn call_survivor(&self, peer: &rpc::Peer) {
@@ -73,15 +78,20 @@ impl Inner {
         }
     }
 
-    /// The cluster that has issued the roll of this host, if it is not this one.
+    /// The cluster that has issued the roll of this host.
+    pub(super) fn enrolled_cluster(&self) -> Option<Uuid> {
+        self.identity.guard.hosts()?.cluster()
+    }
+
+    /// The same, if it is not this one.
     fn enrolled_elsewhere(&self, cluster: Uuid) -> Option<Uuid> {
-        self.identity.guard.hosts()?.cluster().filter(|own| *own != cluster)
+        self.enrolled_cluster().filter(|own| *own != cluster)
     }
 
     /// Refuses a cluster with these members, unless this agent has enrolled there or has no roll.
     pub(super) fn require_enrollment(&self, cluster: Uuid, members: &[Known]) -> Result<()> {
         let Some(own) = self.enrolled_elsewhere(cluster) else { return Ok(()) };
-        if rpc::supersedes(cluster, own) {
+        if is_related(cluster, own) {
             self.note_successors(members);
         }
         Err(Error::Operator(format!(
@@ -113,25 +123,28 @@ impl Inner {
     /// the address.
     pub(super) async fn follow_cluster(&self, at: SocketAddr, cluster: Uuid, configured: bool) -> bool {
         let Some(old) = self.identity.cluster().filter(|_| !self.server) else { return false };
-        if old == cluster || rpc::supersedes(old, cluster) {
-            return old == cluster;
+        if old == cluster {
+            return true;
         }
         if self.enrolled_elsewhere(cluster).is_some() {
-            if rpc::supersedes(cluster, old)
+            if is_related(cluster, old)
                 && let Ok(known) = self.peek(at, Some(cluster)).await
             {
                 self.note_successors(&known.members);
             }
             return false;
         }
-        if !rpc::supersedes(cluster, old) && !self.is_rebuilt(old, at, cluster, configured).await {
+        let has_replaced = self.enrolled_cluster() == Some(cluster)
+            || rpc::supersedes(cluster, old)
+            || (!is_related(cluster, old) && self.is_rebuilt(old, at, cluster, configured).await);
+        if !has_replaced {
             return false;
         }
         self.update(|core, _, wishes| {
             if self.identity.cluster() == Some(old) {
                 tracing::warn!(%old, new = %cluster, %at, "the servers have a new cluster id: this agent follows them");
                 probe!("a client agent follows new servers");
-                probe!(!rpc::supersedes(cluster, old), "a client agent follows a rebuilt cluster");
+                probe!(!is_related(cluster, old), "a client agent follows a rebuilt cluster");
                 self.forget_members(core, wishes);
                 core.standing = core.standing.max(Standing::Joining);
                 self.identity.follow(cluster);

@@ -186,6 +186,11 @@ impl Links {
         [&self.members, &self.moved].iter().filter_map(|known| address(known.load().get(&id)?).ok()).collect()
     }
 
+    /// Whether the newest membership has another address for this server than the one at which it was called.
+    pub(super) fn is_only_announced(&self, id: Uuid, at: SocketAddr) -> bool {
+        self.members.load().get(&id).is_some_and(|member| address(member).ok() != Some(at))
+    }
+
     /// Whether a member has this address. Anybody can claim the id of a member, but cannot send from its address.
     pub(super) fn knows(&self, id: Uuid, from: IpAddr) -> bool {
         self.members.load().get(&id).and_then(|member| address(member).ok()).is_some_and(|known| known.ip() == from)

@@ -182,7 +182,9 @@ cases! {
     settings: key_lists turning_access_control_off query_times ageing_root first_token least_rights waits_of_summaries;
     strangers: requests_without_a_token handshakes_without_a_token hidden_keys_in_transactions writes_without_an_entry;
     successor: recovered_copy_enrolls_no_server_of_the_original
-        agents_follow_a_recovery_once_the_original_is_silent agent_behind_a_long_cut_follows_a_copy_alone;
+        agents_follow_a_recovery_once_the_original_is_silent agent_behind_a_long_cut_follows_a_copy_alone
+        restarted_agents_follow_a_recovery_one_by_one
+        copy_at_an_announced_address_stops_no_server;
     upgrade: features_wait_for_their_version backups_of_releases;
     views: views_have_the_bytes_of_servers watchers_share_a_delta delayed_deltas permissions_in_a_view
         views_change_their_server watchers_of_unchanged_rows queries_without_a_view;
@@ -202,5 +204,5 @@ slow_cases! {
     managed: certificates_renew_themselves;
     rotation: each_secret_alone old_ca_until_the_overlap_ends leader_crashes_in_each_step hosts_that_are_off_throughout
         stolen_backup gossip_key_after_a_recovery;
-    successor: recovered_copy_takes_no_agent_of_a_running_cluster;
+    successor: recovered_copy_takes_no_agent_of_a_running_cluster agent_follows_a_second_recovery_with_a_lower_id;
 }

@@ -21,6 +21,18 @@ impl Cluster<'_> {
         self.at("s3").soon(30.0, "PUT /v1/kv/copy", status(200)).await.map(drop)
     }
 
+    /// The agent has stored the cluster id of this server, and forwards to it.
+    async fn has_followed(&self, agent: &'static str, server: &'static str) -> Checked {
+        let id = self.t.read_file(server, "cluster-id").await;
+        for _ in 0..120 {
+            if self.t.read_file(agent, "last-cluster-id").await.trim() == id.trim() {
+                return self.at(agent).soon(15.0, MARK, status(200)).await.map(drop);
+            }
+            self.t.sleep(1.0).await;
+        }
+        Err(format!("{agent} does not follow {server}"))
+    }
+
     async fn is_with_original(&self, host: &'static str) -> Checked {
         self.at(host).soon(30.0, MARK, status(404)).await.map(drop)
     }
@@ -116,4 +128,67 @@ pub async fn agent_behind_a_long_cut_follows_a_copy_alone(t: &Testbed) -> Checke
     t.destroy("a1").await;
     cluster.add("a1").await?;
     cluster.is_with_original("a1").await
+}
+
+/// After a power failure, the agents meet each other before any cluster. The first one to follow must not show the other
+/// a live server, which that one would take for the original.
+pub async fn restarted_agents_follow_a_recovery_one_by_one(t: &Testbed) -> Checked {
+    let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1", "a2"]).await?;
+    t.sleep(10.0).await;
+    for host in ["a1", "a2", "s1", "s2"] {
+        t.kill(host).await;
+    }
+    cluster.recover_copy().await?;
+    t.start("a1", &[]).await?;
+    t.sleep(40.0).await;
+    t.start("a2", &[]).await?;
+    cluster.has_followed("a1", "s3").await?;
+    t.sleep(5.0).await;
+    let early = cluster.at("a2").send(MARK, Value::Null).await.status;
+    cluster.has_followed("a2", "s3").await?;
+    ensure!(early != 200, "a2 has used the recovered cluster before its own minute was over")
+}
+
+/// Two recoveries from the same data get their ids in a random order. The second one here also has a new address.
+pub async fn agent_follows_a_second_recovery_with_a_lower_id(t: &Testbed) -> Checked {
+    let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1", "a2"]).await?;
+    let original = t.read_file("s3", "cluster-id").await;
+    for server in ORIGINAL {
+        t.destroy(server).await;
+    }
+    cluster.recover_copy().await?;
+    for agent in ["a1", "a2"] {
+        cluster.has_followed(agent, "s3").await?;
+    }
+    t.move_disk("s3", "s4").await;
+    let (lineage, generation) = original.trim().split_at(28);
+    let lower = u32::from_str_radix(generation, 16).unwrap().wrapping_sub(1 << 24);
+    t.remove_file("s4", "cluster-id").await;
+    t.write_file("s4", "cluster-id", format!("{lineage}{lower:08x}\n")).await;
+    t.prepare_recovery("s4").await;
+    t.start("s4", &[]).await?;
+    t.cut(&["a1"], &["a2"]);
+    t.start("a2", &[&format!("retry_join = [\"{}\"]", ip("s4"))]).await?;
+    cluster.has_followed("a2", "s4").await?;
+    t.heal();
+    cluster.at("a1").send(&format!("PUT /v1/agent/join/{}", ip("s4")), Value::Null).await;
+    cluster.has_followed("a1", "s4").await
+}
+
+/// The copy first runs as it is, and tells a follower its address. The leader never agrees to that move.
+pub async fn copy_at_an_announced_address_stops_no_server(t: &Testbed) -> Checked {
+    let cluster = Cluster::with_hosts(t, &["s2", "s3"]).await?;
+    cluster.at("s1").put("/v1/operator/autopilot/configuration", json!({"CleanupDeadServers": false})).await?;
+    t.move_disk("s3", "s4").await;
+    t.cut(&["s4"], &["s1"]);
+    t.start("s4", &[]).await?;
+    t.sleep(15.0).await;
+    t.kill("s4").await;
+    t.cut(&["s4"], &ORIGINAL);
+    t.prepare_recovery("s4").await;
+    t.start("s4", &[]).await?;
+    t.heal();
+    let failure = t.failure("s2").await;
+    ensure!(failure.is_err(), "s2 has stopped: {failure:?}")?;
+    cluster.at("s2").put("/v1/kv/original", Value::Null).await.map(drop)
 }

@@ -282,6 +282,16 @@ impl Testbed {
         self.hosts.borrow_mut().remove(name);
     }
 
+    /// Kills a node, and puts its disk into a machine that has not started yet. So the node gets a new address.
+    pub async fn move_disk(&self, from: &'static str, to: &'static str) {
+        let old = self.host(from);
+        self.destroy(from).await;
+        self.host(to).settings.borrow_mut().push(format!("node_name = \"{from}\""));
+        let mut hosts = self.hosts.borrow_mut();
+        let new = hosts.get_mut(to).and_then(Rc::get_mut).expect("it is not in use");
+        (new.world.disk, new.checkpoints) = (old.world.disk.clone(), old.checkpoints.clone());
+    }
+
     /// A file below the data directory.
     pub async fn read_file(&self, name: &'static str, path: &str) -> String {
         String::from_utf8(self.read_bytes(name, path).await).unwrap()

@@ -268,11 +268,12 @@ impl Recall {
                 hold(&self.heard).insert(peer);
                 Ok(None)
             }
-            Err(CallError::Rpc(RpcError::Refused { peer, reason: Refusal::WrongCluster { server, client } }))
-                if supersedes(server, client) =>
+            // A copy of a member can announce any address before it is recovered.
+            Err(CallError::Rpc(RpcError::Refused { peer: at, reason: Refusal::WrongCluster { server, client } }))
+                if supersedes(server, client) && !self.links.is_only_announced(peer, at) =>
             {
                 Err(self.stop(format!(
-                    "the cluster was recovered without this server, and continues at {peer}. Move this server's data \
+                    "the cluster was recovered without this server, and continues at {at}. Move this server's data \
                      directory away and start it again, so that it joins as a new server"
                 )))
             }

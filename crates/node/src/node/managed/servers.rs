@@ -129,9 +129,8 @@ impl Host {
         // A server that is starting responds in the format of `auto_encrypt`.
         let decode =
             |bytes: Vec<u8>| serde_json::from_slice::<Outcome>(&bytes).map_err(|_| "it is not ready".to_owned());
-        let is_lost = |theirs| self.cluster().is_some_and(|ours| rpc::supersedes(ours, theirs));
         let error = match response.and_then(decode) {
-            Ok(Ok(response)) if response.cluster.is_some_and(is_lost) => EnrollError::OtherCluster,
+            Ok(Ok(response)) if self.is_from_lost_cluster(&response) => EnrollError::OtherCluster,
             Ok(Err(error @ (EnrollError::Unavailable(_) | EnrollError::OtherCluster))) => error,
             Ok(decided) => return decided.map(Some),
             Err(why) => EnrollError::Unavailable(why),
@@ -146,6 +145,13 @@ impl Host {
         }
         round.failures.push(format!("{server}: {error}"));
         Ok(None)
+    }
+
+    /// Two recoveries from the same data get their ids in a random order, so their rolls tell which is the later one.
+    fn is_from_lost_cluster(&self, response: &EnrollResponse) -> bool {
+        let rolls = self.guards.hosts.roll().zip(response.roll.as_ref());
+        let is_current = rolls.is_some_and(|(ours, theirs)| theirs.0.recovered_at >= ours.recovered_at.max(1));
+        !is_current && self.cluster().zip(response.cluster).is_some_and(|(ours, theirs)| rpc::supersedes(ours, theirs))
     }
 
     /// A revoked server has the CA's key, so the CA counts only where nothing else can.
