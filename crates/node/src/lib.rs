@@ -11,6 +11,8 @@ pub mod etcd;
 #[doc(hidden)]
 pub mod http;
 #[doc(hidden)]
+pub mod internal;
+#[doc(hidden)]
 pub mod limits;
 pub mod node;
 mod serve;

@@ -17,6 +17,9 @@ pub use crate::state::memory_plan::MemoryPlan;
 pub use crate::state::obstacles::{Blocked, blocked_locks};
 pub use crate::state::refusal::blame::{Blame, blame};
 
+/// The names of all refusals that have a code.
+pub const REFUSALS: &[&str] = crate::state::refusal::Refusal::NAMES;
+
 /// The logins of etcd's users.
 pub mod logins {
     pub use crate::state::cluster::LOGINS_VERSION;

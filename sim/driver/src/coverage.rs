@@ -1,4 +1,4 @@
-//! `cargo sim coverage`: which lines of the distributed code, which routes and which rare situations does a sweep reach?
+//! `cargo sim coverage`: which lines of the distributed code and which obligations does a sweep reach?
 //!
 //! It builds a copy of the sources in which the product counts its lines, and runs one engine for each core.
 

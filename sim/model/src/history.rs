@@ -5,11 +5,13 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use quorate_node::raft::{Observer, View};
+use quorate_node::state::refusal::Refusal;
 use quorate_node::state::{self, Command, Response, State, Touched, restore};
 
 use crate::check::{self, Verdict};
 use crate::hold;
-use crate::log::{Entry, Lease, Reader};
+use crate::log::{Entry, Event, Lease, Reader};
+use crate::obligations;
 use crate::request::{Answer, Request, Setup};
 use crate::violation::Violation;
 
@@ -35,6 +37,9 @@ pub struct Record {
     reader: Reader,
     is_calm: bool,
     is_closed: bool,
+    /// Whether the model replays the entry that is being applied.
+    is_replayed: bool,
+    is_serial: bool,
 }
 
 /// A sign of life for a session or a lease.
@@ -145,6 +150,11 @@ impl History {
         }
     }
 
+    /// While the serial models run, they cause and judge all refusals.
+    pub fn set_serial(&self, is_serial: bool) {
+        hold(&self.record).is_serial = is_serial;
+    }
+
     /// The cluster version after the last recorded entry, or 0.
     pub fn cluster_version(&self) -> u8 {
         hold(&self.record).log.last().map_or(0, |entry| entry.cluster_version)
@@ -195,6 +205,7 @@ impl Observer for History {
             record.is_closed = true;
         } else {
             let event = record.reader.event(entry, response, state);
+            record.is_replayed = !matches!(event, Event::Other);
             let (etcd_revision, compacted) = (state.etcd().revision(), state.etcd().compacted());
             let (at, cluster_version) = (self.now(), state.cluster_version());
             record.log.push(Entry {
@@ -209,6 +220,13 @@ impl Observer for History {
                 zookeeper_sessions: state.zookeeper().sessions().map(|session| session.id).collect(),
                 event,
             });
+        }
+    }
+
+    fn concluded(&self, entry: &state::Entry, refusal: Option<&Refusal>) {
+        let mut record = hold(&self.record);
+        if std::mem::take(&mut record.is_replayed) || (record.is_serial && refusal.is_some()) {
+            obligations::count_entry(&entry.command, refusal);
         }
     }
 }

@@ -19,6 +19,7 @@ mod generator;
 mod history;
 mod log;
 mod model;
+pub mod obligations;
 mod request;
 mod serial;
 mod violation;
@@ -28,7 +29,7 @@ pub use client::{Client, LONG_IDLE};
 pub use connection::Connection;
 pub use expected::{Expected, ok, status};
 pub use fields::Field;
-pub use generator::{Focus, Generator, JWT, NOT_GENERATED, PUBLIC_KEY};
+pub use generator::{Focus, Generator, JWT, PUBLIC_KEY};
 pub use history::History;
 pub use request::{Answer, Request, Setup, blames_revocations, list, number, text};
 pub use serial::{REAP_INTERVAL, Serial};
@@ -37,4 +38,12 @@ pub use violation::Violation;
 /// A panic ends the run, so a poisoned lock is only seen on the way out.
 fn hold<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}
+
+/// The root of the sources. Clones can share a build, so cargo's directory at run time comes first.
+fn repository() -> std::path::PathBuf {
+    let package = std::env::var("CARGO_MANIFEST_DIR").unwrap_or_default();
+    let directories = [&package, env!("CARGO_MANIFEST_DIR")].map(std::path::Path::new);
+    let mut candidates = directories.into_iter().flat_map(std::path::Path::ancestors);
+    candidates.find(|root| root.join("sim/exceptions.txt").exists()).unwrap_or(directories[1]).into()
 }

@@ -18,6 +18,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
+use quorate_model::obligations::{self, Coverage};
 
 use self::text::Stopwatch;
 use crate::check;
@@ -103,9 +104,9 @@ struct Args {
     /// Runs seeds until one fails or this many seconds are over, and prints one line: what `planted` reads
     #[arg(long, hide = true)]
     hunt: Option<u64>,
-    /// Fails a sweep in which one of the rare situations never happens, or a fault point never fires
-    #[arg(long, requires = "seeds")]
-    require_situations: bool,
+    /// Fails a sweep that misses an obligation, such as a route or a probe, unless sim/exceptions.txt names it
+    #[arg(long, requires = "seeds", alias = "require-situations")]
+    require_obligations: bool,
     /// Writes what a sweep has reached, in place of its table: what `coverage` reads
     #[arg(long, hide = true, requires = "seeds")]
     reached: Option<PathBuf>,
@@ -222,17 +223,19 @@ pub fn main<E: Engine>() -> ExitCode {
 #[expect(clippy::disallowed_methods, reason = "a file for the driver, outside of every world")]
 fn many<E: Engine>(args: &Args, options: &Options, count: u64) -> io::Result<bool> {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let exceptions = obligations::exceptions().map_err(io::Error::other)?;
     let totals = sweep::sweep::<E>(options, args.from, count, args.jobs.unwrap_or(cores).clamp(1, E::JOBS));
+    let coverage = Coverage::new(&totals.reached.counts(), &exceptions);
     match &args.reached {
-        Some(path) => fs::write(path, totals.reached.table())?,
+        Some(path) => fs::write(path, coverage.tab_separated())?,
         None if args.hash => print!("{}", totals.hashes()),
-        None => println!("{}\n\n{}", totals.table(), totals.verdict()),
+        None => println!("{}\n\n{}\n{}", totals.table(), coverage.table(args.verbose), totals.verdict()),
     }
-    let missing = totals.reached.probes().filter(|(_, count)| args.require_situations && *count == 0);
-    let missing = missing.inspect(|(words, _)| println!("FAILED: in none of the seeds, {words}.")).count();
-    let unfired = totals.reached.fault_points().filter(|(_, count)| args.require_situations && *count == 0);
-    let unfired = unfired.inspect(|(name, _)| println!("FAILED: the fault point {name} never fired.")).count();
-    Ok(totals.bad == 0 && missing == 0 && unfired == 0)
+    let missing = if args.require_obligations { coverage.missing().count() } else { 0 };
+    if missing > 0 {
+        println!("FAILED: the seeds have missed {}.", text::count(missing, "obligation"));
+    }
+    Ok(totals.bad == 0 && missing == 0)
 }
 
 fn meta<E: Engine>(args: &Args, options: &Options, count: u64) -> io::Result<bool> {

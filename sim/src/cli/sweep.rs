@@ -115,7 +115,7 @@ impl Totals {
         self.hashes.values().map(|line| format!("{line}\n")).collect()
     }
 
-    /// What the seeds had, did and reached.
+    /// What the seeds had and did.
     pub fn table(&self) -> String {
         let mut text = String::new();
         let mut section = |title: &str, rows: Vec<(String, u64)>| {
@@ -142,12 +142,6 @@ impl Totals {
             ("of these, per virtual second under faults", (self.in_storm as f64 / storm) as u64),
         ];
         section("clients", rows(registers.into_iter().chain(self.counts.iter().copied())));
-        section("rare situations", rows(self.reached.probes()));
-        section(
-            "faults injected at each fault point",
-            rows(self.reached.fault_points().filter(|(_, count)| *count > 0)),
-        );
-        section("fault points that never fired", rows(self.reached.fault_points().filter(|(_, count)| *count == 0)));
         section("violations, by checker", rows(self.alarms.clone()));
         text.trim_end().to_owned()
     }

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::{join_all, select};
-use hyper::Method;
 use quorate_model::{Focus, Generator, History, Serial};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
@@ -20,7 +19,6 @@ use tokio::sync::Notify;
 use super::{About, Calm, Client, Shared, Workload, zookeeper};
 use crate::check::{Report, Verdict, Violation};
 use crate::node::{ETCD, MANAGEMENT, Setup, ZOOKEEPER};
-use crate::reached;
 use crate::record::evidence::Evidence;
 use crate::rng::Rng;
 use crate::trace;
@@ -192,7 +190,11 @@ impl Generated {
         let mut models = serial(&calm.client(), true);
         let server = SocketAddr::new(calm.nodes[0].ip(), ZOOKEEPER);
         if self.runs_serial_models {
-            return models.run(server).await;
+            let history = &calm.shared.hosts[0].history;
+            history.set_serial(true);
+            let findings = models.run(server).await;
+            history.set_serial(false);
+            return findings;
         }
         // A restore delays new sessions.
         calm.world.sleep(LEASE).await;
@@ -232,7 +234,6 @@ impl Generated {
             let answered = own.step(addresses, &undisturbed_since).await;
             if let Some(request) = &answered {
                 let target = request.target();
-                reached::answered(&request.method.parse::<Method>().expect("it was sent"), &target);
                 crate::event!("generated", "{} {target}", request.method);
             }
             if let Some(question) = own.cached_question() {

@@ -136,7 +136,7 @@ impl Http {
         patience: Duration,
     ) -> Reply {
         let world = self.world.clone();
-        let mut request = Request::builder().method(&method).uri(path).header("Host", "simulated");
+        let mut request = Request::builder().method(method).uri(path).header("Host", "simulated");
         if let Some(id) = id {
             request = request.header("X-Quorate-Request-Id", id);
         }
@@ -151,10 +151,7 @@ impl Http {
         let mut sent = false;
         let answered = world.timeout(patience, self.exchange(request, &mut sent)).await.flatten();
         match answered {
-            Some(answer) => {
-                crate::reached::answered(&method, path);
-                answer
-            }
+            Some(answer) => answer,
             None => {
                 self.open = None;
                 if sent { Reply::Lost } else { Reply::NotSent }

@@ -8,7 +8,6 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hyper::Method;
 use quorate::client::address::Address;
 use quorate::client::http::Http;
 use quorate::client::kv::Pair;
@@ -21,7 +20,6 @@ use super::registers::Clerk;
 use super::{About, Calm, Client, Shared, Workload, display};
 use crate::check::{self, Checker, Report};
 use crate::event;
-use crate::reached;
 use crate::record::evidence::Evidence;
 use crate::record::history::Outcome;
 use crate::record::player::Player;
@@ -169,7 +167,6 @@ impl Reader<'_> {
         rng: &mut Rng,
     ) -> Option<u64> {
         let options = WatchOptions { prefix: self.prefix.into(), since, prev: true, datacenter: None };
-        reached::answered(&Method::GET, "/v1/watch?prefix&since&prev");
         let mut follower = Follower::new(http, options);
         loop {
             let told = world.timeout(GLANCE, follower.next()).await;

@@ -124,9 +124,11 @@ impl StateMachine {
         let response = match payload {
             Payload::Command(GuardedEntry { entry, guard }) => {
                 let (term, state) = (log_id.committed_leader_id().term, &mut self.view.state);
-                state.apply_entry(term, &entry, guard, touched).inspect_untyped(|response| {
+                let response = state.apply_entry(term, &entry, guard, touched).inspect_untyped(|response| {
                     self.published.observers().iter().for_each(|own| own.applied(term, &entry, response, state));
-                })
+                });
+                self.published.observers().iter().for_each(|own| own.concluded(&entry, response.reply.as_ref().err()));
+                response
             }
             Payload::Blank => self.unchanged(),
             Payload::Membership(membership) => {

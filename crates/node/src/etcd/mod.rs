@@ -21,7 +21,7 @@ pub mod messages;
 mod metrics;
 mod range_stream;
 mod requests;
-mod router;
+pub(crate) mod router;
 mod status;
 mod transport;
 mod upkeep;

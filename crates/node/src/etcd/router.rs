@@ -219,6 +219,16 @@ fn find(format: Format, path: &str) -> Option<usize> {
     }
 }
 
+/// The names of all calls.
+pub fn etcd_calls() -> impl Iterator<Item = &'static str> {
+    ROUTES.iter().map(|route| route.name)
+}
+
+/// The name of the call with this path, of gRPC or of the gateway.
+pub fn etcd_call(path: &str) -> Option<&'static str> {
+    find(Format::Json, path).or_else(|| find(Format::Grpc, path)).map(|place| ROUTES[place].name)
+}
+
 /// Answers the calls of a connection.
 pub(super) struct Router {
     service: Opaque<Service>,

@@ -11,7 +11,7 @@ mod metrics;
 mod pipeline;
 mod registry;
 mod replies;
-mod requests;
+pub(crate) mod requests;
 mod sasl;
 mod transport;
 pub mod wire;

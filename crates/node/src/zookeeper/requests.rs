@@ -104,6 +104,14 @@ impl Request {
     }
 }
 
+/// All opcodes that a server knows. The decoder is their only table, so this tries each number.
+pub fn zookeeper_opcodes() -> impl Iterator<Item = i32> {
+    (-128..128).filter(|opcode: &i32| {
+        let request = Request::decode(&[[0; 4], opcode.to_be_bytes()].concat());
+        !matches!(request, Ok(Request { body: Body::Refused(Code::Unimplemented), .. }))
+    })
+}
+
 /// Reads the operations of a multi. `part` returns `None` for an opcode that does not belong into it.
 fn multi<T>(
     fields: &mut Reader<'_>,

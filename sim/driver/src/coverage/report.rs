@@ -42,29 +42,15 @@ pub fn paths() -> impl Iterator<Item = &'static str> {
     AREAS.iter().flat_map(|(_, paths)| paths.iter().copied())
 }
 
-/// The routes, parameters and situations that no engine has counted. Each line has a count, a heading, a name, and a
-/// parameter or nothing, with tabs between them.
+/// The obligations that no engine has counted. Each line has a count, a tab, and an obligation.
 pub fn unreached(counts: &str) -> String {
-    let mut sums: BTreeMap<(&str, &str), BTreeMap<&str, u64>> = BTreeMap::new();
-    for line in counts.lines() {
-        if let [count, heading, name, parameter] = line.split('\t').collect::<Vec<_>>()[..] {
-            *sums.entry((heading, name)).or_default().entry(parameter).or_default() += count.parse().unwrap_or(0);
-        }
+    let mut reached: BTreeMap<&str, bool> = BTreeMap::new();
+    for (count, item) in counts.lines().filter_map(|line| line.split_once('\t')) {
+        *reached.entry(item).or_default() |= count != "0";
     }
-    let mut sections: BTreeMap<&str, String> = BTreeMap::new();
-    for ((heading, name), counts) in sums {
-        let missing: Vec<&str> = counts.into_iter().filter(|(_, count)| *count == 0).map(|(name, _)| name).collect();
-        let section = sections.entry(heading).or_default();
-        match missing[..] {
-            [] => {}
-            ["", ..] => *section += &format!("  {name}\n"),
-            _ => *section += &format!("  {name} with {}\n", missing.join(", ")),
-        }
-    }
-    let section = |(heading, rows): (&str, String)| {
-        format!("\n{heading} that no seed reached\n{}", if rows.is_empty() { "  none\n" } else { &rows })
-    };
-    sections.into_iter().map(section).collect()
+    let rows =
+        String::from_iter(reached.iter().filter(|(_, reached)| !**reached).map(|(item, _)| format!("  {item}\n")));
+    format!("\nobligations that no seed reached\n{}", if rows.is_empty() { "  none\n" } else { &rows })
 }
 
 /// The lines that no seed has reached, and the share of the others in each area. `lcov` names files below `tree`.
@@ -128,10 +114,9 @@ mod tests {
 
     #[test]
     fn what_one_engine_has_reached_is_not_listed() {
-        let one = "1\troutes\tGET /a\t\n0\troutes\tGET /a\tx\n0\troutes\tGET /a\ty\n0\troutes\tGET /b\t\n";
-        let other = "0\troutes\tGET /a\t\n2\troutes\tGET /a\tx\n0\troutes\tGET /b\tz\n3\tsituations\ts\t\n";
-        let wanted =
-            "\nroutes that no seed reached\n  GET /a with y\n  GET /b\n\nsituations that no seed reached\n  none\n";
+        let one = "1\troute GET /a\n0\troute GET /b\n0\topcode 1\n";
+        let other = "0\troute GET /a\n0\troute GET /b\n20\topcode 1\n";
+        let wanted = "\nobligations that no seed reached\n  route GET /b\n";
         assert_eq!(unreached(&format!("{one}{other}")), wanted);
     }
 }

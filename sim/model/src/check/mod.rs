@@ -24,6 +24,7 @@ use crate::expected::{Expected, status};
 use crate::history::{Exchange, Instant, Record};
 use crate::log::{Entry, Event, Write};
 use crate::model::{Model, Moment, Outcome, Past};
+use crate::obligations;
 use crate::request::{Answer, Request, Setup, blames_revocations, number};
 use crate::violation::Violation;
 
@@ -112,6 +113,9 @@ impl<'a> Checker<'a> {
         };
         if let Err(violation) = verdict {
             self.report(ended, violation.with("sent at", format!("{:.3?}", sent.at)));
+        }
+        if let Some((_, answer)) = &exchange.received {
+            obligations::count_request(request.method, &request.target(), answer.status);
         }
         if let Some(cause) = self.racing_change(exchange) {
             self.verdict.count(format!("race with {cause}"));

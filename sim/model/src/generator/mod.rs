@@ -28,7 +28,6 @@ use crate::model::ANONYMOUS;
 use crate::request::{Answer, Request, Setup};
 
 pub use self::bodies::{JWT, PUBLIC_KEY, base64};
-pub use self::operations::NOT_GENERATED;
 
 /// No seed leaves out an operation of this weight, because most others need what it creates.
 const ESSENTIAL: u64 = 6;
@@ -64,6 +63,11 @@ pub struct Generator {
 }
 
 impl Generator {
+    /// The method and the route of each operation.
+    pub fn routes() -> impl Iterator<Item = String> {
+        operations::OPERATIONS.iter().copied().flatten().map(|it| format!("{} {}", it.method, it.route))
+    }
+
     /// `random` gives the numbers of the seed.
     pub fn new(setup: &Setup, mut random: impl FnMut() -> u64) -> Generator {
         let mut weights = Vec::new();

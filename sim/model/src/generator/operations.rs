@@ -41,44 +41,6 @@ macro_rules! family {
     };
 }
 
-/// The beginnings of the routes and the parameters that are not generated, each with the reason.
-pub const NOT_GENERATED: &[(&str, &str)] = &[
-    ("/v1/agent/", "they are about one node, which the workloads `services`, `members` and `mesh` check"),
-    ("/v1/operator/", "the simulator's operator uses them"),
-    ("/v1/status/", "they show raft, which the observer checks"),
-    ("/v1/event/", "events are not in the log: the workload `events`"),
-    ("/v1/watch", "a stream has no single answer: the workload `readers`"),
-    ("/v1/coordinate/", "`serial/operator.rs`"),
-    ("/v1/catalog/datacenters", "the workload `datacenters`"),
-    ("/v1/acl/replication", "the workload `datacenters`"),
-    ("/v1/acl/bootstrap", "the configuration has done it, so only its refusal is generated"),
-    ("/oidc", "they need a provider: `tests/process/oidc.rs`. The token is written as by `/v1/acl/login`"),
-    ("report/{*prefix}?instance", "not modelled: `testscripts/folder/hosts_with_one_name_report_apart`"),
-    ("report/{*prefix}?previous", "the same"),
-    ("PUT /v1/snapshot?keep-token", "not modelled: `tests/process/restored_tokens.rs`"),
-    ("PUT /v1/snapshot?report", "the same"),
-    ("/v1/acl/token/self?subject", "not modelled: a name for the web page"),
-    ("/v1/acl/templated-polic", "they show constants"),
-    ("/v1/connect/ca/", "`serial/authority.rs`, and the workload `mesh`"),
-    ("/v1/connect/intentions/match", "`serial/mesh.rs`"),
-    ("/v1/connect/intentions/{", "`serial/mesh.rs`"),
-    ("POST /v1/connect/intentions", "`serial/mesh.rs`"),
-    ("/v1/summary", "not modelled: lists for the web page"),
-    ("/v1/versions/", "not modelled: a list for the web page"),
-    ("/v1/folder/amend/", "`serial/drafts.rs`"),
-    ("/v1/folder/secrecy", "needs two datacenters: `tests/several_nodes/protections.rs`"),
-    ("/v1/folder/erase/", "`serial/erase.rs`"),
-    ("/v1/etcd/keys", "not modelled: a list for the web page"),
-    ("/v1/etcd/import", "only its limits: `serial/limits.rs`"),
-    ("/v1/zookeeper/nodes", "not modelled: a list for the web page"),
-    ("/v1/zookeeper/import", "only its limits: `serial/limits.rs`"),
-    ("/v1/openapi.json", "it is a constant"),
-    ("/v1/connect/intentions?filter", "not modelled"),
-    ("?source-type", "it has one value"),
-    ("?near", "`serial/operator.rs`"),
-    ("?expanded", "not modelled"),
-];
-
 pub const OPERATIONS: &[&[Operation]] =
     &[KV, FOLDER, SESSIONS, TXN, CATALOG, ACL, LOGIN, QUERY, CONFIG, ETCD, SNAPSHOT];
 

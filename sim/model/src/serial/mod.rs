@@ -29,6 +29,7 @@ use serde_json::{Value, json};
 use crate::choose::Choose;
 use crate::connection::Connection;
 use crate::expected::{Expected, status};
+use crate::obligations;
 use crate::request::{Answer, Request, Setup, text};
 use crate::violation::Violation;
 
@@ -113,6 +114,7 @@ impl Serial {
                 Violation::mismatch("a request gets the wrong response", request, expected, &answer).to_string()
             );
         }
+        obligations::count_request(request.method, &request.target(), answer.status);
         let is_indexed = request.method == "GET" && answer.index.is_some() && !name.contains("at=");
         match is_indexed.then(|| self.indexed.insert(name.clone(), answer.clone())).flatten() {
             Some(old) if old.index >= answer.index && old.body != answer.body => {

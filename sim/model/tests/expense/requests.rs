@@ -93,7 +93,7 @@ pub async fn run(machines: &Arc<Machines>) -> Findings {
     }
     Box::pin(search.turns()).await;
     if script::only().is_none() {
-        for item in inventory::operations(&search.client).await.difference(&search.covered) {
+        for item in inventory::operations().difference(&search.covered) {
             search.findings.add(format!("coverage of {item}"), 0, "no request succeeds: add one to seeds.txt".into());
         }
     }
@@ -130,16 +130,11 @@ impl Search<'_> {
     }
 
     async fn seed(&mut self, seed: &Probe) {
-        let is_etcd = seed.request.target.starts_with("/v3/") || seed.request.method == "GRPC";
-        let calls = if is_etcd { inventory::etcd_calls(&self.client).await } else { BTreeMap::new() };
         let (_, reply) = self.send(seed, usize::MAX).await;
         if !reply.is_success {
             return self.findings.add(format!("seed {:.100}", seed.request.to_string()), 0, reply.to_string());
         }
-        if is_etcd {
-            let now = inventory::etcd_calls(&self.client).await;
-            self.covered.extend(now.into_iter().filter(|(call, count)| calls[call] != *count).map(|(call, _)| call));
-        }
+        self.covered.extend(quorate_node::internal::etcd_call(seed.request.path()).map(|call| format!("call {call}")));
         if !seed.is_fixed {
             if let Some(route) = route_of(&seed.request) {
                 self.vary_parameters(route, seed).await;

@@ -13,11 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use quorate_model::{
-    Client, Focus, Generator, History, LONG_IDLE, NOT_GENERATED, REAP_INTERVAL, Request, Serial, Setup,
-};
+use quorate_model::{Client, Focus, Generator, History, LONG_IDLE, REAP_INTERVAL, Request, Serial, Setup};
 use quorate_node::config::{Config, FlagValue, Flags};
-use quorate_node::http::{parameters, routes};
 use quorate_node::node::{self, OpenCheckpoint};
 use quorate_node::storage::CheckpointStore;
 use quorate_node::storage::checkpoint::MemoryCheckpoint;
@@ -25,7 +22,7 @@ use quorate_testkit::machine::Site;
 use serde_json::json;
 
 const SEEDS: Range<u64> = 1..40;
-/// The seeds behind this one run only until every route has had a success.
+/// The seeds behind this one run only until nothing is missing.
 const ALWAYS: u64 = 6;
 const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
 const PORTS: [u16; 2] = [8500, 2379];
@@ -140,7 +137,7 @@ fn the_serial_models_explain_every_answer() {
 }
 
 #[test]
-fn the_model_explains_every_answer_and_the_generator_uses_the_whole_api() {
+fn the_model_explains_every_answer_and_the_generator_uses_every_verb_and_field() {
     let seeds = asked_seeds();
     let mut outcome = Outcome::default();
     for seed in seeds.clone().unwrap_or(SEEDS) {
@@ -153,33 +150,20 @@ fn the_model_explains_every_answer_and_the_generator_uses_the_whole_api() {
     }
     let missing = missing(&outcome);
     assert!(outcome.wrong.is_empty(), "\n{}", outcome.wrong.join("\n\n"));
-    assert!(seeds.is_some() || missing.is_empty(), "generate these, or add them to NOT_GENERATED: {missing:#?}");
+    assert!(seeds.is_some() || missing.is_empty(), "no successful request has these: {missing:#?}");
 }
 
-/// The routes, parameters, verbs, fields and situations that no successful request had, and that are not listed with a reason.
+/// The verbs, fields and situations that no successful request had.
 fn missing(Outcome { requests, situations, .. }: &Outcome) -> Vec<String> {
     let mut used = situations.clone();
     for request in requests {
-        let route = format!("{} {}", request.method, request.route);
-        used.extend(request.query.iter().flat_map(|(name, _)| [format!("{route}?{name}"), format!("?{name}")]));
         for (kind, fields) in request.body.as_array().into_iter().flatten().flat_map(|one| one.as_object().unwrap()) {
             used.insert(format!("{kind} {}", fields["Verb"].as_str().unwrap()));
         }
-        used.insert(route);
     }
     let mut all = verbs();
     all.extend(SITUATIONS.map(String::from));
-    let is_shared = |name| parameters::FRESH.iter().chain(parameters::WAIT).any(|own| own.name == name);
-    for route in routes::all().filter(|route| route.path != "/") {
-        let name = format!("{} {}", route.method, route.path);
-        let declared = route.parameters.iter().copied().flatten();
-        all.extend(declared.map(|own| format!("{}?{}", if is_shared(own.name) { "" } else { &name }, own.name)));
-        all.push(name);
-    }
-    for (start, _) in NOT_GENERATED {
-        assert!(all.iter().any(|name| name.contains(start)), "{start} is listed, and does not exist");
-    }
-    all.retain(|name| !used.contains(name) && NOT_GENERATED.iter().all(|(start, _)| !name.contains(start)));
+    all.retain(|name| !used.contains(name));
     all.extend(fields::missing(requests));
     all
 }

@@ -24,9 +24,8 @@ macro_rules! refusals {
             LegacyConflict(String),
         }
 
-        #[cfg(test)]
         impl Refusal {
-            pub(in crate::state) const NAMES: &[&str] = &[$(stringify!($name)),+];
+            pub(crate) const NAMES: &[&str] = &[$(stringify!($name)),+];
         }
 
         impl std::fmt::Display for Refusal {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quorate_model::{Connection, Generator, NOT_GENERATED, Setup, status, text};
+use quorate_model::{Connection, Generator, Setup, status, text};
 use quorate_node::http::routes;
 use quorate_node::zookeeper::wire::opcode;
 use quorate_testkit::rng::{Rng, SeededEntropy};
@@ -252,9 +252,8 @@ impl Run<'_> {
         let generator = Generator::new(&setup, || 1);
         let mut connection = Connection::new(self.t.world.clone());
         let ports = [8500, 2379].map(|port| SocketAddr::new(ip("s1"), port));
-        let mut missing = BTreeSet::from_iter(routes::all().map(|route| format!("{} {}", route.method, route.path)));
+        let mut missing = BTreeSet::from_iter(Generator::routes());
         missing.retain(|route| route.contains("/v1/") && !route.contains("/snapshot"));
-        missing.retain(|route| NOT_GENERATED.iter().all(|(start, _)| !route.contains(start)));
         for step in 0..GENERATED {
             // Each step has its own seed, so that one different response does not change all later requests.
             let mut request = generator.draw(&SeededEntropy::new(Rng::named(step, "growth")), false);

@@ -1,0 +1,176 @@
+//! What a sweep must reach, taken from the product's own tables and types. So a new route or command is missing until a
+//! test judges it, or `sim/exceptions.txt` names it.
+//!
+//! Only code that compares a response with an expected one counts an item. Each run has its own thread, so the counts
+//! belong to the thread.
+
+mod commands;
+mod coverage;
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use quorate_base::internal::Probe;
+use quorate_node::http::parameters::{COMMON, FRESH, WAIT};
+use quorate_node::http::routes::{self, Route};
+use quorate_node::internal::{REFUSALS, etcd_call, etcd_calls, zookeeper_opcodes};
+use quorate_node::state::Command;
+use quorate_node::state::refusal::Refusal;
+use quorate_node::world::FaultPoint;
+
+pub use self::coverage::{Coverage, exceptions};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    Route,
+    Parameter,
+    /// Of etcd.
+    Call,
+    /// Of ZooKeeper.
+    Opcode,
+    Command,
+    Refusal,
+    Probe,
+    FaultPoint,
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Kind::Route => "route",
+            Kind::Parameter => "parameter",
+            Kind::Call => "call",
+            Kind::Opcode => "opcode",
+            Kind::Command => "command",
+            Kind::Refusal => "refusal",
+            Kind::Probe => "probe",
+            Kind::FaultPoint => "fault-point",
+        })
+    }
+}
+
+/// One obligation, such as `parameter GET /v1/kv/{*key}?recurse` or `command Txn.Kv.Lock`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Item {
+    pub kind: Kind,
+    pub name: String,
+}
+
+impl Item {
+    pub fn new(kind: Kind, name: impl ToString) -> Item {
+        Item { kind, name: name.to_string() }
+    }
+}
+
+impl fmt::Display for Item {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.kind, self.name)
+    }
+}
+
+pub type Counts = BTreeMap<Item, u64>;
+
+thread_local! {
+    static COUNTS: RefCell<Counts> = RefCell::default();
+}
+
+pub fn all() -> BTreeSet<Item> {
+    let mut all = BTreeSet::from_iter(routes::all().flat_map(|route| of_route(route, |_| true)));
+    all.extend(etcd_calls().map(|call| Item::new(Kind::Call, call)));
+    all.extend(zookeeper_opcodes().map(|opcode| Item::new(Kind::Opcode, opcode)));
+    all.extend(commands::all().iter().map(|name| Item::new(Kind::Command, name)));
+    all.extend(REFUSALS.iter().map(|name| Item::new(Kind::Refusal, name)));
+    all.extend(Probe::all().iter().map(|probe| Item::new(Kind::Probe, probe.name)));
+    all.extend(FaultPoint::ALL.iter().map(|point| Item::new(Kind::FaultPoint, format!("{point:?}"))));
+    all
+}
+
+/// A route, and some of its parameters. One piece of code reads the shared parameters, so they belong to no route.
+fn of_route(route: &Route, has: impl Fn(&str) -> bool) -> Vec<Item> {
+    let own = format!("{} {}", route.method, route.path);
+    let mut items = vec![Item::new(Kind::Route, &own)];
+    for parameter in route.parameters.iter().copied().flatten().chain(COMMON).filter(|it| has(it.name)) {
+        let is_shared = [COMMON, FRESH, WAIT].into_iter().flatten().any(|shared| shared.name == parameter.name);
+        items.push(Item::new(Kind::Parameter, format!("{}?{}", if is_shared { "" } else { &own }, parameter.name)));
+    }
+    items
+}
+
+/// The route that fits best: an exact one, or else the one with the longest text around its name.
+pub fn route_of(method: &str, path: &str) -> Option<&'static Route> {
+    let fit = |pattern: &str| match pattern.split_once('{') {
+        None => (pattern == path).then_some(usize::MAX),
+        Some((before, rest)) => {
+            let after = rest.split_once('}')?.1;
+            path.strip_prefix(before)?.ends_with(after).then_some(before.len() + after.len())
+        }
+    };
+    let of_method = routes::all().filter(|route| route.method == method);
+    of_method.filter_map(|route| Some((fit(route.path)?, route))).max_by_key(|(fit, _)| *fit).map(|(_, route)| route)
+}
+
+/// The counts of this thread.
+pub fn take() -> Counts {
+    COUNTS.take()
+}
+
+pub(crate) fn count(item: Item) {
+    COUNTS.with_borrow_mut(|counts| *counts.entry(item).or_default() += 1);
+}
+
+/// The response to a request of Consul's or etcd's API was judged. An error shows little of a handler, and does not count.
+pub fn count_request(method: &str, target: &str, status: u16) {
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    if !(200..400).contains(&status) {
+        return;
+    }
+    if let Some(call) = etcd_call(path) {
+        count(Item::new(Kind::Call, call));
+    } else if let Some(route) = route_of(method, path) {
+        let items = of_route(route, |name| query.split('&').any(|pair| pair.split('=').next() == Some(name)));
+        items.into_iter().for_each(count);
+    }
+}
+
+/// The outcome of a command is judged. If it was refused, only the refusal counts.
+pub(crate) fn count_entry(command: &Command, refusal: Option<&Refusal>) {
+    match refusal {
+        None => commands::of(command).into_iter().for_each(|name| count(Item::new(Kind::Command, name))),
+        Some(Refusal::RolledBack(failed)) => failed.iter().for_each(|it| count_entry(command, Some(&it.refusal))),
+        Some(refusal) => count(Item::new(Kind::Refusal, format!("{refusal:?}").split(' ').next().unwrap_or_default())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_node::state::txn::{KvVerb, Operation};
+
+    use super::*;
+
+    fn counted() -> Vec<String> {
+        let all = all();
+        take().keys().inspect(|item| assert!(all.contains(item), "{item}")).map(Item::to_string).collect()
+    }
+
+    #[test]
+    fn only_a_success_counts_for_its_route_and_its_declared_parameters() {
+        count_request("GET", "/v1/kv/a/b?recurse&index=7&nothing", 200);
+        count_request("GET", "/v1/acl/token/self", 200);
+        count_request("POST", "/v3/kv/put", 200);
+        count_request("PUT", "/v1/kv/a", 403);
+        count_request("DELETE", "/v1/kv/a", 500);
+        let routes = ["route GET /v1/acl/token/self", "route GET /v1/kv/{*key}"];
+        let others = ["parameter ?index", "parameter GET /v1/kv/{*key}?recurse", "call KV/Put"];
+        assert_eq!(counted(), [&routes[..], &others].concat());
+    }
+
+    #[test]
+    fn an_entry_counts_for_its_nested_commands_or_for_its_refusal() {
+        let command = Command::Txn(vec![Operation::Kv { key: "k".into(), verb: KvVerb::Get }]);
+        count_entry(&command, None);
+        assert_eq!(counted(), ["command Txn", "command Txn.Kv", "command Txn.Kv.Get"]);
+        count_entry(&command, Some(&Refusal::KeyNotFound { key: "k".into() }));
+        assert_eq!(counted(), ["refusal KeyNotFound"]);
+    }
+}
