@@ -4,7 +4,8 @@
 //! servers have committed. [`History::check`] replays the requests on the model in the order of the log, and looks for a
 //! state of the model that explains each answer.
 //!
-//! [`Serial`] has the models of the features that one client can have for itself. They need no log.
+//! [`Serial`] has the models of the features that one client can have for itself. They need no log. [`script`] plays
+//! golden scripts, and [`obligations`] lists what all of these together must reach.
 //!
 //! The simulator runs this under faults, and `tests/one_node` without them. `tests/several_nodes` has what only
 //! happens between nodes. Start with `check/mod.rs`, then `model/mod.rs`.
@@ -21,6 +22,7 @@ mod log;
 mod model;
 pub mod obligations;
 mod request;
+pub mod script;
 mod serial;
 mod violation;
 

@@ -38,6 +38,7 @@ pub const CHECKERS: &[Checker] = &[
         "liveness",
         "in calm all servers agree within 60 s, answer, grant every lock, wake every watcher, and let go of what they held",
     ),
+    ("script", "the golden script of the seed gives its expected output"),
     ("audit", "in calm, the data is what the clients were told"),
     (
         "contradiction",

@@ -30,6 +30,9 @@ pub fn drawn(engine: &str, scene: &Scene) -> String {
     if let Some(scenario) = scene.scenario {
         line("scenario", format!("{}: {}", scenario.name, scenario.about));
     }
+    if let Some(script) = scene.script {
+        line("script", format!("{script}, after the run"));
+    }
     let mut timing = vec![format!("messages take up to {} ms", latency.as_millis())];
     timing.extend((scene.jitter > 0).then(|| "tasks run in a shuffled order".into()));
     timing.extend(scene.late.map(|late| format!("new tasks start up to {} ms late", late.as_millis())));

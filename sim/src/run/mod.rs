@@ -12,6 +12,7 @@ mod isolation;
 mod observer;
 pub mod probe;
 mod rest;
+mod script;
 pub mod stage;
 mod tamper;
 mod traps;
@@ -181,6 +182,7 @@ fn report(stage: Stage, trace: (u64, u64)) -> Report {
         let address = node.http_addr().to_string();
         alarms.iter_mut().for_each(|alarm| alarm.text = alarm.text.replace(&address, &node.machine.name));
     }
+    alarms.extend(stage.scene.script.and_then(script::play));
     let operations = seen.recorder.history().operations();
     // Tasks and their worlds hold each other, and an engine may not drop them all: what is large is let go of here.
     stage.nodes.iter().for_each(|node| node.replace_machine());

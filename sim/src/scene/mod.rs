@@ -11,6 +11,7 @@ mod managed;
 mod model;
 mod patterns;
 pub mod scenario;
+mod script;
 mod shapes;
 mod small;
 
@@ -173,6 +174,8 @@ pub struct Scene {
     pub without: BTreeSet<String>,
     /// Whether the run ends with the clients of R10. A scenario that is asked for by name has only its own clients.
     pub audits_isolation: bool,
+    /// The golden script that follows the run, on nodes of its own.
+    pub script: Option<&'static quorate_model::script::Script>,
     /// How far the run is.
     pub progress: Arc<Progress>,
     /// The scenario, if there is one.
@@ -182,6 +185,7 @@ pub struct Scene {
 impl Scene {
     /// Draws a scene.
     pub fn draw(seed: u64, options: &Options) -> Self {
+        let script = script::draw(seed, options);
         let scenario = options.scenario.or_else(|| small::draw(seed, options)).or_else(|| managed::draw(seed, options));
         let options = &Options { scenario, ..options.clone() };
         let mut rng = Rng::named(seed, "scene");
@@ -224,6 +228,7 @@ impl Scene {
             draw: Draw::default(),
             workloads: WORKLOADS.iter().map(|draw| draw(seed)).collect(),
             most: options.most,
+            script,
             progress: Arc::default(),
             sites: Rng::named(seed, "sites").between(1, 3) as usize,
             datacenters: 0,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use quorate_cluster::internal::StoreExt;
+use quorate_model::script::notation::{Scope, Variables, jute, protobuf};
 use quorate_node::codec;
 use quorate_node::state::{Command, Origin, migration};
 use quorate_node::world::BoxStream;
@@ -13,7 +14,7 @@ use quorate_node::zookeeper::wire::{EVENT, Hello, Writer, opcode};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::script::{Scope, Step, Variables};
+use crate::script::Step;
 use crate::server::{MANAGEMENT, Server};
 
 /// How long a response may take to begin.
@@ -278,49 +279,4 @@ impl std::fmt::Display for Reply {
 /// The target of such a step is like `14/multi`.
 pub fn opcode_of(step: &Step) -> i32 {
     step.target.split('/').next().unwrap().parse().unwrap()
-}
-
-/// The fields in their order. A list has its length first, unless its name ends with `*`. `64` ends the name of a long.
-fn jute(out: &mut Writer, name: &str, value: &Value) {
-    match value {
-        Value::Null => {}
-        Value::Bool(flag) => _ = out.flag(*flag),
-        Value::Number(number) if name.ends_with("64") => _ = out.long(number.as_i64().unwrap()),
-        Value::Number(number) => _ = out.int(number.as_i64().unwrap() as i32),
-        Value::String(text) => _ = out.bytes(text),
-        Value::Array(items) => {
-            if !name.ends_with('*') {
-                out.count(items.len());
-            }
-            items.iter().for_each(|item| jute(out, "", item));
-        }
-        Value::Object(fields) => fields.iter().for_each(|(name, value)| jute(out, name, value)),
-    }
-}
-
-/// The name of each field begins with its number.
-fn protobuf(message: &Value) -> Vec<u8> {
-    fn varint(out: &mut Vec<u8>, mut number: u64) {
-        while number >= 0x80 {
-            out.push(number as u8 | 0x80);
-            number >>= 7;
-        }
-        out.push(number as u8);
-    }
-    let mut out = Vec::new();
-    for (name, value) in message.as_object().unwrap() {
-        let tag = name.split(' ').next().unwrap().parse::<u64>().unwrap() << 3;
-        for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
-            if let Some(number) = value.as_u64() {
-                varint(&mut out, tag);
-                varint(&mut out, number);
-            } else {
-                let bytes = value.as_str().map_or_else(|| protobuf(value), Vec::from);
-                varint(&mut out, tag | 2);
-                varint(&mut out, bytes.len() as u64);
-                out.extend_from_slice(&bytes);
-            }
-        }
-    }
-    out
 }

@@ -1,12 +1,6 @@
-//! Reads the text files of this directory, and expands their macros. `seeds.txt` explains both.
+//! Reads the text files of this directory. `seeds.txt` explains their notation.
 
-use std::collections::BTreeMap;
 use std::{env, fmt, fs};
-
-use base64::prelude::{BASE64_STANDARD, Engine};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-
-pub type Variables = BTreeMap<String, String>;
 
 /// One line of a file.
 #[derive(Debug, Clone, Default)]
@@ -106,48 +100,4 @@ pub fn seeds() -> Vec<Probe> {
         probes.extend(requests.into_iter().map(|request| Probe { request, ..shared.clone() }));
     }
     probes
-}
-
-/// What the macros of a step stand for.
-#[derive(Clone, Copy)]
-pub struct Scope<'a> {
-    pub variables: &'a Variables,
-    /// `<n>`
-    pub repetition: usize,
-    /// `#`
-    pub item: usize,
-}
-
-impl Scope<'_> {
-    pub fn expand(self, mut text: &str) -> String {
-        let mut out = String::new();
-        while let Some(start) = text.find(['<', '#']) {
-            out += &text[..start];
-            let mut depth = 0;
-            let is_last = |byte| {
-                depth += i32::from(byte == b'<') - i32::from(byte == b'>');
-                depth == 0
-            };
-            let end = start + text[start..].bytes().position(is_last).expect("a macro has an end");
-            out += &if start == end { self.item.to_string() } else { self.call(&text[start + 1..end]) };
-            text = &text[end + 1..];
-        }
-        out + text
-    }
-
-    fn call(self, text: &str) -> String {
-        let repeat = |rest: &str, separator| {
-            let (count, text) = rest.split_once(':').unwrap();
-            Vec::from_iter((0..count.parse().unwrap()).map(|item| Scope { item, ..self }.expand(text))).join(separator)
-        };
-        match text.split_once(':').unwrap_or((text, "")) {
-            ("n", _) => self.repetition.to_string(),
-            ("x", length) => "x".repeat(length.parse().unwrap()),
-            ("base64", text) => BASE64_STANDARD.encode(self.expand(text)),
-            ("url", text) => utf8_percent_encode(&self.expand(text), NON_ALPHANUMERIC).to_string(),
-            ("list", rest) => repeat(rest, ","),
-            ("repeat", rest) => repeat(rest, ""),
-            (name, _) => self.variables.get(name).unwrap_or_else(|| panic!("<{name}> has no value")).clone(),
-        }
-    }
 }

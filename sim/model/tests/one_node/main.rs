@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 mod fields;
+mod scripts;
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};

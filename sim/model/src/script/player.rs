@@ -1,0 +1,224 @@
+//! Executes the commands of a script, which `sim/scripts/README.md` lists.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+
+use goldenscript::{Command, Runner};
+use quorate_cluster::internal::StoreExt;
+use quorate_node::codec;
+use quorate_node::state::folder::Stamp;
+use quorate_node::state::{self, Origin, migration};
+use quorate_node::world::OpenMode;
+use regex::Regex;
+
+use super::filter::Filter;
+use super::http::Options;
+use super::nodes::{DEV, Host, Nodes};
+use super::notation::{Scope, Variables};
+use super::provider::{self, Provider};
+use super::{HttpRunner, Request, Response, Result, Target, dns, grpc, zookeeper};
+use crate::obligations;
+
+const HTTP: u16 = 8500;
+/// A node has joined and registered itself after this time.
+const START: Duration = Duration::from_secs(8);
+/// After each command, the nodes finish what it has begun.
+const PAUSE: Duration = Duration::from_millis(1);
+
+pub struct Player {
+    calls: BTreeMap<String, grpc::Call>,
+    sessions: BTreeMap<String, zookeeper::Session>,
+    provider: Provider,
+    http: HttpRunner<Port>,
+    nodes: Rc<Nodes>,
+    /// Whether it has only the commands of [`HttpRunner`].
+    is_plain: bool,
+    token: String,
+    variables: Variables,
+    /// For all commands.
+    filter: Filter,
+    /// The bodies that `save` has named.
+    saved: BTreeMap<String, Vec<u8>>,
+}
+
+/// Where requests go.
+struct Port {
+    host: Rc<Host>,
+    nodes: Rc<Nodes>,
+    number: u16,
+    /// Whether the script shows the response.
+    is_judged: bool,
+}
+
+impl Target for Port {
+    fn send(&self, request: &[u8]) -> io::Result<Box<dyn Read>> {
+        self.nodes.send(&self.host, self.number, request)
+    }
+
+    fn check(&mut self, request: &Request, response: &Response) -> Result<()> {
+        if self.is_judged {
+            obligations::count_request(&request.method, &request.target, response.status.parse()?);
+        } else if !response.is_success() {
+            return Err(format!("{} {}", response.status, String::from_utf8_lossy(&response.body)).into());
+        }
+        Ok(())
+    }
+}
+
+/// The named arguments that no part has used yet.
+pub struct Named(Vec<(String, String)>);
+
+impl Named {
+    pub fn take(&mut self, key: &str) -> Option<String> {
+        self.0.iter().position(|(own, _)| own == key).map(|position| self.0.remove(position).1)
+    }
+}
+
+impl Player {
+    pub fn new(seed: u64, is_plain: bool) -> Result<Player> {
+        let nodes = Rc::new(Nodes::new(seed));
+        let mut http =
+            HttpRunner::new(Port { host: nodes.host(DEV)?, nodes: nodes.clone(), number: HTTP, is_judged: true });
+        if is_plain {
+            nodes.start(DEV)?;
+            nodes.sleep(Duration::from_secs(1));
+            http.count_indexes_from_here(&[])?;
+        } else {
+            http.longest_body = usize::MAX;
+        }
+        let (calls, sessions, provider, token, variables, filter, saved) = Default::default();
+        Ok(Player { calls, sessions, provider, http, nodes, is_plain, token, variables, filter, saved })
+    }
+
+    fn repetition(&mut self, command: &Command, repetition: usize) -> Result {
+        let (mut words, mut named) = (Vec::new(), Named(Vec::new()));
+        for argument in &command.args {
+            let value =
+                Scope { variables: &self.variables, repetition, item: 0 }.expand(&self.http.meant(&argument.value)?);
+            match argument.key.as_deref() {
+                None => words.push(value),
+                Some("times") => {}
+                Some(key) => named.0.push((key.into(), value)),
+            }
+        }
+        let (filter, keep) = (self.filter.with(&mut named)?, named.take("keep"));
+        let output = self.execute(&command.name, &Vec::from_iter(words.iter().map(String::as_str)), &mut named)?;
+        if let Some((key, _)) = named.0.first() {
+            return Err(format!("unknown argument {key}").into());
+        }
+        for (name, field) in keep.iter().flat_map(|keep| keep.split(',')).filter_map(|pair| pair.split_once(':')) {
+            let body = String::from_utf8_lossy(&self.http.last_body);
+            let found = Regex::new(&format!(r#"(?-u:\b){field}"?[:=] ?["']?([^"'&,}}\\ \n]+)"#))?.captures(&body);
+            self.variables.insert(name.into(), found.ok_or_else(|| format!("no {field} in {body:.500}"))?[1].into());
+        }
+        Ok(filter.apply(&self.http.number_known_ids(output), &self.variables))
+    }
+
+    fn execute(&mut self, name: &str, words: &[&str], named: &mut Named) -> Result {
+        let (nodes, host) = (self.nodes.clone(), self.http.target.host.clone());
+        let token = named.take("token").unwrap_or_else(|| self.token.clone());
+        let headers = Vec::from_iter((!token.is_empty()).then(|| format!("Authorization: Bearer {token}")));
+        self.http.target.number = HTTP;
+        match (name, words) {
+            ("start", [node, settings @ ..]) => {
+                let host = nodes.host(node)?;
+                host.flags.borrow_mut().hcl.extend(settings.iter().map(|it| it.to_string()));
+                host.version.set(named.take("version").map(|version| version.parse()).transpose()?);
+                self.http.target.host = host;
+                nodes.start(node)?;
+                nodes.sleep(START);
+            }
+            ("stop", [node]) => {
+                nodes.host(node)?.stop.notify_one();
+                nodes.sleep(START);
+            }
+            ("configure", [setting]) => host.flags.borrow_mut().hcl.push(setting.to_string()),
+            ("unconfigure", [text]) => host.flags.borrow_mut().hcl.retain(|setting| !setting.contains(text)),
+            ("at", [node]) => self.http.target.host = nodes.host(node)?,
+            ("sleep", [seconds]) => nodes.sleep(Duration::from_secs_f64(seconds.parse()?)),
+            ("token", [secret]) => self.token = secret.to_string(),
+            ("let", [name, value]) => drop(self.variables.insert(name.to_string(), value.to_string())),
+            ("jwt", [name, claims]) => drop(self.variables.insert(name.to_string(), provider::sign(claims)?)),
+            ("hide", fields) => self.filter.hidden = fields.iter().map(|it| it.to_string()).collect(),
+            ("base", []) => self.http.count_indexes_from_here(&headers)?,
+            ("save", [name]) => drop(self.saved.insert(name.to_string(), self.http.last_body.clone())),
+            ("serve", [path, status, body]) => self.provider.serve(&nodes, path, status, body)?,
+            ("served", []) => return Ok(self.provider.take_requests()),
+            ("file", [path]) => {
+                let file = nodes.wait(host.world.disk.open(Path::new(path), OpenMode::Read))??;
+                self.http.last_body = nodes.wait(async { file.read_at(0, file.size().await? as usize).await })??;
+                return Ok(String::from_utf8_lossy(&self.http.last_body).into());
+            }
+            ("command", [json]) => return self.submit(&host, json, named),
+            ("dns", [name, kind]) => return dns::ask(&nodes, &host, name, kind, named),
+            ("grpc", [path, messages @ ..]) => {
+                let mut call = grpc::Call::open(&nodes, &host, path, &token)?;
+                let name = named.take("as");
+                let output = call.exchange(&nodes, messages, name.is_none());
+                self.calls.extend(name.map(|name| (name, call)));
+                return output;
+            }
+            ("stream", [name, messages @ ..]) => {
+                return self.calls.get_mut(*name).ok_or("no such call")?.exchange(&nodes, messages, false);
+            }
+            ("word", [word]) => return Ok(io::read_to_string(nodes.send(&host, zookeeper::PORT, word.as_bytes())?)?),
+            ("session", [name, timeout]) => {
+                let (session, output) =
+                    zookeeper::Session::open(&nodes, &host, timeout.parse()?, self.sessions.get(*name))?;
+                self.sessions.insert(name.to_string(), session);
+                return Ok(output);
+            }
+            ("zk", [name, request @ ..]) => {
+                return self.sessions.get_mut(*name).ok_or("no such session")?.exchange(&nodes, request);
+            }
+            _ => return self.request(name, words, named, Options { headers, ..Options::default() }),
+        }
+        Ok(String::new())
+    }
+
+    fn request(&mut self, name: &str, words: &[&str], named: &mut Named, mut options: Options) -> Result {
+        if named.take("etcd").is_some() || words.last().is_some_and(|path| path.starts_with("/v3")) {
+            self.http.target.number = grpc::PORT;
+        }
+        if let Some(name) = named.take("saved") {
+            options.body = self.saved.get(&name).ok_or("no such body")?.clone();
+        }
+        if let Some(json) = named.take("import") {
+            options.body = codec::seal(&serde_json::from_str::<migration::Change>(&json)?)?;
+        }
+        named.0.drain(..).try_for_each(|(key, value)| options.set(&key, value))?;
+        self.http.execute(name, words, &options)
+    }
+
+    /// Proposes a command as another server could, without the checks of a protocol.
+    fn submit(&self, host: &Host, json: &str, named: &mut Named) -> Result {
+        let mut command: state::Command = serde_json::from_str(json)?;
+        while let Some(message) = named.take("message") {
+            let expire = named.take("expire").map(|seconds| seconds.parse().map(Duration::from_secs)).transpose()?;
+            command = command.annotated(Stamp { message, ..Stamp::default() }, expire)?;
+        }
+        let request = named.take("request").map(|json| serde_json::from_str(&json)).transpose()?;
+        let store = host.store.borrow().clone().ok_or("no server runs here")?;
+        let submitted = host.world.enter(Box::pin(store.submit(Origin { request, rights: None }, &command)));
+        Ok(match self.nodes.wait(submitted)?.map(|response| response.reply) {
+            Ok(Ok(reply)) => format!("{reply:?}"),
+            Ok(Err(refusal)) => format!("{:?}", state::Reply::from(&refusal)),
+            Err(error) => format!("error: {error}"),
+        })
+    }
+}
+
+impl Runner for Player {
+    fn run(&mut self, command: &Command) -> Result {
+        self.http.target.is_judged = !command.silent;
+        let mut output = String::new();
+        for repetition in 0..command.consume_args().lookup_parse("times")?.unwrap_or(1) {
+            output = if self.is_plain { self.http.run(command)? } else { self.repetition(command, repetition)? };
+        }
+        self.nodes.sleep(PAUSE);
+        Ok(output + &self.nodes.exits.take())
+    }
+}

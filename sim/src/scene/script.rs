@@ -1,0 +1,11 @@
+//! The golden script that a seed of the default sweep plays after its run.
+
+use quorate_model::script::Script;
+
+use super::{Options, small};
+
+/// The seeds take turns, so a sweep with more seeds than scripts plays them all. A run with options has none.
+pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Script> {
+    let is_default = Options { sabotage: None, ..options.clone() } == Options::of_everything();
+    (is_default && small::draw(seed, options).is_none()).then(|| &Script::all()[seed as usize % Script::all().len()])
+}
