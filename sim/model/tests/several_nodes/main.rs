@@ -38,6 +38,7 @@ mod rotation;
 mod secondary;
 mod settings;
 mod strangers;
+mod successor;
 mod testbed;
 mod upgrade;
 mod views;
@@ -139,7 +140,7 @@ cases! {
     in_place: moves_that_are_refused move_with_crashes_and_restores;
     lag: server_that_lags revocations_at_a_server_that_lags server_without_a_leader leases_at_a_server_that_lags
         users_at_a_server_that_lags login_while_its_method_changes renewals_at_a_server_that_lags
-        lookup_after_a_revocation option_of_a_newer_version_at_a_new_server;
+        lookup_after_a_revocation option_of_a_newer_version_at_a_new_server token_of_a_restore_at_a_server_that_lags;
     leases: lease_at_a_server_that_dies lease_of_a_client_that_dies lease_under_a_new_leader lease_closed_behind_requests
         lease_of_a_deleted_token lease_of_a_token_deleted_in_an_outage lease_without_its_permission lease_after_a_restore
         lease_that_followed_the_backup lease_of_a_lost_cluster lease_after_a_recovery kubernetes_after_a_rebuild;
@@ -180,6 +181,8 @@ cases! {
         old_leader_after_a_promotion request_during_a_promotion agent_without_the_primary;
     settings: key_lists turning_access_control_off query_times ageing_root first_token least_rights waits_of_summaries;
     strangers: requests_without_a_token handshakes_without_a_token hidden_keys_in_transactions writes_without_an_entry;
+    successor: recovered_copy_enrolls_no_server_of_the_original
+        agents_follow_a_recovery_once_the_original_is_silent agent_behind_a_long_cut_follows_a_copy_alone;
     upgrade: features_wait_for_their_version backups_of_releases;
     views: views_have_the_bytes_of_servers watchers_share_a_delta delayed_deltas permissions_in_a_view
         views_change_their_server watchers_of_unchanged_rows queries_without_a_view;
@@ -199,4 +202,5 @@ slow_cases! {
     managed: certificates_renew_themselves;
     rotation: each_secret_alone old_ca_until_the_overlap_ends leader_crashes_in_each_step hosts_that_are_off_throughout
         stolen_backup gossip_key_after_a_recovery;
+    successor: recovered_copy_takes_no_agent_of_a_running_cluster;
 }

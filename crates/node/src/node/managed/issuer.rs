@@ -7,11 +7,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use quorate_base::internal::probe;
 use quorate_cluster::internal::StoreExt;
 use quorate_cluster::internal::hosts::Registrar;
 use quorate_state::internal::SHARES_VERSION;
 use quorate_state::internal::in_place::InPlaceExt;
-use quorate_state::internal::roll::{HostKeyRow, PublicKey, Roll, RollChange, RollExt, RollRow};
+use quorate_state::internal::roll::{HostKeyRow, PublicKey, Revocations, Roll, RollChange, RollExt, RollRow};
 use quorate_state::internal::rotation::{OtherCas, RotationRow};
 use quorate_world::internal::succession;
 use tokio::sync::watch;
@@ -87,6 +88,10 @@ impl Issuer {
         serde_json::to_vec(&self.issue(source.to_canonical(), key, request).await).ok()
     }
 
+    pub(super) fn cluster(&self) -> Option<Uuid> {
+        self.store.cluster_id()
+    }
+
     /// Whether the state lacks the key or the ACL token of this server.
     pub(super) fn is_incomplete(&self, id: Uuid) -> bool {
         self.store.here(|state| {
@@ -102,6 +107,14 @@ impl Issuer {
         key: Option<PublicKey>,
         request: EnrollRequest,
     ) -> Result<EnrollResponse, EnrollError> {
+        if request.cluster.is_some() && request.cluster != self.store.cluster_id() {
+            // The revocations that a recovery has missed must not wait until the host follows.
+            if self.store.here(|state| missed_revocations(state, &request).is_some()) {
+                let request = EnrollRequest { join_secret: None, ..request };
+                let _ = Box::pin(self.authenticate(source, key.as_ref(), &request)).await;
+            }
+            return Err(EnrollError::OtherCluster);
+        }
         let (Record { roll, agent_token, since }, ca, other_cas) =
             Box::pin(self.authenticate(source, key.as_ref(), &request)).await?;
         let own = self.guards.passport();
@@ -129,6 +142,7 @@ impl Issuer {
             primary: self.primary.clone(),
             keyring,
             servers,
+            cluster: self.store.cluster_id(),
             roll,
             attestation,
             agent_token,
@@ -166,6 +180,7 @@ impl Issuer {
                     let members = self.members.borrow().clone();
                     in_place::check_join(&state, (self.store.cluster_id(), &members), request)?;
                     self.store.submit(None, command).await?.reply?;
+                    probe!("a server has admitted a host, and has not answered it");
                     tracing::info!(node = %host.row.name, server = host.row.server, %source, "enrolled a host");
                 }
             }
@@ -215,6 +230,7 @@ impl Issuer {
                 )));
             }
             check_id()?;
+            probe!(is_revoked, "a join token readmits a revoked host");
             let (host, replaces) = (host.clone(), state.enrolled_host(name).map(|old| old.accessor));
             return Ok(Decision::Join(match key.cloned() {
                 Some(key) => RollChange::Join { token, host, replaces, key }.into(),
@@ -237,13 +253,13 @@ impl Issuer {
         let Some(own) = state.host_key(id).filter(|_| key.is_some()) else {
             return Ok(Decision::Issue(Record::default()));
         };
-        if let Some(Compact((revocations, attestation))) = &request.revocations
-            && attestation.is_news(revocations, state)
-        {
+        if let Some(revocations) = missed_revocations(state, request) {
+            probe!("a host brings a recovered cluster the roll that it has missed");
             return Ok(Decision::Write(RollChange::Repeat(revocations.clone()).into()));
         }
         let is_due = RotationRow::of(state).is_token_due(state, row);
         let Some(token) = state.acl().token(row.accessor).filter(|_| !is_due) else {
+            probe!("a host gets a new ACL token");
             let agent_token = Secret(self.store.world().entropy.uuid().to_string());
             let accessor = self.store.world().entropy.uuid();
             let host = NewHost { row: HostRow { accessor, ..host.row.clone() }, agent_token, ..host.clone() };
@@ -284,6 +300,11 @@ impl Issuer {
         }
         Ok(())
     }
+}
+
+fn missed_revocations<'a>(state: &State, request: &'a EnrollRequest) -> Option<&'a Revocations> {
+    let Compact((revocations, attestation)) = request.revocations.as_ref()?;
+    attestation.is_news(revocations, state).then_some(revocations)
 }
 
 /// Only a decision about this host undoes its revocation, and no join token that it had anyway or that all hosts get.

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use quorate_base::internal::probe;
 use quorate_cluster::internal::hosts::Notice;
 use uuid::Uuid;
 
@@ -64,6 +65,9 @@ impl Host {
         let is_server = self.credentials.identity.server;
         let members = gossip.members();
         let is_isolated = !members.iter().any(|member| member.id != self.id && member.server().is_some());
+        if !is_isolated {
+            self.heard = self.world.clock.now();
+        }
         // The last server forgets those that have left. A client agent keeps them, because new ones may come there.
         let has_left = |member: &Member| member.server_port.is_some() && member.life == Life::Left;
         if !is_isolated || (is_server && members.iter().any(has_left)) {
@@ -94,6 +98,7 @@ impl Host {
             match (self.enroll(keyring, via).await, via) {
                 (Ok(version), Via::State) => outcome = Ok(Some(version)),
                 (Ok(version), Via::Servers(_)) => {
+                    probe!(is_isolated, "a host without a live server enrolls again");
                     let jitter = limits::HOST_REFRESH / 100 * self.world.entropy.below(50) as u32;
                     (outcome, *confirmed) = (Ok(Some(version)), Some(now + (limits::HOST_REFRESH - jitter)));
                 }
@@ -112,6 +117,7 @@ impl Host {
             }
         }
         if is_server && self.is_certificate_due().await {
+            probe!("a running server renews its own certificate");
             self.sign_own_certificate().await?;
             self.renew_passport().await?;
         }
