@@ -4,7 +4,8 @@
 //! servers have committed. [`History::check`] replays the requests on the model in the order of the log, and looks for a
 //! state of the model that explains each answer.
 //!
-//! [`Serial`] has the models of the features that one client can have for itself. They need no log.
+//! [`Serial`] has the models of the features that one client can have for itself. They need no log. [`script`] plays
+//! golden scripts, and [`obligations`] lists what all of these together must reach.
 //!
 //! The simulator runs this under faults, and `tests/one_node` without them. `tests/several_nodes` has what only
 //! happens between nodes. Start with `check/mod.rs`, then `model/mod.rs`.
@@ -19,7 +20,9 @@ mod generator;
 mod history;
 mod log;
 mod model;
+pub mod obligations;
 mod request;
+pub mod script;
 mod serial;
 mod violation;
 
@@ -28,7 +31,7 @@ pub use client::{Client, LONG_IDLE};
 pub use connection::Connection;
 pub use expected::{Expected, ok, status};
 pub use fields::Field;
-pub use generator::{Focus, Generator, JWT, NOT_GENERATED, PUBLIC_KEY};
+pub use generator::{Focus, Generator, JWT, PUBLIC_KEY};
 pub use history::History;
 pub use request::{Answer, Request, Setup, blames_revocations, list, number, text};
 pub use serial::{REAP_INTERVAL, Serial};
@@ -37,4 +40,12 @@ pub use violation::Violation;
 /// A panic ends the run, so a poisoned lock is only seen on the way out.
 fn hold<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}
+
+/// The root of the sources. Clones can share a build, so cargo's directory at run time comes first.
+fn repository() -> std::path::PathBuf {
+    let package = std::env::var("CARGO_MANIFEST_DIR").unwrap_or_default();
+    let directories = [&package, env!("CARGO_MANIFEST_DIR")].map(std::path::Path::new);
+    let mut candidates = directories.into_iter().flat_map(std::path::Path::ancestors);
+    candidates.find(|root| root.join("sim/exceptions.txt").exists()).unwrap_or(directories[1]).into()
 }
