@@ -184,6 +184,7 @@ pub async fn serve(node: Served, config: HttpConfig) -> Result<(Server, Carried)
         client_addrs: Vec::new(),
         bind_addr: None,
         bootstrap_expect: 0,
+        node_meta: Default::default(),
         bootstrap: false,
         mesh: Default::default(),
         translate: false,

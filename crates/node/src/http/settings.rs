@@ -1,5 +1,6 @@
 //! The settings of the HTTP API.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -68,6 +69,7 @@ pub(crate) struct Settings {
     pub client_addrs: Vec<IpAddr>,
     pub bind_addr: Option<IpAddr>,
     pub bootstrap_expect: u32,
+    pub node_meta: BTreeMap<String, String>,
     /// Whether this server founds a cluster alone.
     pub bootstrap: bool,
     pub mesh: Mesh,
@@ -127,6 +129,7 @@ impl Settings {
             client_addrs: config.client_addr.clone(),
             bind_addr: None,
             bootstrap_expect: config.bootstrap_expect,
+            node_meta: config.node_meta.clone(),
             bootstrap: config.bootstrap,
             mesh: config.mesh.clone(),
             translate: config.wan.translate,

@@ -82,6 +82,9 @@ pub async fn own(call: Call) -> Outcome {
         meta: BTreeMap::from([("consul-network-segment", ""), ("consul-version", CONSUL_VERSION)]),
     };
     let mut body = serde_json::to_value(&body).unwrap_or_default();
+    for (name, value) in &call.edge.config.node_meta {
+        body["Meta"][name] = value.as_str().into();
+    }
     for (name, value) in fingerprint(&call.edge) {
         body["DebugConfig"][name] = value;
     }
