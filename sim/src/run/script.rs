@@ -4,9 +4,8 @@ use std::panic::catch_unwind;
 
 use quorate_model::script::Script;
 
-use super::traps;
 use crate::record::evidence::Alarm;
-use crate::world::syscall;
+use crate::world::{syscall, traps};
 
 /// The same for all runs, so that every sweep reaches the same with its scripts.
 const SEED: u64 = 1;
@@ -16,5 +15,5 @@ pub fn play(script: &Script) -> Option<Alarm> {
     traps::clear();
     syscall::enter(SEED);
     let error = catch_unwind(|| script.check(SEED)).ok()?.err()?;
-    Some(Alarm { checker: "script", text: error.to_string(), at: None })
+    Some(Alarm { source: None, checker: "script", text: error.to_string(), at: None })
 }

@@ -122,7 +122,8 @@ impl Raft {
 pub(super) async fn run(raft: Raft, mut waiting: Queue) {
     let mut reads = Vec::new();
     while waiting.recv_many(&mut reads, limits::READ_QUEUE).await > 0 {
-        let applied = raft.view().applied_index();
+        let mut applied = None;
+        expensive_check(|| applied = raft.view().applied_index());
         // The time-out ends a round that waits for a lost majority, so that the next one can begin.
         let round = raft.inner.world.timeout(limits::READ_ROUND, round(&raft)).await;
         let round = round.unwrap_or_else(|| Err(unconfirmed()));

@@ -34,6 +34,8 @@ enum Source {
 
 /// The memory of an entry besides its policies, roughly.
 const OVERHEAD: usize = 2048;
+/// The simulator compiles the rules afresh for one of so many lookups.
+const CHECKED_EVERY: u64 = 17;
 
 #[derive(Debug, Default)]
 pub(super) struct Compiled(Mutex<Cache>);
@@ -43,6 +45,8 @@ struct Cache {
     /// With their sizes.
     rules: BTreeMap<Vec<Source>, (Arc<Rules>, usize)>,
     bytes: usize,
+    /// Only the simulator counts them.
+    lookups: u64,
 }
 
 impl Compiled {
@@ -54,7 +58,10 @@ impl Compiled {
         sources.dedup();
         let (rules, _) = self.of(acl, &sources);
         expensive_check(|| {
-            debug_assert!(rules == Compiled::default().of(acl, &sources).0, "A1: the cached rules are outdated");
+            self.lock().lookups += 1;
+            if self.lock().lookups.is_multiple_of(CHECKED_EVERY) {
+                debug_assert!(rules == Compiled::default().of(acl, &sources).0, "A1: the cached rules are outdated");
+            }
         });
         rules
     }

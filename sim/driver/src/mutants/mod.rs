@@ -210,7 +210,9 @@ fn mutate(mutants: &[Mutant]) -> io::Result<Sources> {
     sorted.sort_by_key(|mutant| mutant.position());
     for Mutant { name, path, mutation } in sorted.into_iter().rev() {
         let original = fs::read_to_string(sources.root.join(path))?;
-        let code = mutation.code.replace(NAME, &format!("{name:?}"));
+        let mut code = mutation.code.replace(NAME, &format!("{name:?}"));
+        // Errors and panics must name the lines of the original.
+        code += &"\n".repeat(mutation.lines.clone().count().saturating_sub(code.lines().count()));
         texts.entry(path).or_insert(original).replace_range(mutation.bytes.clone(), &code);
     }
     texts.into_iter().for_each(|(path, text)| sources.replace(path, &text));

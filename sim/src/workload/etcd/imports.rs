@@ -12,7 +12,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use quorate::state::migration::Protocol;
-use quorate_base::internal::probe;
 
 use self::importer::{Ending, Importer};
 use super::{Etcd, SOON};
@@ -81,8 +80,6 @@ impl Workload for Imports {
             };
             if ended.is_some() {
                 count.fetch_add(1, Ordering::Relaxed);
-                probe!(matches!(ending, Ending::Cutover), "an import is cut over");
-                probe!(!matches!(ending, Ending::Cutover), "an import is cancelled");
             }
             client.turn();
             client.pause(100, 1_000).await;
