@@ -1,4 +1,4 @@
-//! Plays a seed's golden script. Its nodes have no faults, and need no engine.
+//! Plays a seed's golden script. Its nodes need no engine.
 
 use std::panic::catch_unwind;
 

@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::net::{IpAddr, Ipv4Addr};
+use std::path::Path;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -22,8 +23,8 @@ use quorate_node::state::{Entry, Touched};
 use quorate_node::storage::CheckpointStore;
 use quorate_node::storage::checkpoint::MemoryCheckpoint;
 use quorate_node::store::Store;
-use quorate_node::world::{BoxStream, World};
-use quorate_testkit::machine::{Machine, Site};
+use quorate_node::world::{BoxStream, OpenMode, World};
+use quorate_testkit::machine::{Link, Machine, Site};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Runtime;
 use tokio::sync::Notify;
@@ -106,6 +107,13 @@ impl Nodes {
         Ok(())
     }
 
+    /// Sets both directions.
+    pub fn set_link(&self, one: &str, other: &str, link: Link) -> Result<()> {
+        let (one, other) = (self.host(one)?.machine.ip, self.host(other)?.machine.ip);
+        quorate_testkit::hold(&self.site.network.links).extend([((one, other), link), ((other, one), link)]);
+        Ok(())
+    }
+
     /// `None` after the timeout.
     pub fn within<T>(&self, timeout: Duration, work: impl Future<Output = T>) -> Option<T> {
         let mut work = pin!(self.world.timeout(timeout, work));
@@ -149,6 +157,29 @@ impl Drop for Nodes {
 }
 
 impl Host {
+    pub async fn write(&self, path: &str, bytes: Vec<u8>) -> Result<()> {
+        let path = Path::new(path);
+        self.world.disk.create_dir_all(path.parent().ok_or("the path has no directory")?).await?;
+        Ok(self.world.disk.open(path, OpenMode::Create).await?.write_at(0, bytes).await?)
+    }
+
+    /// The lines of the configuration that more settings would add or change, or why they are refused.
+    pub async fn effect_of(&self, settings: &[&str]) -> Result {
+        let (before, mut flags) = (format!("{:#?}", self.config().await?), self.flags.borrow().clone());
+        flags.hcl.extend(settings.iter().map(|setting| setting.to_string()));
+        let after = match Box::pin(Config::load(&self.world, &flags)).await {
+            Ok(config) => format!("{config:#?}"),
+            Err(error) => return Ok(format!("refused: {error}")),
+        };
+        let mut changed = Vec::from_iter(after.lines());
+        for line in before.lines() {
+            if let Some(position) = changed.iter().position(|own| *own == line) {
+                changed.remove(position);
+            }
+        }
+        Ok(Vec::from_iter(changed.into_iter().map(str::trim)).join(" "))
+    }
+
     async fn config(&self) -> error::Result<Config> {
         let flags = self.flags.borrow().clone();
         let mut config = Box::pin(Config::load(&self.world, &flags)).await?;

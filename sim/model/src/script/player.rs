@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::path::Path;
 use std::rc::Rc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use goldenscript::{Command, Runner};
@@ -12,6 +13,7 @@ use quorate_node::codec;
 use quorate_node::state::folder::Stamp;
 use quorate_node::state::{self, Origin, migration};
 use quorate_node::world::OpenMode;
+use quorate_testkit::machine::Link;
 use regex::Regex;
 
 use super::filter::Filter;
@@ -129,12 +131,21 @@ impl Player {
                 host.version.set(named.take("version").map(|version| version.parse()).transpose()?);
                 self.http.target.host = host;
                 nodes.start(node)?;
-                nodes.sleep(START);
+                let wait = named.take("wait").map(|seconds| seconds.parse()).transpose()?;
+                nodes.sleep(wait.map_or(START, Duration::from_secs_f64));
             }
             ("stop", [node]) => {
                 nodes.host(node)?.stop.notify_one();
                 nodes.sleep(START);
             }
+            ("cut", [one, other]) => nodes.set_link(one, other, Link::Cut)?,
+            ("heal", [one, other]) => nodes.set_link(one, other, Link::Open)?,
+            ("pause", [seconds]) => host.machine.pause(Duration::from_secs_f64(seconds.parse()?)),
+            ("clock", [seconds]) => host.machine.clock_offset.store(seconds.parse()?, Relaxed),
+            ("memory", [mebibytes]) => host.machine.memory_used.store(mebibytes.parse::<u64>()? << 20, Relaxed),
+            ("write", [path, text]) => nodes.wait(host.write(path, text.as_bytes().into()))??,
+            ("write", [path]) => nodes.wait(host.write(path, self.http.last_body.clone()))??,
+            ("settings", settings) => return nodes.wait(Box::pin(host.effect_of(settings)))?,
             ("configure", [setting]) => host.flags.borrow_mut().hcl.push(setting.to_string()),
             ("unconfigure", [text]) => host.flags.borrow_mut().hcl.retain(|setting| !setting.contains(text)),
             ("at", [node]) => self.http.target.host = nodes.host(node)?,
