@@ -8,7 +8,7 @@
 //! | module | what it is |
 //! |---|---|
 //! | [`rng`] | the random streams of a seed |
-//! | [`reached`] | the rare situations and the routes that a run reaches |
+//! | [`reached`] | the probes and fault points that a run reaches |
 //! | [`nemesis`] | the plan of faults |
 //! | [`trace`] | every event of a run, and their hash |
 //! | [`world`] | simulated machines, and the network between them |

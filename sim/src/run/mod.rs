@@ -73,7 +73,7 @@ pub struct Report {
     pub alarms: Vec<Alarm>,
     /// What was done to registers, and restores.
     pub seen: Evidence,
-    /// The rare situations and the routes that it reached.
+    /// The obligations that it reached.
     pub reached: Reached,
     /// What happened, for those who want to see it.
     pub film: Film,

@@ -54,7 +54,7 @@ pub const FEATURES: &[Feature] = &[
     row(quota::NAME, 8, "the storage quota is full for a while", |scene, _| scene.setup.fills_quota = true),
     row(misconfigured::NAME, 10, "with acl, a server joins or restarts without it in its file", misconfigure),
     row(fault_points::FEATURE, 50, "a few retries, hand-overs or steps of a sync often fail or stall", |_, _| {}),
-    row(SLOW_FOLLOWER, 8, "the log is small, and at last a follower must catch up over a slow link", slow_follower),
+    row(SLOW_FOLLOWER, 12, "the log is small, and at last a follower must catch up over a slow link", slow_follower),
     row(lasting::FEATURE, 12, "faults outside a majority never end, and this majority must serve", lasting::enable),
     row(lasting::IDLE, 30, "with lasting-faults, most clients stay away", |scene, _| {
         scene.the::<Majority>().set_idle()
