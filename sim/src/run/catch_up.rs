@@ -22,6 +22,9 @@ const VALUE_BYTES: usize = 50_000;
 /// The values in the state, and those in the log that the follower misses.
 const STORED: usize = 60;
 const MISSED: usize = 30;
+/// Longer than a leader counts a follower as catching up, and than it takes to note the position of one.
+const AT_REST: Duration = Duration::from_secs(32);
+const NOTICED: Duration = Duration::from_millis(1_500);
 const WRITES_PER_SECOND: u32 = 6;
 const LINK_BYTES_PER_SECOND: u64 = 2 * WRITES_PER_SECOND as u64 * VALUE_BYTES as u64;
 /// The link needs 10 s. The rest is for the connections that the outage broke, and for the rows of other clients.
@@ -35,7 +38,10 @@ pub async fn audit(calm: &Calm) -> Result<(), String> {
     for number in 0..STORED {
         writer.put(&format!("/v1/kv/catch-up/data/{number}"), value()).await?;
     }
+    // A leader keeps much more log for a follower that it has just seen advancing.
+    calm.world.sleep(AT_REST).await;
     switch(Switch::Off);
+    calm.world.sleep(NOTICED).await;
     for _ in 0..MISSED {
         grow_log(&mut writer).await?;
     }
