@@ -18,6 +18,7 @@ use super::conflict::{Claim, Standing};
 use super::detector::Probe;
 use super::exchange::{PROBE, read, write};
 use super::swim::Known;
+use crate::error::Error;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::rpc::{Client, Refusal, RpcError};
@@ -145,6 +146,7 @@ impl Inner {
         let client = Client::new(&self.world, &self.identity, card.address, Some(card.id));
         match client.call(self.area.number(PROBE), write(request), timeout).await {
             Ok(response) => Outcome::Answered(read(&response).ok()),
+            Err(RpcError::Answered(_)) if Box::pin(self.has_no_gossip(card)).await => Outcome::Silent,
             // The handshake has checked the id. So even the error of a version without this call is a sign of life.
             Err(RpcError::Answered(_) | RpcError::Refused { reason: Refusal::TooManyConnections, .. }) => {
                 Outcome::Answered(None)
@@ -152,5 +154,11 @@ impl Inner {
             Err(RpcError::Refused { reason: Refusal::WrongCluster { server, .. }, .. }) => Outcome::Foreign(server),
             Err(_) => Outcome::Silent,
         }
+    }
+
+    /// A host that has swapped its ports has its id at the address of its old card, but no gossip.
+    async fn has_no_gossip(&self, card: &Card) -> bool {
+        let known = self.peek(card.address, self.identity.cluster()).await;
+        matches!(known, Err(RpcError::Answered(error)) if !matches!(error, Error::Retry(_) | Error::Busy(_)))
     }
 }
