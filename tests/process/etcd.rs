@@ -338,6 +338,11 @@ fn settings_that_cannot_work_are_refused() {
         ("server = true ports { etcd = 8500 }", "collides with ports.http"),
         ("server = true ports { etcd = 2379 } etcd { max_txn_ops = 5000 }", "not between 128 and 4096"),
         ("server = true ports { etcd = 2379 } etcd { tls = true }", "TLS needs a certificate"),
+        (r#"server = true ports { etcd = 2379 } tls { etcd { ca_file = "a" } }"#, "TLS needs a certificate"),
+        (
+            r#"server = true ports { etcd = 2379 } etcd { tls = false } tls { etcd { ca_file = "a" } }"#,
+            "protect nothing",
+        ),
         (r#"server = true ports { etcd = 2379 } etcd { certificate_tokens { a = "b" } }"#, "verify_incoming"),
     ] {
         std::fs::write(&file, format!("data_dir = \"data\" bind_addr = \"127.0.0.1\" {settings}")).unwrap();

@@ -76,6 +76,11 @@ impl Merged {
         self.tree.get(path)
     }
 
+    /// Whether a key has a value, or a section has a key.
+    pub(super) fn has(&self, path: &str) -> bool {
+        self.tree.keys().filter_map(|own| own.strip_prefix(path)).any(|rest| rest.is_empty() || rest.starts_with('.'))
+    }
+
     /// All keys with their values, to compare two configurations.
     pub fn values(&self) -> BTreeMap<String, Value> {
         self.tree.iter().map(|(path, setting)| (path.clone(), setting.value.clone())).collect()

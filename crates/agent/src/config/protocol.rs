@@ -24,7 +24,7 @@ pub(super) fn read(
 ) -> Result<Option<Listener>> {
     let [port_key, addresses, tokens_key] =
         [format!("ports.{name}"), format!("addresses.{name}"), format!("{name}.certificate_tokens")];
-    let is_given = |key: &&str| read.value(key).is_some();
+    let is_given = |key: &&str| read.merged.has(key);
     let Some(port) = read.port(&port_key, None)? else {
         let idle = [name, &format!("tls.{name}"), &addresses];
         warnings.extend(
@@ -54,7 +54,7 @@ pub(super) fn read(
 /// TLS is on if the port has a certificate, its own or the default one.
 fn tls(read: &Read, name: &str) -> Result<Option<Certificates>> {
     let (certificates, flag, section) = (certificates::kind(read, name)?, format!("{name}.tls"), format!("tls.{name}"));
-    let (has_certificate, has_section) = (certificates.cert_file.is_some(), read.value(&section).is_some());
+    let (has_certificate, has_section) = (certificates.cert_file.is_some(), read.merged.has(&section));
     match read.flag(&flag, has_certificate || has_section) {
         true if has_certificate => Ok(Some(certificates)),
         true => Err(read.wrong(
