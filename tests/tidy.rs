@@ -149,6 +149,8 @@ fn module(file: &str) -> Option<&str> {
 /// The modules of this crate that a source text imports.
 fn imports(text: &str, own_modules: &[&str]) -> Vec<String> {
     let code = text.lines().map(|line| line.split("//").next().unwrap_or("")).collect::<Vec<_>>().join("\n");
+    // An exported macro names paths for the crates that use it.
+    let code = code.replace("$crate::", "");
     let mut found = Vec::new();
     for start in ["crate::", "use quorate::", " quorate::"] {
         for (at, _) in code.match_indices(start) {

@@ -79,7 +79,7 @@ mod tests {
     use std::cell::RefCell;
 
     use super::*;
-    use crate::internal::probe;
+    use crate::internal_probe as probe;
 
     thread_local! {
         static SEEN: RefCell<Vec<&'static str>> = const { RefCell::new(Vec::new()) };
