@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn the_line_of_a_panic_is_shown() {
         let tree = crate::workspace::simulator();
-        assert_eq!(line(&tree, "planted/switch.rs:6:1:").as_deref(), Some("pub fn on(bug: &str) -> bool {"));
+        assert_eq!(line(&tree, "planted/switch.rs:13:1:").as_deref(), Some("pub fn on(bug: &'static str) -> bool {"));
         assert_eq!(line(&tree, "/rustc/1234/library/core/src/none.rs:6:1:"), None);
     }
 }
