@@ -65,7 +65,7 @@ pub trait Observer: Send + Sync {
     /// A committed entry of this term was applied, and has given this response and this state. Nobody has seen them yet.
     fn applied(&self, _term: u64, _entry: &Entry, _response: &Response, _state: &State) {}
 
-    /// Follows [`Observer::applied`], with the refusal itself in place of its sentence. Any release can change this method.
+    /// Follows [`Observer::applied`], with the refusal itself in place of its sentence.
     #[doc(hidden)]
     fn concluded(&self, _entry: &Entry, _refusal: Option<&crate::state::refusal::Refusal>) {}
 }
