@@ -147,7 +147,10 @@ fn server_and_host(dir: &Path, both: &[&str], flags: &[&str]) -> (Agent, Agent, 
     let server = Agent::start(&[&["-dev", "-node=s", &format!("-serf-lan-port={lan}")], both].concat());
     let (data, join) = (format!("-data-dir={}", dir.display()), format!("-retry-join=127.0.0.1:{lan}"));
     let own = ["-bind=127.0.0.1", "-node=h", "-retry-interval=1s", &data, &join, &format!("-dns-port={port}")];
-    (server, Agent::start(&[&own, both, flags].concat()), port)
+    let host = Agent::start(&[&own, both, flags].concat());
+    // An agent that knows no server yet sends reverse lookups to its recursors at once.
+    wait_until("the client agent to reach its server", || host.get("/v1/status/leader").status == 200);
+    (server, host, port)
 }
 
 #[test]
