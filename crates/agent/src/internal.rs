@@ -16,3 +16,9 @@ pub use crate::login::attempt::LoginAttempt;
 pub use crate::login::unbound::why_unbound;
 pub use crate::tokens::ext::TokensExt;
 pub use crate::wan::found::find_instances;
+
+/// Blocking queries that share their polls.
+pub mod sharing {
+    pub use crate::forward::line::{Line, Registration};
+    pub use crate::forward::queries::{Poll, Queries, Source, Waiting};
+}

@@ -18,7 +18,7 @@ use http_body_util::BodyExt;
 use quorate_base::internal::probe;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
-use super::question::{Question, question, with};
+use super::question::{Question, index_of, question, with};
 use super::{Content, Forwarder};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -29,7 +29,6 @@ use crate::world::{FaultPoint, Instant, Task};
 
 /// Whether the answer was in the cache: `HIT` or `MISS`.
 const X_CACHE: HeaderName = HeaderName::from_static("x-cache");
-const INDEX: HeaderName = HeaderName::from_static("x-consul-index");
 
 /// Parameters that do not change what is asked.
 const ASIDE: [&str; 3] = ["cached", "index", "wait"];
@@ -375,7 +374,7 @@ async fn read(forwarder: &Forwarder, room: &Arc<Semaphore>, request: Parts) -> K
     if let Err(error) = forwarder.world().fault_point(FaultPoint::CacheRefresh).await {
         return Known::Failed(Err(error));
     }
-    let index = head.headers.get(INDEX).and_then(|index| index.to_str().ok()?.parse().ok()).unwrap_or(0);
+    let index = index_of(&head.headers).unwrap_or(0);
     debug_assert!(
         !is_success || permits.iter().map(OwnedSemaphorePermit::num_permits).sum::<usize>() * 1024 >= body.len(),
         "a cached answer is not charged"

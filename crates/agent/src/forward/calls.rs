@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::retry::{Outcome, Retry, Rule};
+use super::repetition::Outcome;
+use super::retry::{Retry, Rule};
 use super::suspects::Risk;
 use super::{Forwarder, Server};
 use crate::error::{Error, Result};

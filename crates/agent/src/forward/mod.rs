@@ -5,10 +5,11 @@
 //! way, also if they wait or never end. One connection to each server carries all requests, and another one all calls.
 //! [`Forwarder`] chooses a server, and another one if that fails or is cut off (`health.rs`, `attempts.rs`). Any server
 //! takes any request, so it never looks for the leader. Of a request, this module only knows whether it may be repeated
-//! (`retry.rs`): a call has that in its row of the table, and an HTTP request in its method and path.
+//! (`repetition.rs`): a call has that in its row of the table, and an HTTP request in its method and path.
 //!
 //! Start with [`Forwarder::send`] and [`Forwarder::request`], and on the server with [`Streams::serve`].
 //! [`SharedQueries`] combines equal blocking queries of a host. [`AnswerCache`] caches answers for clients that allow it.
+//! Blocking queries share their polls through `line.rs` and `queries.rs`.
 //! Every cache of an agent ends with its generation (`generation.rs`).
 
 mod attempts;
@@ -16,10 +17,13 @@ pub(crate) mod cache;
 mod calls;
 mod generation;
 mod health;
+pub(crate) mod line;
 mod pipe;
+pub(crate) mod queries;
 mod question;
 mod relay;
 mod remote;
+mod repetition;
 mod request_ids;
 mod retry;
 mod shared_queries;
@@ -57,8 +61,9 @@ use crate::world::{CallFault, FaultPoint, Instant, Task, World};
 use generation::Generation;
 use health::{Health, Status};
 use remote::Remote;
+use repetition::Outcome;
 use request_ids::{OpenWrite, RequestIds};
-use retry::{Outcome, Rule};
+use retry::Rule;
 use suspects::Risk;
 
 pub use cache::{Age, AnswerCache};

@@ -1,8 +1,10 @@
-//! Identifies reads that have the same answer.
+//! Identifies reads that have the same answer, and changes how long they wait.
+
+use std::time::Duration;
 
 use http::header::{CACHE_CONTROL, CONTENT_LENGTH, HOST, USER_AGENT};
 use http::request::Parts;
-use http::{HeaderName, Uri};
+use http::{HeaderMap, HeaderName, Uri};
 
 /// The path, the parameters and the headers of a read. At any moment, reads with the same question have the same
 /// answer.
@@ -41,6 +43,21 @@ pub fn with(head: &Parts, parameters: &str) -> Option<Parts> {
     let text = format!("{}?{parameters}&{}", head.uri.path(), head.uri.query().unwrap_or_default());
     head.uri = text.parse::<Uri>().ok()?;
     Some(head)
+}
+
+/// A blocking query with another wait. If no time is left, it does not wait.
+pub fn with_wait(head: &Parts, wait: Duration) -> Parts {
+    let parameters = match wait.as_millis() {
+        0 => "index=0".to_string(),
+        left => format!("wait={left}ms"),
+    };
+    // If the parameter does not fit, the query waits for its full time.
+    with(head, &parameters).unwrap_or_else(|| head.clone())
+}
+
+/// The index of a response.
+pub fn index_of(headers: &HeaderMap) -> Option<u64> {
+    headers.get("x-consul-index")?.to_str().ok()?.parse().ok()
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderName};
 use quorate_base::internal::probe;
 
 use super::health::Status;
-use super::shared_queries::shortened;
+use super::question::with_wait;
 use super::{Forwarder, Servers};
 use crate::raft::Lag;
 use crate::store::Store;
@@ -62,7 +62,7 @@ impl Relay {
         }
         self.diverted(|_| true).await;
         probe!("a lagging server relays a query that already waits");
-        shortened(head, until, self.forwarder.now())
+        with_wait(head, until.since(self.forwarder.now()))
     }
 
     /// The number of requests that were relayed.

@@ -1,8 +1,7 @@
-//! The one rule by which a request goes to another server, for HTTP and for calls.
+//! Sends the copies of a request to the servers, for HTTP and for calls.
 //!
-//! A request goes on if nothing was done. If its outcome is unknown, it goes on only if a second copy does no harm:
-//! because it changes nothing, or because it has a request id (R3). It does not go on if it may have stopped its servers
-//! (`suspects.rs`).
+//! `repetition.rs` decides whether there is another copy, and `attempts.rs` where it goes. It goes to no further server if it
+//! may have stopped some (`suspects.rs`).
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -10,6 +9,7 @@ use futures_util::TryFutureExt;
 use quorate_base::internal::probe;
 
 use super::attempts::Attempts;
+use super::repetition::{Action, Outcome, Repetition};
 use super::suspects::{Risk, Suspects};
 use super::{Inner, Server, Servers};
 use crate::error::{Error, Result};
@@ -23,23 +23,6 @@ pub enum Retry {
     EachServerOnce,
     /// Asks the servers again and again for [`limits::LEADER_WAIT`], until one does or refuses it.
     UntilLeaderWait,
-}
-
-/// What became of one copy of a request.
-pub(super) enum Outcome<T> {
-    Done(T),
-    /// Nothing was done that matters, and another server may be able to do it.
-    Elsewhere(Result<T>),
-    /// The server cannot reach the datacenter of the request. Each other server is asked once.
-    Unreachable(Result<T>),
-    /// The server has refused it.
-    Refused(Result<T>),
-    /// The server does not know whether it was done.
-    Unknown(Result<T>),
-    /// It may have been done, but the response was lost.
-    Lost(Error),
-    /// The same for a request that changes nothing.
-    Interrupted(Error),
 }
 
 /// What the forwarder knows of a request.
@@ -68,77 +51,41 @@ impl Rule {
     where
         F: Future<Output = Outcome<T>>,
     {
-        let repeatable = self.whole && (self.harmless || self.has_id);
-        let once = self.retry == Retry::EachServerOnce;
-        // The outcome of a copy that may have been applied. Only the success of another copy overrides it, because a
-        // server can refuse a copy before it looks at its id.
-        let mut unknown = None;
-        let mut suspects = Suspects::new(self.risk);
-        let mut has_spare_pass = true;
+        let (mut repetition, mut suspects) = (Repetition::new(self), Suspects::new(self.risk));
+        let mut attempts = Attempts::new(inner, self.is_repeatable());
+        let mut action = repetition.begin_pass(inner.unreachable());
         loop {
-            if let Some(down) = inner.unreachable() {
-                return unknown.unwrap_or(Err(down));
-            }
-            let mut attempts = Attempts::new(inner, repeatable);
-            let (mut last, mut retry, mut again) = (Err(nobody()), true, !once);
-            let mut has_waited = false;
-            while let Some((copy, outcome)) = match retry {
-                true => attempts.next(&suspects, &mut attempt).await,
-                false => attempts.next_open().await,
-            } {
-                has_waited = suspects.has_survived(&copy);
-                debug_assert!(
-                    repeatable || unknown.is_none(),
-                    "R3: a write without an id was repeated after it may have been done"
-                );
-                probe!(
-                    self.has_id && matches!(outcome, Outcome::Lost(_)),
-                    "a forwarded write with a request id loses its response"
-                );
-                probe!(
-                    !repeatable && matches!(outcome, Outcome::Lost(_)),
-                    "a forwarded write without a request id loses its response"
-                );
-                probe!(
-                    unknown.is_some() && matches!(outcome, Outcome::Done(_)),
-                    "a second copy of a forwarded write succeeds"
-                );
-                probe!(
-                    matches!(outcome, Outcome::Unknown(_)),
-                    "a server does not know the outcome of a forwarded write"
-                );
-                probe!(
-                    has_waited && matches!(outcome, Outcome::Interrupted(_)),
-                    "a forwarded blocking query loses its server"
-                );
-                if matches!(outcome, Outcome::Lost(_) | Outcome::Interrupted(_)) {
-                    suspects.add(copy, inner.world.clock.now());
+            let ended = match action {
+                Action::Send => attempts.next(&suspects, &mut attempt).await,
+                Action::AwaitOpen => attempts.next_open().await,
+                Action::BeginPass { after_pause } => {
+                    if after_pause {
+                        inner.world.sleep(limits::FORWARD_RETRY).await;
+                    }
+                    attempts = Attempts::new(inner, self.is_repeatable());
+                    action = repetition.begin_pass(inner.unreachable());
+                    continue;
                 }
-                match outcome {
-                    Outcome::Done(response) => return Ok(response),
-                    Outcome::Elsewhere(refusal) => last = if retry { refusal } else { last },
-                    Outcome::Interrupted(error) => last = if retry { Err(error) } else { last },
-                    Outcome::Unreachable(refusal) => (last, again) = (if retry { refusal } else { last }, false),
-                    // No open copy of a read has to be waited for.
-                    Outcome::Refused(refusal) if self.harmless && !once => return refusal,
-                    Outcome::Refused(refusal) => (last, retry) = (refusal, retry && once),
-                    Outcome::Unknown(response) => (unknown, retry) = (Some(response), false),
-                    Outcome::Lost(error) => (unknown, retry) = (Some(Err(error)), retry && repeatable),
+                Action::Return(result) => return result,
+                Action::GiveUp(result) => return result.map_err(|error| explain(error, inner, &suspects)),
+            };
+            let now = inner.world.clock.now();
+            action = match ended {
+                Some((copy, outcome)) => {
+                    let has_waited = suspects.has_survived(&copy);
+                    if matches!(outcome, Outcome::Lost(_) | Outcome::Interrupted(_)) {
+                        suspects.add(copy, now);
+                    }
+                    repetition.end_copy(outcome, has_waited, || inner.unreachable().is_some())
                 }
-                retry &= self.whole && inner.unreachable().is_none();
-            }
-            // A rolling restart ends a blocking query at each server in turn, and by then the first one is back.
-            if again && retry && has_waited && std::mem::take(&mut has_spare_pass) {
-                continue;
-            }
-            if !again
-                || !retry
-                || inner.world.clock.now().since(self.begun) >= inner.world.entropy.timeout(limits::LEADER_WAIT)
-            {
-                return unknown.unwrap_or(last).map_err(|error| explain(error, inner, &suspects));
-            }
-            inner.world.sleep(limits::FORWARD_RETRY).await;
+                None => repetition.end_pass(now.since(self.begun) >= inner.world.entropy.timeout(limits::LEADER_WAIT)),
+            };
         }
+    }
+
+    /// Whether a copy may follow one that was perhaps applied.
+    pub fn is_repeatable(&self) -> bool {
+        self.whole && (self.harmless || self.has_id)
     }
 }
 

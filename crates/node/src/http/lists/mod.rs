@@ -5,14 +5,14 @@
 //! view polls a server for deltas, and for the tokens whose permissions have changed (`messages.rs`, `subscription.rs`).
 //!
 //! An agent never decides about permissions or freshness. It answers a query only from the response to a poll that it
-//! has sent after the query arrived (`queries.rs`), and forwards the query if it gets no such response.
+//! has sent after the query arrived (`subscriber.rs`), and forwards the query if it gets no such response.
 //!
 //! Start with [`ListQuery::respond`] for servers, and with [`Views::respond`] for client agents.
 
 mod cache;
 mod messages;
-mod queries;
 mod rows;
+mod subscriber;
 mod subscription;
 mod view;
 

@@ -1,14 +1,13 @@
-//! Decides when a view polls, and which queries a response answers. It does no I/O.
+//! The agent's side of a subscription: which tokens have joined it, and what its responses mean for each query. It does no I/O.
 //!
-//! A poll *covers* the queries that had arrived when it was sent, and only they may get its rows (R7, A1). While no query
-//! is ready, the poll waits at the server. If it brings a change for queries that it does not cover, one *confirmation*
-//! serves them all: a poll that does not wait. Many watchers return one by one, so their confirmations are spaced.
+//! It is the [`Source`] of a view's polls. Many watchers return one by one, so their confirmations are spaced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderMap;
+use quorate_agent::internal::sharing::{self, Queries, Source, Waiting};
 use quorate_base::internal::{expensive_check, probe};
 use tokio::sync::oneshot;
 
@@ -39,10 +38,7 @@ pub enum Reply {
 }
 
 #[derive(Default)]
-pub struct Queries {
-    /// By the order of their arrival.
-    queries: BTreeMap<u64, Query>,
-    last_query: u64,
+pub struct Subscriber {
     subscription: NewSubscription,
     /// By their tokens.
     members: BTreeMap<String, Member>,
@@ -53,8 +49,6 @@ pub struct Queries {
     /// The most queries that have waited at once.
     peak: usize,
     last_confirmation: Option<Instant>,
-    /// When a query needs a new poll, because no open one covers it.
-    alarm: Option<Instant>,
 }
 
 struct Member {
@@ -65,13 +59,13 @@ struct Member {
 }
 
 #[derive(Default)]
-pub struct Poll {
-    pub request: PollRequest,
-    /// Its index and its wait. `None` for a confirmation.
-    pub blocks: Option<(u64, Duration)>,
-    /// The last query that it covers.
-    covers: u64,
+pub struct Request {
+    pub message: PollRequest,
+    /// What a poll waits for, unless it is a confirmation.
+    pub index: u64,
 }
+
+pub type Poll = sharing::Poll<Request>;
 
 impl Query {
     pub fn send(self, reply: Reply) {
@@ -80,56 +74,38 @@ impl Query {
     }
 }
 
-impl Queries {
-    pub fn is_empty(&self) -> bool {
-        self.queries.is_empty()
-    }
+impl Source for Subscriber {
+    type Query = Query;
+    type Request = Request;
 
-    /// That of the members. A query is charged to its client.
-    pub fn memory(&self) -> usize {
-        self.members.len() * (size_of::<(String, Member)>() + limits::MAX_VIEW_TOKEN)
-    }
-
-    pub fn alarm(&self) -> Option<Instant> {
-        self.alarm
-    }
-
-    /// Returns the id of the query, or `None` if it must be forwarded.
-    pub fn add(&mut self, mut query: Query) -> Option<u64> {
+    fn admit(&mut self, query: &mut Query, others: usize) -> bool {
         match self.members.get(&query.token.0) {
-            Some(member) => query.permissions = Some(member.grant?.permissions),
-            None if self.members.len() >= limits::VIEW_MEMBERS => return None,
-            None => {}
+            Some(Member { grant: Some(grant), .. }) => query.permissions = Some(grant.permissions),
+            None if self.members.len() < limits::VIEW_MEMBERS => {}
+            _ => return false,
         }
-        let alarm = self.confirmation_time(&query).unwrap_or_else(|| self.deadline(&query));
-        self.alarm = Some(self.alarm.map_or(alarm, |earlier| earlier.min(alarm)));
-        self.last_query += 1;
-        self.queries.insert(self.last_query, query);
-        self.peak = self.peak.max(self.queries.len());
-        Some(self.last_query)
+        self.peak = self.peak.max(others + 1);
+        true
     }
 
-    pub fn cancel(&mut self, id: u64) {
-        self.queries.remove(&id);
+    fn wait(&self, query: &Query) -> (Instant, Duration) {
+        (query.arrived, query.wait.unwrap_or(self.subscription.default_wait).min(self.subscription.max_wait))
     }
 
-    /// The poll to send now. `None` if there is no query, or none is needed before the alarm.
-    pub fn next_poll(&mut self, now: Instant) -> Option<Poll> {
-        let deadline = self.queries.values().map(|query| self.deadline(query)).min()?;
-        let confirmation = self.queries.values().filter_map(|query| self.confirmation_time(query)).min();
-        self.alarm = confirmation.map(|time| time.min(deadline)).filter(|time| *time > now);
-        if self.alarm.is_some() {
-            return None;
-        }
-        // The server adds its jitter.
-        let wait = deadline.since(now) * limits::WAIT_JITTER_FRACTION / (limits::WAIT_JITTER_FRACTION + 1);
-        let index = self.positions.values().map(|position| position.index.max(1)).min();
-        let blocks = index.filter(|_| confirmation.is_none() && !wait.is_zero()).map(|index| (index, wait));
-        if blocks.is_none() {
+    fn confirmation_time(&self, query: &Query) -> Option<Instant> {
+        let Some((grant, position)) = self.grant(query).filter(|_| query.index > 0) else { return Some(query.arrived) };
+        let watchers = u32::try_from(self.peak.max(self.members.len())).unwrap_or(u32::MAX);
+        let spacing = (limits::CONFIRMATION_SPACING * watchers.saturating_sub(1)).min(limits::MAX_CONFIRMATION_SPACING);
+        let is_behind = query.index < position.last_change.max(1) || query.permissions != Some(grant.permissions);
+        is_behind.then(|| self.last_confirmation.map_or(query.arrived, |last| last + spacing))
+    }
+
+    fn request(&mut self, queries: &Waiting<Query>, wait: Option<Duration>, now: Instant) -> Request {
+        if wait.is_none() {
             self.last_confirmation = Some(now);
         }
         let mut new_tokens = BTreeSet::new();
-        for query in self.queries.values() {
+        for query in queries.values() {
             if let Some(member) = self.members.get_mut(&query.token.0) {
                 member.used = now;
             } else if new_tokens.len() < limits::POLL_JOINS {
@@ -140,21 +116,83 @@ impl Queries {
         self.last_member += joins.len() as u64;
         self.remove_members(|member| now.since(member.used) > limits::VIEW_IDLE);
         let leaves = self.leaves.iter().copied().take(limits::POLL_LEAVES).collect();
-        let request = PollRequest { subscription: self.subscription.id, joins, leaves, ..PollRequest::default() };
-        debug_assert!(blocks.is_none() || request.joins.is_empty(), "a new token waits for a change before it joins");
-        debug_assert!(request.joins.len() <= limits::POLL_JOINS, "a poll has too many joins");
+        let message = PollRequest { subscription: self.subscription.id, joins, leaves, ..PollRequest::default() };
+        debug_assert!(wait.is_none() || message.joins.is_empty(), "a new token waits for a change before it joins");
+        debug_assert!(message.joins.len() <= limits::POLL_JOINS, "a poll has too many joins");
         expensive_check(|| {
             debug_assert!(
-                self.members.values().all(|member| !request.joins.contains_key(&member.number)),
+                self.members.values().all(|member| !message.joins.contains_key(&member.number)),
                 "A1: two tokens have one number"
             );
         });
-        Some(Poll { request, blocks, covers: self.last_query })
+        let index = self.positions.values().map(|position| position.index).min();
+        debug_assert!(wait.is_none() || index.is_some(), "a poll waits for a list that the view does not have");
+        Request { message, index: index.unwrap_or(0).max(1) }
+    }
+}
+
+/// Returns the queries that a response answers.
+pub fn receive(
+    queries: &mut Queries<Subscriber>,
+    poll: &Poll,
+    response: &PollResponse,
+    now: Instant,
+) -> Vec<(Query, Class, Position)> {
+    let request = &poll.request.message;
+    queries.source.update_members(request, response, now);
+    queries.update(|subscriber, query| subscriber.skip_unchanged(query, &request.digests, response));
+    queries.source.positions = response.updates.iter().map(|(class, update)| (*class, update.position)).collect();
+    let mut answered = Vec::new();
+    queries.settle(poll, |subscriber, mut query, is_covered| {
+        let Some(member) = subscriber.members.get_mut(&query.token.0) else { return Some(query) };
+        member.used = now;
+        let Some((grant, position)) = subscriber.grant(&query) else {
+            // A token that was a member has lost its permissions, which ends the wait (A2).
+            if query.permissions.is_some() {
+                query.send(Reply::Forward(Duration::ZERO));
+            }
+            return None;
+        };
+        query.permissions.get_or_insert(grant.permissions);
+        let is_ready =
+            subscriber.confirmation_time(&query).is_some() || subscriber.remaining_wait(&query, now).is_zero();
+        probe!(is_ready && !is_covered, "a change comes for a query that its poll does not cover");
+        if !is_ready || !is_covered {
+            return Some(query);
+        }
+        answered.push((query, grant.class, position));
+        None
+    });
+    answered
+}
+
+/// Forwards all queries after a poll has failed. If no server could serve it, those that it covers get the `error`
+/// instead, and the others stay if they wait for a change.
+pub fn fail(queries: &mut Queries<Subscriber>, poll: &Poll, error: Option<&Error>, now: Instant) {
+    let leaves = &mut queries.source.leaves;
+    leaves.extend(poll.request.message.joins.keys().take(limits::VIEW_MEMBERS.saturating_sub(leaves.len())));
+    queries.settle(poll, |subscriber, query, is_covered| {
+        let has_changed =
+            subscriber.grant(&query).is_none_or(|(grant, _)| query.permissions != Some(grant.permissions));
+        let wait = if has_changed { Duration::ZERO } else { subscriber.remaining_wait(&query, now) };
+        match error {
+            Some(error) if is_covered => query.send(Reply::Failed(error.clone())),
+            Some(_) if subscriber.confirmation_time(&query).is_none() => return Some(query),
+            _ if query.permissions.is_some() => query.send(Reply::Forward(wait)),
+            _ => {}
+        }
+        None
+    });
+}
+
+impl Subscriber {
+    /// That of the members. A query is charged to its client.
+    pub fn memory(&self) -> usize {
+        self.members.len() * (size_of::<(String, Member)>() + limits::MAX_VIEW_TOKEN)
     }
 
-    /// Returns the queries that a response answers.
-    pub fn receive(&mut self, poll: Poll, response: &PollResponse, now: Instant) -> Vec<(Query, Class, Position)> {
-        for number in &poll.request.leaves {
+    fn update_members(&mut self, request: &PollRequest, response: &PollResponse, now: Instant) {
+        for number in &request.leaves {
             self.leaves.remove(number);
         }
         if let Some(subscription) = response.new_subscription {
@@ -165,71 +203,28 @@ impl Queries {
         }
         self.leaves.extend(&response.evicted);
         self.remove_members(|member| response.evicted.contains(&member.number));
-        for (number, Secret(token)) in poll.request.joins {
-            self.members.insert(token, Member { number, grant: response.grants.get(&number).copied(), used: now });
-        }
-        self.skip_unchanged(&poll.request.digests, response);
-        self.positions = response.updates.iter().map(|(class, update)| (*class, update.position)).collect();
-        let mut answered = Vec::new();
-        for (id, mut query) in std::mem::take(&mut self.queries) {
-            if let Some(member) = self.members.get_mut(&query.token.0) {
-                member.used = now;
-                let Some((grant, position)) = self.grant(&query) else {
-                    // A token that was a member has lost its permissions, which ends the wait (A2).
-                    if query.permissions.is_some() {
-                        query.send(Reply::Forward(Duration::ZERO));
-                    }
-                    continue;
-                };
-                query.permissions.get_or_insert(grant.permissions);
-                let is_ready = self.confirmation_time(&query).is_some() || self.remaining_wait(&query, now).is_zero();
-                probe!(is_ready && id > poll.covers, "a change comes for a query that its poll does not cover");
-                if is_ready && id <= poll.covers {
-                    answered.push((query, grant.class, position));
-                    continue;
-                }
-            }
-            self.queries.insert(id, query);
-        }
-        answered
-    }
-
-    /// Forwards all queries after a poll has failed. If no server could serve it, those that it covers get the `error`
-    /// instead, and the others stay if they wait for a change.
-    pub fn fail(&mut self, poll: &Poll, error: Option<&Error>, now: Instant) {
-        self.leaves.extend(poll.request.joins.keys().take(limits::VIEW_MEMBERS.saturating_sub(self.leaves.len())));
-        for (id, query) in std::mem::take(&mut self.queries) {
-            let has_changed = self.grant(&query).is_none_or(|(grant, _)| query.permissions != Some(grant.permissions));
-            let wait = if has_changed { Duration::ZERO } else { self.remaining_wait(&query, now) };
-            match error {
-                Some(error) if id <= poll.covers => query.send(Reply::Failed(error.clone())),
-                Some(_) if self.confirmation_time(&query).is_none() => _ = self.queries.insert(id, query),
-                _ if query.permissions.is_some() => query.send(Reply::Forward(wait)),
-                _ => {}
-            }
+        for (&number, Secret(token)) in &request.joins {
+            let grant = response.grants.get(&number).copied();
+            self.members.insert(token.clone(), Member { number, grant, used: now });
         }
     }
 
-    /// Raises the index of each query that had the rows before a response, if the response leaves them as they were. A
+    /// Raises the index of a query that had the rows before a response, if the response leaves them as they were. A
     /// server also reports a change for a row that the list does not select, and whenever it has forgotten what has changed.
-    fn skip_unchanged(&mut self, digests: &BTreeMap<Class, u64>, response: &PollResponse) {
-        let mut queries = std::mem::take(&mut self.queries);
-        for query in queries.values_mut() {
-            if let Some((Grant { class, .. }, old)) = self.grant(query)
-                && (old.last_change.max(1)..=old.index).contains(&query.index)
-                && let Some(update) = response.updates.get(&class)
-                && digests.get(&class) == Some(&update.digest)
-                && old.epoch == update.position.epoch
-                && old.is_filtered == update.position.is_filtered
-            {
-                probe!(
-                    query.index < update.position.last_change,
-                    "a view skips a change that leaves its rows as they were"
-                );
-                query.index = query.index.max(update.position.index);
-            }
+    fn skip_unchanged(&self, query: &mut Query, digests: &BTreeMap<Class, u64>, response: &PollResponse) {
+        if let Some((Grant { class, .. }, old)) = self.grant(query)
+            && (old.last_change.max(1)..=old.index).contains(&query.index)
+            && let Some(update) = response.updates.get(&class)
+            && digests.get(&class) == Some(&update.digest)
+            && old.epoch == update.position.epoch
+            && old.is_filtered == update.position.is_filtered
+        {
+            probe!(
+                query.index < update.position.last_change,
+                "a view skips a change that leaves its rows as they were"
+            );
+            query.index = query.index.max(update.position.index);
         }
-        self.queries = queries;
     }
 
     fn remove_members(&mut self, must_leave: impl Fn(&Member) -> bool) {
@@ -240,27 +235,5 @@ impl Queries {
     fn grant(&self, query: &Query) -> Option<(Grant, Position)> {
         let grant = self.members.get(&query.token.0)?.grant?;
         Some((grant, *self.positions.get(&grant.class)?))
-    }
-
-    /// When a query needs a confirmation. `None` if it waits for a change.
-    fn confirmation_time(&self, query: &Query) -> Option<Instant> {
-        let Some((grant, position)) = self.grant(query).filter(|_| query.index > 0) else { return Some(query.arrived) };
-        let watchers = u32::try_from(self.peak.max(self.members.len())).unwrap_or(u32::MAX);
-        let spacing = (limits::CONFIRMATION_SPACING * watchers.saturating_sub(1)).min(limits::MAX_CONFIRMATION_SPACING);
-        let is_behind = query.index < position.last_change.max(1) || query.permissions != Some(grant.permissions);
-        is_behind.then(|| self.last_confirmation.map_or(query.arrived, |last| last + spacing))
-    }
-
-    fn wait(&self, query: &Query) -> Duration {
-        query.wait.unwrap_or(self.subscription.default_wait).min(self.subscription.max_wait)
-    }
-
-    fn remaining_wait(&self, query: &Query, now: Instant) -> Duration {
-        (query.arrived + self.wait(query)).since(now)
-    }
-
-    /// The latest end of a query (R8). All queries whose wait is over by then end with it, so they share a poll.
-    fn deadline(&self, query: &Query) -> Instant {
-        query.arrived + self.wait(query) + self.wait(query) / limits::WAIT_JITTER_FRACTION
     }
 }

@@ -1,6 +1,6 @@
 //! The materialized views of a client agent.
 //!
-//! The first blocking query for a list begins a view. Its task sends the polls that `queries.rs` decides on, applies the
+//! The first blocking query for a list begins a view. Its task sends the polls of its [`Line`], applies the
 //! deltas, and makes one body for all watchers of a class. It polls only while a query waits, and ends when none has come
 //! for a while.
 
@@ -13,12 +13,13 @@ use axum::body::Body;
 use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, HeaderValue, Request, StatusCode};
 use http_body_util::BodyExt;
+use quorate_agent::internal::sharing::{Line, Registration};
 use quorate_base::internal::{expensive_check, probe};
 use tokio::sync::{Notify, oneshot};
 
 use super::messages::{Class, POLL, PollResponse};
-use super::queries::{Poll, Queries, Query, Reply};
 use super::rows::{Delta, InvalidDelta, Rows};
+use super::subscriber::{self, Poll, Query, Reply, Subscriber};
 use super::{REARRANGING, parameters, target};
 use crate::budget::Account;
 use crate::error::Error;
@@ -64,11 +65,8 @@ pub struct Views {
     failures: AtomicU64,
 }
 
-#[derive(Default)]
 struct View {
-    queries: Mutex<Queries>,
-    /// A query has come, or the last one has gone.
-    changed: Notify,
+    line: Arc<Line<Subscriber>>,
     /// The rows of its largest class.
     rows: AtomicUsize,
 }
@@ -80,9 +78,6 @@ pub struct ViewRequest {
     options: ReadOptions,
     gzip: bool,
 }
-
-/// Takes a query out of its view when the client disconnects.
-struct Registration(Arc<View>, u64);
 
 #[derive(Debug, thiserror::Error)]
 enum PollError {
@@ -186,7 +181,7 @@ impl Views {
         forwarder: &Forwarder,
         request: &ViewRequest,
         reply: oneshot::Sender<Reply>,
-    ) -> Option<Registration> {
+    ) -> Option<Registration<Subscriber>> {
         let ReadOptions { index, wait, .. } = request.options;
         let arrived = edge.world.clock.now();
         let mut views = edge.views.views.locked();
@@ -203,10 +198,7 @@ impl Views {
             return None;
         }
         let token = request.token.clone();
-        let query = Query { token, index, wait, gzip: request.gzip, arrived, permissions: None, reply };
-        let id = view.queries.locked().add(query)?;
-        view.changed.notify_one();
-        Some(Registration(view, id))
+        view.line.join(Query { token, index, wait, gzip: request.gzip, arrived, permissions: None, reply })
     }
 
     pub fn metrics(&self) -> [Metric; 6] {
@@ -227,16 +219,6 @@ impl Views {
     }
 }
 
-impl Drop for Registration {
-    fn drop(&mut self) {
-        let mut queries = self.0.queries.locked();
-        queries.cancel(self.1);
-        if queries.is_empty() {
-            self.0.changed.notify_one();
-        }
-    }
-}
-
 /// The task of a view.
 struct Poller {
     world: World,
@@ -252,7 +234,7 @@ struct Poller {
 
 impl Poller {
     fn spawn(edge: &Edge, forwarder: &Forwarder, target: String) -> Arc<View> {
-        let view = Arc::<View>::default();
+        let view = Arc::new(View { line: Line::new(Subscriber::default()), rows: AtomicUsize::new(0) });
         let mut poller = Poller {
             world: edge.world.clone(),
             forwarder: forwarder.clone(),
@@ -287,18 +269,18 @@ impl Poller {
 
     async fn run(&mut self) {
         while let Some(mut poll) = self.next_poll().await {
-            poll.request.digests = self.classes.iter().map(|(class, rows)| (*class, rows.digest())).collect();
+            poll.request.message.digests = self.classes.iter().map(|(class, rows)| (*class, rows.digest())).collect();
             let received = tokio::select! {
                 biased;
                 received = self.send(&poll) => received,
-                () = self.alarm(), if poll.blocks.is_some() => continue,
+                () = self.view.line.alarm(&self.world), if poll.wait.is_some() => continue,
             };
             let applied = async {
                 let (headers, mut response) = received?;
                 self.apply(&mut response).await.map(|()| (headers, response))
             };
             match applied.await {
-                Ok((headers, response)) => self.answer(poll, &headers, &response).await,
+                Ok((headers, response)) => self.answer(&poll, &headers, &response).await,
                 Err(error @ PollError::Unavailable(_)) => self.fail(&poll, &error),
                 Err(error) => return self.suspend(&poll, &error).await,
             }
@@ -309,45 +291,22 @@ impl Poller {
     /// `None` when the view has been idle for long, and is removed.
     async fn next_poll(&self) -> Option<Poll> {
         loop {
-            let has_queries = {
-                let mut queries = self.view.queries.locked();
-                if let Some(poll) = queries.next_poll(self.world.clock.now()) {
-                    return Some(poll);
-                }
-                !queries.is_empty()
-            };
-            if has_queries {
-                self.alarm().await;
-            } else if self.world.timeout(limits::VIEW_IDLE, self.view.changed.notified()).await.is_none() {
-                let mut views = self.views.views.locked();
-                if self.view.queries.locked().is_empty() {
-                    views.remove(&self.target);
-                    return None;
-                }
+            if let Some(poll) = self.view.line.next_poll(&self.world, limits::VIEW_IDLE).await {
+                return Some(poll);
             }
-        }
-    }
-
-    /// Waits until a query needs a new poll, or no query is left.
-    async fn alarm(&self) {
-        loop {
-            let left = match &*self.view.queries.locked() {
-                queries if queries.is_empty() => return,
-                queries => queries.alarm().map(|alarm| alarm.since(self.world.clock.now())),
-            };
-            match left {
-                Some(Duration::ZERO) => return,
-                Some(left) => _ = self.world.timeout(left, self.view.changed.notified()).await,
-                None => self.view.changed.notified().await,
+            let mut views = self.views.views.locked();
+            if self.view.line.queries().is_empty() {
+                views.remove(&self.target);
+                return None;
             }
         }
     }
 
     async fn send(&self, poll: &Poll) -> Result<(HeaderMap, PollResponse), PollError> {
-        let blocks =
-            poll.blocks.map(|(index, wait)| format!("index={index}&wait={}ms", wait.as_micros().div_ceil(1000).max(1)));
+        let index = poll.request.index;
+        let blocks = poll.wait.map(|wait| format!("index={index}&wait={}ms", wait.as_micros().div_ceil(1000).max(1)));
         let request = Request::get(self.target.clone() + &blocks.unwrap_or_default());
-        let request = request.header(POLL, poll.request.to_header()).body(());
+        let request = request.header(POLL, poll.request.message.to_header()).body(());
         let (head, ()) = request.map_err(|_| PollError::Refused(StatusCode::BAD_REQUEST))?.into_parts();
         let response = Box::pin(self.forwarder.send(head, Content::nothing())).await.map_err(PollError::Unavailable)?;
         let (mut head, body) = response.into_parts();
@@ -415,8 +374,8 @@ impl Poller {
         Ok(())
     }
 
-    async fn answer(&mut self, poll: Poll, headers: &HeaderMap, response: &PollResponse) {
-        let answered = self.view.queries.locked().receive(poll, response, self.world.clock.now());
+    async fn answer(&mut self, poll: &Poll, headers: &HeaderMap, response: &PollResponse) {
+        let answered = subscriber::receive(&mut self.view.line.queries(), poll, response, self.world.clock.now());
         let mut is_busy = false;
         for (query, class, position) in answered {
             let body = match self.classes.get_mut(&class) {
@@ -446,7 +405,7 @@ impl Poller {
             _ => tracing::debug!(path, %error, "the poll of a view has failed"),
         }
         let error = if let PollError::Unavailable(error) = error { Some(error) } else { None };
-        self.view.queries.locked().fail(poll, error, self.world.clock.now());
+        subscriber::fail(&mut self.view.line.queries(), poll, error, self.world.clock.now());
     }
 
     /// Ends the view after a failure that the next poll may meet too, and lets no other one begin for a while.
@@ -458,14 +417,14 @@ impl Poller {
         self.fail(poll, error);
         self.release();
         debug_assert_eq!(self.memory, 0, "a suspended view keeps memory");
-        debug_assert!(self.view.queries.locked().is_empty(), "R8: a query waits in a suspended view");
+        debug_assert!(self.view.line.queries().is_empty(), "R8: a query waits in a suspended view");
         self.world.sleep(limits::VIEW_RETRY).await;
         self.views.views.locked().remove(&self.target);
     }
 
     /// Counts the memory of this view, and returns that of all.
     fn charge(&mut self) -> usize {
-        let members = if self.classes.is_empty() { 0 } else { self.view.queries.locked().memory() };
+        let members = if self.classes.is_empty() { 0 } else { self.view.line.queries().source.memory() };
         let memory = members + self.classes.values().map(Rows::memory).sum::<usize>();
         debug_assert!(self.views.memory.load(Relaxed) >= self.memory, "the memory of a view is not counted");
         self.views.memory.fetch_sub(std::mem::replace(&mut self.memory, memory), Relaxed);

@@ -1,0 +1,82 @@
+//! Connects the clients of a shared blocking query with the one task that polls a server for them.
+//!
+//! It only waits and wakes. `queries.rs` decides.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Notify;
+
+use super::queries::{Poll, Queries, Source};
+use crate::sync::{Mutex, MutexExt, MutexGuard};
+use crate::world::World;
+
+/// The queries that share their polls.
+pub struct Line<S: Source> {
+    queries: Mutex<Queries<S>>,
+    /// A query has come, or the last one has gone.
+    changed: Notify,
+}
+
+/// Takes a query out of its line when the client disconnects.
+pub struct Registration<S: Source>(Arc<Line<S>>, u64);
+
+impl<S: Source> Line<S> {
+    pub fn new(source: S) -> Arc<Self> {
+        Arc::new(Line { queries: Mutex::new(Queries::new(source)), changed: Notify::new() })
+    }
+
+    pub fn queries(&self) -> MutexGuard<'_, Queries<S>> {
+        self.queries.locked()
+    }
+
+    /// `None` if the source does not admit the query.
+    pub fn join(self: &Arc<Self>, query: S::Query) -> Option<Registration<S>> {
+        let id = self.queries().add(query)?;
+        self.changed.notify_one();
+        Some(Registration(self.clone(), id))
+    }
+
+    /// Waits until a poll is due. `None` when the line has been empty for `idle`.
+    pub async fn next_poll(&self, world: &World, idle: Duration) -> Option<Poll<S::Request>> {
+        loop {
+            let has_queries = {
+                let mut queries = self.queries();
+                if let Some(poll) = queries.next_poll(world.clock.now()) {
+                    return Some(poll);
+                }
+                !queries.is_empty()
+            };
+            if has_queries {
+                self.alarm(world).await;
+            } else if idle.is_zero() || world.timeout(idle, self.changed.notified()).await.is_none() {
+                return None;
+            }
+        }
+    }
+
+    /// Waits until a query needs a new poll, or no query is left. Then an open poll that waits must be given up.
+    pub async fn alarm(&self, world: &World) {
+        loop {
+            let left = match &*self.queries() {
+                queries if queries.is_empty() => return,
+                queries => queries.alarm().map(|alarm| alarm.since(world.clock.now())),
+            };
+            match left {
+                Some(Duration::ZERO) => return,
+                Some(left) => _ = world.timeout(left, self.changed.notified()).await,
+                None => self.changed.notified().await,
+            }
+        }
+    }
+}
+
+impl<S: Source> Drop for Registration<S> {
+    fn drop(&mut self) {
+        let mut queries = self.0.queries();
+        queries.cancel(self.1);
+        if queries.is_empty() {
+            self.0.changed.notify_one();
+        }
+    }
+}
