@@ -1,6 +1,7 @@
 //! What only quorate's own crates need. This module promises nothing: any release can change or remove its items.
 
 pub use crate::world::real::heap::reserve_heap;
+pub use crate::world::retry::Retry;
 
 /// TLS between hosts that know each other by their keys.
 pub mod host {

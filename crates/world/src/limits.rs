@@ -91,6 +91,8 @@ pub(crate) const OUTPUT_BACKLOG: usize = 4 << 20;
 
 // --- Problem reports -------------------------------------------------------------------------------------------------
 
+/// The pauses of a task that fails again and again double up to this. So a cure takes effect soon.
+pub(crate) const MAX_RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// A failure that also occurs during normal restarts and elections is reported only after it has lasted this long.
 pub(crate) const PROBLEM_DELAY: Duration = Duration::from_secs(10);
 /// A recurring problem is cleared this long after it last occurred. Longer than the pauses between retries.

@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use quorate_world::internal::Retry;
 use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -222,18 +223,19 @@ impl Answers<'_> {
     async fn say(&self, word: Word, number: u64, value: Bytes) -> bool {
         let (key, session, world) = (self.key(word, number), &self.call.session, self.http.world());
         let held = PutOptions { when: When::Acquire(session.clone()), ..PutOptions::default() };
-        let begun = world.clock.now();
+        let mut retry =
+            Retry::new(world, "output of a remote command", limits::TELL_AGAIN).within(limits::EXEC_PATIENCE);
         loop {
             let error = match self.http.kv_put(&key, value.clone(), &held).await {
                 Ok(done) => return done,
                 Err(error) => error,
             };
             let gone = matches!(self.http.session_info(session).await, Ok(None));
-            if gone || world.clock.now().since(begun) > limits::EXEC_PATIENCE {
+            if gone || !retry.has_time() {
                 tracing::warn!(%error, key, "cannot send the output of a remote command");
                 return false;
             }
-            world.sleep(limits::TELL_AGAIN).await;
+            retry.fail(error).await;
         }
     }
 }

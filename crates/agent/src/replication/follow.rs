@@ -10,6 +10,7 @@ use quorate_base::internal::probe;
 use super::Replica;
 use super::lineage::Offer;
 use super::messages::{Message, Subscription, parts, receive, send};
+use crate::backoff::Backoff;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::StreamKind;
@@ -32,18 +33,21 @@ struct Attempt {
 
 /// The pauses between attempts. Most failures cost nothing, and their cure must take effect soon. But an attempt that
 /// fetches much and fails would do the same again.
-struct Backoff(Duration);
+struct Pauses(Backoff);
 
-impl Backoff {
+impl Pauses {
+    fn new() -> Pauses {
+        Pauses(Backoff::new(limits::REPLICA_RETRY * 2, limits::MAX_REPLICA_RETRY))
+    }
+
     fn pause_after(&mut self, attempt: &Attempt) -> Duration {
         if attempt.advanced {
-            self.0 = limits::REPLICA_RETRY;
+            self.0.reset();
         }
         if attempt.exceeded.is_none() && attempt.fetched <= limits::REPLICA_PART as u64 {
             return limits::REPLICA_RETRY;
         }
-        self.0 = (self.0 * 2).min(limits::MAX_REPLICA_RETRY);
-        self.0
+        self.0.advance()
     }
 }
 
@@ -62,7 +66,7 @@ fn capacity(state: &State, dataset: &Dataset) -> Option<u64> {
 impl Replica {
     /// Runs until it is dropped.
     pub(super) async fn follow(&self) -> Infallible {
-        let (store, mut backoff) = (&self.node.store, Backoff(limits::REPLICA_RETRY));
+        let (store, mut backoff) = (&self.node.store, Pauses::new());
         // A revision that is too large stays in the source's history, also after its keys are deleted.
         let mut resumes = true;
         loop {
@@ -235,7 +239,7 @@ mod tests {
 
     #[test]
     fn only_attempts_that_fetch_in_vain_make_the_pause_longer() {
-        let mut backoff = Backoff(limits::REPLICA_RETRY);
+        let mut backoff = Pauses::new();
         let mut pause =
             |advanced, fetched, exceeded| backoff.pause_after(&Attempt { advanced, fetched, exceeded }).as_secs_f64();
         let refused = [(); 11].map(|()| pause(false, 2_000, Some(1_000)));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use quorate_world::internal::Retry;
 use uuid::Uuid;
 
 use super::{Inner, Life, Member, distance};
@@ -16,9 +17,11 @@ pub(super) async fn receive(inner: Opaque<Inner>) {
     // The buffer has one more byte than a datagram may have, to notice longer ones.
     let mut buffer = vec![0; limits::GOSSIP_DATAGRAM + 1];
     let capacity = Memory::of(&inner.world).members();
+    let mut retry = Retry::new(&inner.world, "reception of gossip", limits::ACCEPT_PAUSE);
     loop {
         match inner.socket.recv_from(&mut buffer).await {
             Ok((len, from)) => {
+                retry.succeed();
                 // Datagrams with ever more names must not fill the memory. Exchanges have their own bound.
                 let full = inner.members.borrow().len() >= capacity;
                 let known = || inner.members.borrow().iter().any(|member| member.address == from);
@@ -39,10 +42,7 @@ pub(super) async fn receive(inner: Opaque<Inner>) {
                     tokio::task::yield_now().await;
                 }
             }
-            Err(error) => {
-                tracing::warn!(%error, "cannot receive gossip");
-                inner.world.sleep(limits::ACCEPT_PAUSE).await;
-            }
+            Err(error) => retry.fail(error).await,
         }
     }
 }

@@ -21,6 +21,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use quorate_base::internal::{expensive_check, probe};
 use quorate_state::internal::{etcd_timers_after, session_ids_after, zookeeper_timers_after};
+use quorate_world::internal::Retry;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use uuid::Uuid;
@@ -345,13 +346,14 @@ impl<R: Leased> Lessor<R> {
     async fn end(&self, raft: &Raft, expiry: Expiry) {
         let Expiry { session, term } = expiry;
         probe!("a lease has run out, and its end is not proposed yet");
+        let mut retry = Retry::new(&self.world, "expiry of sessions and leases", limits::EXPIRY_RETRY);
         while let Err(error) = raft.propose_in(term, R::expire(session, term)).await {
             if raft.leads_in() != Some(term) {
                 // The next leader has given the session a new lease.
                 return tracing::debug!(%session, term, %error, "the end of a session is left to the next leader");
             }
             probe!("the end of a session is proposed again");
-            self.world.sleep(limits::EXPIRY_RETRY).await;
+            retry.fail(error).await;
         }
         self.hold().decided(expiry, self.world.clock.now());
         self.decided.notify_waiters();

@@ -36,7 +36,7 @@ use crate::raft::{Duties, Observer, Raft, View};
 use crate::state::acl::Change;
 use crate::state::history::Bounds;
 use crate::state::{AutopilotConfig, ClusterChange, Command, FACTS_VERSION, Touched, etcd, zookeeper};
-use crate::world::{Task, World};
+use crate::world::{ProblemKind, Task, World};
 
 pub use autopilot::{Condition, Report};
 pub use lessor::Renewed;
@@ -231,19 +231,15 @@ async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
     let Inner { world, identity, raft, .. } = inner;
     let mut registrar = Registrar::new(inner.dismissals.clone(), world.clock.now());
     let mut members = inner.members.clone();
+    // No step may hold up the others with a pause of its own.
+    let observe = |task, outcome: Result<()>| world.problems().observe(ProblemKind::TaskFailing, task, &outcome);
     while raft.leads_in() == Some(term) {
         // This comes first, because clients may send the first token as soon as there is a leader.
-        if let Err(error) = found_access(inner, term).await {
-            tracing::debug!(%error, "cannot create the first tokens and policies; trying again");
-        }
+        observe("creation of the first tokens", found_access(inner, term).await);
         let there = members.as_mut().map(|members| members.borrow_and_update().clone());
         registrar.look(identity, (there, &inner.changed_nodes), world, raft, (term, contact)).await;
-        if let Err(error) = keep_settings(inner, term).await {
-            tracing::debug!(%error, "cannot write the settings of the cluster; trying again");
-        }
-        if let Err(error) = authority::keep_root(raft, term, inner.trust_domain).await {
-            tracing::debug!(%error, "cannot write the root certificate; trying again");
-        }
+        observe("update of the cluster's settings", keep_settings(inner, term).await);
+        observe("renewal of the mesh's root", authority::keep_root(raft, term, inner.trust_domain).await);
         tokio::select! {
             () = world.sleep(if registrar.has_more() { limits::HOSTS_PAUSE } else { limits::RECONCILE }) => {}
             () = changed(&mut members) => {}

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_base::internal::probe;
+use quorate_world::internal::Retry;
 use tokio::sync::Notify;
 
 use crate::limits;
@@ -26,6 +27,7 @@ pub(super) async fn keep_time(world: World, raft: Raft, changed: Arc<Notify>) {
 /// Proposes that time has passed, whenever that has an effect. Never returns.
 async fn pass(world: &World, raft: &Raft, changed: &Notify, term: Option<u64>) {
     let Some(term) = term else { return std::future::pending().await };
+    let mut retry = Retry::new(world, "expiry of lock-delays and waits", limits::EXPIRY_RETRY);
     loop {
         let due = raft.view().state.next_due();
         let (Some(due), Some(now)) = (due, raft.log_time(term)) else {
@@ -39,8 +41,9 @@ async fn pass(world: &World, raft: &Raft, changed: &Notify, term: Option<u64>) {
             world.sleep(limits::FULL_DISK_RETRY).await;
         } else if let Err(error) = raft.propose_in(term, Command::LockPass).await {
             probe!("an entry that lets time pass for locks is proposed again");
-            tracing::debug!(%error, "cannot let time pass in the queues of locks; trying again");
-            world.sleep(limits::EXPIRY_RETRY).await;
+            retry.fail(error).await;
+        } else {
+            retry.succeed();
         }
     }
 }

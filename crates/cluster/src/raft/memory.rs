@@ -1,6 +1,7 @@
 //! Stores the smallest `limits.memory` among the servers in the state, where the quota and restores depend on it.
 
 use futures_util::future::join_all;
+use quorate_world::internal::Retry;
 use serde::{Deserialize, Serialize};
 
 use super::message::{Nothing, call};
@@ -47,14 +48,12 @@ impl Raft {
 
 /// Does that from time to time while this server leads.
 pub(super) async fn run(raft: Raft) {
+    let mut retry = Retry::new(&raft.inner.world, "update of the servers' memory", limits::PROFILE_RETRY);
     while raft.memory_limit().0.is_some() {
         let is_stored = raft.view().state.server_memory().is_some();
         raft.inner.world.sleep(if is_stored { limits::PROFILE_POLL } else { limits::PROFILE_RETRY }).await;
-        if raft.leads_in().is_some()
-            && raft.is_writable()
-            && let Err(error) = raft.update_server_memory().await
-        {
-            tracing::warn!(%error, "cannot store the memory of the servers; trying again");
+        if raft.leads_in().is_some() && raft.is_writable() {
+            retry.observe(raft.update_server_memory().await.map(drop)).await;
         }
     }
 }

@@ -4,6 +4,7 @@
 //! one. Until then newer commands are refused. From then on older servers cannot join.
 
 use futures_util::future::join_all;
+use quorate_world::internal::Retry;
 use uuid::Uuid;
 
 use super::Raft;
@@ -140,15 +141,14 @@ impl Raft {
 
 /// Tries to raise the cluster version while this server leads. Ends when it is the newest that this server knows.
 pub(super) async fn run(raft: Raft) {
+    let mut retry = Retry::new(&raft.inner.world, "rise of the cluster version", limits::UPGRADE_POLL);
     loop {
         raft.inner.world.sleep(limits::UPGRADE_POLL).await;
         if raft.view().state.cluster_version() >= STATE_FORMAT {
             return;
         }
-        if let Some(term) = raft.leads_in().filter(|_| raft.is_writable())
-            && let Err(error) = raft.upgrade(term).await
-        {
-            tracing::debug!(%error, "cannot raise the cluster version; trying again");
+        if let Some(term) = raft.leads_in().filter(|_| raft.is_writable()) {
+            retry.observe(raft.upgrade(term).await).await;
         }
     }
 }

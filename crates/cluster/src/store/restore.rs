@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use quorate_api::internal::{RestoreReport, RevivedToken};
 use quorate_base::internal::probe;
 use quorate_state::internal::KEPT_TOKEN_VERSION;
+use quorate_world::internal::Retry;
 use uuid::Uuid;
 
 use super::ext::StoreExt;
@@ -192,13 +193,13 @@ impl Store {
 
     /// Executes a step. Repeats it as long as it was certainly not applied and the state waits for it.
     async fn advance(&self, id: Uuid, stage: Stage) -> Result<u64> {
-        let world = &self.inner.world;
-        let deadline = world.clock.now() + limits::RESTORE_PATIENCE;
+        let mut retry =
+            Retry::new(&self.inner.world, "restore", limits::RESTORE_RETRY).within(limits::RESTORE_PATIENCE);
         loop {
             match self.submit(None, Command::Restore { id, stage: stage.clone() }).await {
-                Err(Error::Retry(_) | Error::Busy(_)) if world.clock.now() < deadline => {
+                Err(error @ (Error::Retry(_) | Error::Busy(_))) if retry.has_time() => {
                     probe!("a restore repeats a step");
-                    world.sleep(limits::RESTORE_RETRY).await;
+                    retry.fail(error).await;
                 }
                 answered => return settled(answered?),
             }

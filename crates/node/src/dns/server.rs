@@ -12,6 +12,7 @@ use async_trait::async_trait;
 use domain::base::iana::OptRcode;
 use futures_util::future::join_all;
 use quorate_base::internal::probe;
+use quorate_world::internal::Retry;
 use tokio::sync::{Semaphore, watch};
 
 use super::answer::{Aliases, Better, Reply, foreign, reverse_lookup};
@@ -322,6 +323,7 @@ async fn datagrams(edge: Arc<Edge>, socket: Arc<dyn Socket>, mut stopping: watch
     // One more byte than allowed shows that a question is too long.
     let mut buffer = vec![0; limits::DNS_QUESTION + 1];
     let mut busy = Duration::ZERO;
+    let mut retry = Retry::new(&edge.world, "reception of DNS questions", limits::ACCEPT_PAUSE);
     loop {
         if busy >= limits::DNS_TIME_SLICE {
             // The runtime then looks at the other sockets of this thread, which a task that only wakes itself prevents.
@@ -337,11 +339,11 @@ async fn datagrams(edge: Arc<Edge>, socket: Arc<dyn Socket>, mut stopping: watch
             Ok((len, _)) if len > limits::DNS_QUESTION => continue,
             Ok(received) => received,
             Err(error) => {
-                tracing::warn!(%error, "cannot receive DNS questions");
-                edge.world.sleep(limits::ACCEPT_PAUSE).await;
+                retry.fail(error).await;
                 continue;
             }
         };
+        retry.succeed();
         let mut reply = Box::pin(edge.clone().reply(buffer[..len].to_vec(), Way::Udp, from.address.ip()));
         let begun = edge.world.clock.now();
         let polled = poll_fn(|cx| Poll::Ready(reply.as_mut().poll(cx))).await;

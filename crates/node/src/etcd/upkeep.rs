@@ -1,6 +1,7 @@
 //! What a server does for etcd's API between calls: it notices a lost leader, and keeps its settings in the state.
 
 use quorate_cluster::internal::StoreExt;
+use quorate_world::internal::Retry;
 use tokio::sync::watch;
 
 use super::{Health, Service};
@@ -63,13 +64,12 @@ async fn publish(service: &Service, settings: Option<&Settings>) {
         let has_moved = state.etcd().endpoint(server) != url.as_deref();
         [history, has_moved.then(|| Change::Advertise { server, url: url.clone() })]
     };
+    let mut retry = Retry::new(&service.world, "update of etcd's settings", limits::ETCD_UPKEEP);
     loop {
         service.world.sleep(if settings.is_some() { limits::ETCD_UPKEEP } else { limits::ETCD_WITHDRAW }).await;
         for change in store.here(missing) {
-            if let Some(change) = change.filter(|_| store.knows_leader())
-                && let Err(error) = Box::pin(store.submit(None, Command::Etcd(change.into()))).await
-            {
-                tracing::debug!(%error, "cannot store the settings of etcd's API; trying again");
+            if let Some(change) = change.filter(|_| store.knows_leader()) {
+                retry.observe(Box::pin(store.submit(None, Command::Etcd(change.into()))).await.map(drop)).await;
             }
         }
     }

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use quorate_world::internal::Retry;
 use quorate_world::internal::succession;
 use serde::{Deserialize, Serialize};
 
@@ -72,10 +73,9 @@ pub(super) async fn answer(store: &Store, access: &AccessControl, guard: &Guard,
 
 /// Lets a server accept the certificates that any server has issued.
 pub(super) async fn admit_agents(store: Store, guard: Guard) {
+    let mut retry = Retry::new(store.world(), "acceptance of the agents' certificates", limits::ENROLLMENT_RETRY);
     loop {
-        if let Err(error) = admit_roots(&store, &guard) {
-            tracing::error!(%error, "cannot accept the certificates of agents");
-        }
+        retry.observe(admit_roots(&store, &guard)).await;
         store.world().sleep(limits::ENROLLMENT_RETRY).await;
     }
 }

@@ -5,6 +5,7 @@
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use quorate_cluster::internal::StoreExt;
+use quorate_world::internal::Retry;
 
 use crate::api::config_entry::{ConfigEntry, SERVICE_INTENTIONS};
 use crate::api::intention::DENY;
@@ -27,6 +28,7 @@ pub(super) fn task(store: &Store, config: &Config) -> Option<BoxFuture<'static, 
 
 async fn bootstrap(store: Store, mesh: Mesh) {
     let mut is_done = false;
+    let mut retry = Retry::new(store.world(), "bootstrap of the mesh", limits::MESH_BOOTSTRAP);
     loop {
         // A promotion ends the copy a moment after the election.
         let is_writable = |state: &State| {
@@ -34,7 +36,9 @@ async fn bootstrap(store: Store, mesh: Mesh) {
                 && (mesh.bootstrap.is_empty() || state.replicas().get(&Dataset::Config).is_none())
         };
         let leads = store.figures().raft.leads && store.here(is_writable);
-        is_done = leads && (is_done || write_missing(&store, &mesh).await.is_ok());
+        let outcome = if leads && !is_done { write_missing(&store, &mesh).await } else { Ok(()) };
+        is_done = leads && outcome.is_ok();
+        retry.observe(outcome).await;
         store.world().sleep(limits::MESH_BOOTSTRAP).await;
     }
 }

@@ -113,9 +113,8 @@ pub(super) fn follow(
         has_caught_up.store(true, Ordering::Release);
         let mut next_handover = store.world().clock.now();
         loop {
-            if let Err(error) = raise_acl(&store, configured, founded.as_ref()).await {
-                tracing::debug!(%error, "cannot store the cluster's access control; trying again");
-            }
+            let raised = raise_acl(&store, configured, founded.as_ref()).await;
+            store.world().problems().observe(ProblemKind::TaskFailing, "update of the access control", &raised);
             if configured == AclMode::Off
                 && store.world().clock.now() >= next_handover
                 && hand_over(&store, &access).await

@@ -16,6 +16,7 @@ mod memory;
 mod net;
 mod problems;
 pub mod real;
+pub(crate) mod retry;
 mod scoped;
 mod spawn;
 mod timeout;

@@ -17,6 +17,7 @@ use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use quorate_base::internal::probe;
+use quorate_world::internal::Retry;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -412,12 +413,11 @@ pub(super) fn refusal(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>
 
 /// Finishes the changes of earlier leaders while this server leads. Runs until the node stops.
 pub(super) async fn finish_changes(raft: Raft) {
+    let mut retry = Retry::new(&raft.inner.world, "change of the voters", limits::MEMBERSHIP_RETRY);
     loop {
         raft.inner.world.sleep(limits::MEMBERSHIP_RETRY).await;
-        if raft.is_leader()
-            && let Err(error) = raft.finish_change().await
-        {
-            tracing::warn!(%error, "cannot finish a change of the voters; trying again");
+        if raft.is_leader() {
+            retry.observe(raft.finish_change().await).await;
         }
     }
 }

@@ -17,12 +17,14 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use quorate_world::internal::Retry;
 
 use self::lease::Renewals;
 use self::watches::WatchTable;
 use super::{AccessError, AuthorizedStore, Caller, Scope, Store};
 use crate::budget::{Account, Host};
 use crate::error::{Error, Result};
+use crate::limits;
 use crate::state::zookeeper::{Change, Credentials, Handshake, Outcome};
 use crate::state::{Command, GuardedOrigin, Key, Quota, Reply, State, Subject};
 
@@ -146,6 +148,7 @@ impl ZooKeeperStore {
 /// While this server leads, deletes empty containers and the nodes whose TTL is over. Never returns.
 pub async fn reap(store: Store, interval: Duration) {
     let raft = &store.inner.raft;
+    let mut retry = Retry::new(store.world(), "deletion of expired znodes", limits::EXPIRY_RETRY);
     loop {
         store.world().sleep(interval).await;
         while let Some(term) = raft.leads_in()
@@ -154,11 +157,9 @@ pub async fn reap(store: Store, interval: Duration) {
             match raft.propose_in(term, Command::ZooKeeper(Change::Reap.into())).await.map(|response| response.reply) {
                 Ok(Reply::ZooKeeper(Outcome::Done { has_more: true, .. })) => {}
                 Ok(_) => break,
-                Err(error) => {
-                    tracing::debug!(%error, "cannot delete empty containers; trying again later");
-                    break;
-                }
+                Err(error) => retry.fail(error).await,
             }
         }
+        retry.succeed();
     }
 }

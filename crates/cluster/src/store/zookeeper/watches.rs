@@ -15,6 +15,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use quorate_base::internal::expensive_check;
 use quorate_state::internal::znode_events_after;
+use quorate_world::internal::Retry;
 use tokio::sync::Notify;
 
 use crate::budget::{Account, Permit, Resource};
@@ -194,14 +195,16 @@ impl WatchTable {
     pub async fn follow(self: Arc<Self>) {
         loop {
             self.usage.notified().await;
+            let mut retry = Retry::new(self.store.world(), "watches of ZooKeeper's clients", limits::FULL_DISK_RETRY);
             let wait = loop {
-                match self.store.inner.watch.wait(Scope::Key(Subject::Znode, "".into())) {
+                let pause = match self.store.inner.watch.wait(Scope::Key(Subject::Znode, "".into())) {
                     Ok(wait) => break wait,
-                    Err(error) => tracing::warn!(%error, "the watches of ZooKeeper's clients are late"),
-                }
+                    Err(error) => retry.fail(error),
+                };
                 self.catch_up().await;
-                self.store.world().sleep(limits::FULL_DISK_RETRY).await;
+                pause.await;
             };
+            retry.succeed();
             while self.advance_if_used().await {
                 self.store.world().stall_point(FaultPoint::ZooKeeperWatchWait).await;
                 tokio::select! {

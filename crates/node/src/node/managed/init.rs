@@ -13,6 +13,7 @@ use quorate_cluster::internal::hosts::Endorsements;
 use quorate_state::internal::SHARES_VERSION;
 use quorate_state::internal::in_place::InPlaceExt;
 use quorate_state::internal::roll::{RollChange, RollExt};
+use quorate_world::internal::Retry;
 use quorate_world::internal::host::HostKey;
 
 use super::credentials::Credentials;
@@ -185,12 +186,13 @@ impl Host {
 /// Repeats an idempotent write until this new server leads and has raised the cluster version.
 pub(super) async fn commit(store: &Store, command: Command) -> Result<()> {
     let attempts = async {
+        let mut retry = Retry::new(store.world(), "creation of the cluster", limits::ENROLLMENT_RETRY);
         loop {
             if store.here(State::cluster_version) >= command.first_version() {
                 match store.submit(None, &command).await {
                     Ok(response) => return response.reply.map(drop).map_err(|why| Error::Bug(why.to_string())),
                     Err(error) if !error.may_pass() => return Err(error),
-                    Err(error) => tracing::debug!(%error, "cannot create the cluster yet"),
+                    Err(error) => retry.fail(error).await,
                 }
             }
             store.world().sleep(limits::ENROLLMENT_RETRY).await;

@@ -9,6 +9,7 @@ use quorate_base::internal::probe;
 use quorate_state::internal::SHARES_VERSION;
 use quorate_state::internal::in_place::InPlaceExt;
 use quorate_state::internal::roll::{RebuildKey, RollChange, RollExt, RollRow};
+use quorate_world::internal::Retry;
 use quorate_world::internal::host::HostKey;
 use uuid::Uuid;
 
@@ -32,13 +33,11 @@ pub(super) fn rebuild_key_of_ca(ca_key: &Secret) -> HostKey {
 /// Runs until it is dropped.
 pub(super) async fn run(store: &Store, gossip: &Gossip) {
     let (world, mut searched) = (store.world(), (Members::default(), None));
+    let mut retry = Retry::new(world, "revocation and admission of hosts", limits::ROLL_POLL);
     loop {
         world.sleep(limits::ROLL_POLL).await;
         let Some(term) = store.raft().leads_in() else { continue };
-        if let Err(error) = (Duty { store, term }).step(gossip, &mut searched).await {
-            tracing::warn!(%error, "cannot apply the roll of hosts yet; trying again");
-            world.sleep(limits::RENEWAL_POLL).await;
-        }
+        retry.observe(Duty { store, term }.step(gossip, &mut searched).await).await;
     }
 }
 

@@ -9,6 +9,7 @@ use quorate_base::internal::probe;
 use quorate_cluster::internal::hosts::GossipExt;
 use quorate_state::internal::roll::RollExt;
 use quorate_state::internal::rotation::{Action, Progress, ROTATION_NAMES, RotationRow};
+use quorate_world::internal::Retry;
 use uuid::Uuid;
 
 use super::federation::Federator;
@@ -44,13 +45,11 @@ struct Driver<'a> {
 /// Runs until it is dropped.
 pub(super) async fn run(store: &Store, gossip: &Gossip, notices: &Notices, federator: &Federator) {
     let (driver, mut wait) = (Driver { store, gossip, notices, federator }, None);
+    let mut retry = Retry::new(store.world(), "rotation of secrets", limits::ROTATION_POLL);
     loop {
         store.world().sleep(limits::ROTATION_POLL).await;
         let Some(term) = store.raft().leads_in() else { continue };
-        if let Err(error) = Box::pin(driver.poll(term, &mut wait)).await {
-            tracing::warn!(%error, "cannot continue the rotation of secrets; trying again");
-            store.world().sleep(limits::RENEWAL_POLL).await;
-        }
+        retry.observe(Box::pin(driver.poll(term, &mut wait)).await).await;
     }
 }
 

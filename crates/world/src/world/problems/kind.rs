@@ -226,4 +226,7 @@ kinds! {
     RolloutFailed, "rollout_failed", Warning, CONDITION,
         "a rollout has failed",
         "push a corrected version of the folder, or run quorate kv rollback";
+    TaskFailing, "task_failing", Warning, SUSTAINED,
+        "a background task keeps failing",
+        "remove the cause that the message names, and look for other problems of the servers; the task tries again";
 }

@@ -16,6 +16,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use quorate_cluster::internal::hosts::{Federation, GossipExt};
 use quorate_state::internal::datacenters::{DatacenterRow, Datacenters, DatacentersExt, Report};
+use quorate_world::internal::Retry;
 use quorate_world::internal::host::Proof;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -137,16 +138,18 @@ impl Federator {
 
     /// Opens the WAN port, and joins each datacenter of which no server is alive there.
     async fn join_pool(&self) {
+        let mut retry =
+            Retry::new(self.store.world(), "opening of the port for other datacenters", limits::REPORT_RETRY);
         loop {
             self.wait_until_federated().await;
             let pool = match self.wan.open().await {
                 Ok(pool) => pool,
                 Err(error) => {
-                    tracing::error!(%error, "other datacenters cannot reach this server");
-                    self.store.world().sleep(limits::HOST_REFRESH).await;
+                    retry.fail(error).await;
                     continue;
                 }
             };
+            retry.succeed();
             let (members, datacenters) = (pool.members(), self.datacenters());
             let is_missing = |row: &&DatacenterRow| {
                 !members.iter().any(|it| it.life == Life::Alive && row.datacenter.roll.servers.contains_key(&it.id))

@@ -11,6 +11,7 @@ use quorate_cluster::internal::StoreExt;
 use quorate_cluster::internal::hosts::{enroll_host, is_rebuilt_from, server_in};
 use quorate_state::internal::datacenters::{Datacenter, DatacenterChange, Datacenters, Directory, Report};
 use quorate_state::internal::roll::{Roll, RollExt};
+use quorate_world::internal::Retry;
 use quorate_world::internal::host::Proof;
 use uuid::Uuid;
 
@@ -36,6 +37,7 @@ impl Federator {
     /// Runs until it is dropped.
     pub(super) async fn report(&self) {
         let (world, mut sent) = (self.store.world(), BTreeMap::new());
+        let mut retry = Retry::new(world, "reports to other datacenters", limits::FEDERATION_POLL);
         loop {
             world.sleep(limits::FEDERATION_POLL).await;
             let (term, known) = (self.store.raft().leads_in(), self.datacenters());
@@ -46,10 +48,8 @@ impl Federator {
                 }
                 stays
             });
-            if let Some(term) = term.filter(|_| known.admitted().next().is_some())
-                && let Err(error) = Box::pin(self.report_where_due(term, &mut sent)).await
-            {
-                tracing::debug!(%error, "cannot report to the other datacenters yet");
+            if let Some(term) = term.filter(|_| known.admitted().next().is_some()) {
+                retry.observe(Box::pin(self.report_where_due(term, &mut sent)).await).await;
             }
         }
     }
