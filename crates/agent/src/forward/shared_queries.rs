@@ -45,7 +45,7 @@ struct Query {
     wait: Duration,
     /// Other rights have ended a wait since it arrived. That raises no index, so its own wait would miss them.
     has_new_rights: bool,
-    /// Gets the answer. If this is dropped, the query is sent alone.
+    /// Gets the answer. If this is dropped, the answer was too large to be copied, and the client reads its own.
     answer: oneshot::Sender<Result<Response<Body>>>,
 }
 
@@ -87,7 +87,8 @@ impl SharedQueries {
             return answer;
         }
         drop(registration);
-        forwarder.send(with_wait(&head, (arrived + wait).since(forwarder.now())), Content::nothing()).await
+        // Its poll has ended. A second wait would miss what has ended it without a new index, such as other rights.
+        forwarder.send(with_wait(&head, Duration::ZERO), Content::nothing()).await
     }
 }
 

@@ -346,7 +346,7 @@ impl<R: Leased> Lessor<R> {
     async fn end(&self, raft: &Raft, expiry: Expiry) {
         let Expiry { session, term } = expiry;
         probe!("a lease has run out, and its end is not proposed yet");
-        let mut retry = Retry::new(&self.world, "expiry of sessions and leases", limits::EXPIRY_RETRY);
+        let mut retry = Retry::urgent(&self.world, "expiry of sessions and leases", limits::EXPIRY_RETRY);
         while let Err(error) = raft.propose_in(term, R::expire(session, term)).await {
             if raft.leads_in() != Some(term) {
                 // The next leader has given the session a new lease.

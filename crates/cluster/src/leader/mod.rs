@@ -25,6 +25,7 @@ pub mod versions;
 
 use std::sync::{Arc, OnceLock};
 
+use quorate_world::internal::Retry;
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
@@ -36,7 +37,7 @@ use crate::raft::{Duties, Observer, Raft, View};
 use crate::state::acl::Change;
 use crate::state::history::Bounds;
 use crate::state::{AutopilotConfig, ClusterChange, Command, FACTS_VERSION, Touched, etcd, zookeeper};
-use crate::world::{ProblemKind, Task, World};
+use crate::world::{Task, World};
 
 pub use autopilot::{Condition, Report};
 pub use lessor::Renewed;
@@ -231,15 +232,17 @@ async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
     let Inner { world, identity, raft, .. } = inner;
     let mut registrar = Registrar::new(inner.dismissals.clone(), world.clock.now());
     let mut members = inner.members.clone();
-    // No step may hold up the others with a pause of its own.
-    let observe = |task, outcome: Result<()>| world.problems().observe(ProblemKind::TaskFailing, task, &outcome);
+    // No step may hold up the others, so they share the pause at the end of a round.
+    let [mut access, mut settings, mut root] =
+        ["creation of the first tokens", "update of the cluster's settings", "renewal of the mesh's root"]
+            .map(|task| Retry::new(world, task, limits::RECONCILE));
     while raft.leads_in() == Some(term) {
         // This comes first, because clients may send the first token as soon as there is a leader.
-        observe("creation of the first tokens", found_access(inner, term).await);
+        access.note(found_access(inner, term).await);
         let there = members.as_mut().map(|members| members.borrow_and_update().clone());
         registrar.look(identity, (there, &inner.changed_nodes), world, raft, (term, contact)).await;
-        observe("update of the cluster's settings", keep_settings(inner, term).await);
-        observe("renewal of the mesh's root", authority::keep_root(raft, term, inner.trust_domain).await);
+        settings.note(keep_settings(inner, term).await);
+        root.note(authority::keep_root(raft, term, inner.trust_domain).await);
         tokio::select! {
             () = world.sleep(if registrar.has_more() { limits::HOSTS_PAUSE } else { limits::RECONCILE }) => {}
             () = changed(&mut members) => {}

@@ -27,14 +27,16 @@ pub(super) async fn keep_time(world: World, raft: Raft, changed: Arc<Notify>) {
 /// Proposes that time has passed, whenever that has an effect. Never returns.
 async fn pass(world: &World, raft: &Raft, changed: &Notify, term: Option<u64>) {
     let Some(term) = term else { return std::future::pending().await };
-    let mut retry = Retry::new(world, "expiry of lock-delays and waits", limits::EXPIRY_RETRY);
+    let mut retry = Retry::urgent(world, "expiry of lock-delays and waits", limits::EXPIRY_RETRY);
     loop {
         let due = raft.view().state.next_due();
         let (Some(due), Some(now)) = (due, raft.log_time(term)) else {
+            retry.succeed();
             changed.notified().await;
             continue;
         };
         if now < due {
+            retry.succeed();
             let left = Duration::from_millis(due.0 - now.0);
             let _ = world.timeout(left, changed.notified()).await;
         } else if !raft.is_writable() {

@@ -54,6 +54,8 @@ pub(super) async fn run(raft: Raft) {
         raft.inner.world.sleep(if is_stored { limits::PROFILE_POLL } else { limits::PROFILE_RETRY }).await;
         if raft.leads_in().is_some() && raft.is_writable() {
             retry.observe(raft.update_server_memory().await.map(drop)).await;
+        } else {
+            retry.succeed();
         }
     }
 }

@@ -149,6 +149,8 @@ pub(super) async fn run(raft: Raft) {
         }
         if let Some(term) = raft.leads_in().filter(|_| raft.is_writable()) {
             retry.observe(raft.upgrade(term).await).await;
+        } else {
+            retry.succeed();
         }
     }
 }

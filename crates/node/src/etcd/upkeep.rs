@@ -67,10 +67,10 @@ async fn publish(service: &Service, settings: Option<&Settings>) {
     let mut retry = Retry::new(&service.world, "update of etcd's settings", limits::ETCD_UPKEEP);
     loop {
         service.world.sleep(if settings.is_some() { limits::ETCD_UPKEEP } else { limits::ETCD_WITHDRAW }).await;
-        for change in store.here(missing) {
-            if let Some(change) = change.filter(|_| store.knows_leader()) {
-                retry.observe(Box::pin(store.submit(None, Command::Etcd(change.into()))).await.map(drop)).await;
-            }
+        let mut outcome = Ok(());
+        for change in store.here(missing).into_iter().flatten().filter(|_| store.knows_leader()) {
+            outcome = outcome.and(Box::pin(store.submit(None, Command::Etcd(change.into()))).await.map(drop));
         }
+        retry.observe(outcome).await;
     }
 }

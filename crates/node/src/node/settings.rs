@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_cluster::internal::StoreExt;
+use quorate_world::internal::Retry;
 
 use crate::acl::{AccessControl, ClusterView, Purpose};
 use crate::api::duration::GoDuration;
@@ -111,10 +112,10 @@ pub(super) fn follow(
             store.world().sleep(limits::SETTINGS_POLL).await;
         }
         has_caught_up.store(true, Ordering::Release);
+        let mut retry = Retry::new(store.world(), "update of the access control", limits::SETTINGS_POLL);
         let mut next_handover = store.world().clock.now();
         loop {
-            let raised = raise_acl(&store, configured, founded.as_ref()).await;
-            store.world().problems().observe(ProblemKind::TaskFailing, "update of the access control", &raised);
+            retry.note(raise_acl(&store, configured, founded.as_ref()).await);
             if configured == AclMode::Off
                 && store.world().clock.now() >= next_handover
                 && hand_over(&store, &access).await

@@ -26,6 +26,11 @@ impl<'a> Retry<'a> {
         Retry { world, task, backoff, deadline: None, is_failing: false }
     }
 
+    /// For a task whose delay clients feel, such as an expiry: all pauses are like the first one.
+    pub fn urgent(world: &'a World, task: &'static str, pause: Duration) -> Self {
+        Retry { world, task, backoff: Backoff::new(pause, pause), deadline: None, is_failing: false }
+    }
+
     /// Sets a deadline, which no pause outlasts. The task asks [`Retry::has_time`].
     pub fn within(mut self, timeout: Duration) -> Self {
         self.deadline = Some(self.world.clock.now() + timeout);
@@ -38,14 +43,12 @@ impl<'a> Retry<'a> {
 
     /// Reports a failure, and returns the pause before the next attempt.
     pub fn fail(&mut self, error: impl Display) -> Sleep {
-        tracing::debug!(task = self.task, %error, "a task has failed; trying again");
-        self.is_failing = true;
-        self.world.problems().report(ProblemKind::TaskFailing, self.task, error);
+        self.report(error);
         let left = self.deadline.map_or(Duration::MAX, |deadline| deadline.since(self.world.clock.now()));
         self.world.sleep(self.backoff.advance().min(left))
     }
 
-    /// Ends the problem, and makes the next pause the first one.
+    /// Ends the problem, and makes the next pause the first one. A round with nothing to do is a success too.
     pub fn succeed(&mut self) {
         if std::mem::take(&mut self.is_failing) {
             self.backoff.reset();
@@ -59,6 +62,20 @@ impl<'a> Retry<'a> {
             Ok(()) => self.succeed(),
             Err(error) => self.fail(error).await,
         }
+    }
+
+    /// The same without a pause, for one of several steps in a task that has its own period.
+    pub fn note(&mut self, outcome: Result<(), impl Display>) {
+        match outcome {
+            Ok(()) => self.succeed(),
+            Err(error) => self.report(error),
+        }
+    }
+
+    fn report(&mut self, error: impl Display) {
+        tracing::debug!(task = self.task, %error, "a task has failed; trying again");
+        self.is_failing = true;
+        self.world.problems().report(ProblemKind::TaskFailing, self.task, error);
     }
 }
 
@@ -116,6 +133,8 @@ mod tests {
         let pauses = [failure, failure, failure, failure, Ok(()), failure].map(|outcome| pause(&mut retry, outcome));
         assert_eq!((pauses, retry.has_time()), ([500, 1_000, 2_000, 2_000, 0, 500], true));
         assert_eq!((pause(&mut retry, failure), retry.has_time()), (200, false));
+        let mut urgent = Retry::urgent(&world, "task", Duration::from_millis(250));
+        assert_eq!([failure; 3].map(|outcome| pause(&mut urgent, outcome)), [250; 3]);
     }
 
     #[test]

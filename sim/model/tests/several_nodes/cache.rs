@@ -202,6 +202,31 @@ pub async fn shared_queries(t: &Testbed) -> Checked {
     ensure!(waits == idle, "a query without a client still waits")
 }
 
+/// Other rights raise no index, and the response is too large to be copied for the queries that share it.
+pub async fn shared_queries_end_with_their_rights(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, "limits { kv_max_value_size = 2000000 }"]).await?;
+    t.join("a1", &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    let server = t.at("s1");
+    let (reader, token) = server.create_token(r#"key_prefix "a/" { policy = "read" }"#).await?;
+    let narrow = json!({"Name": "narrow", "Rules": r#"key "a/large" { policy = "read" }"#});
+    let narrow = server.create("/v1/acl/policy", narrow).await?;
+    server.put("/v1/kv/a/large", "x".repeat(1_100_000).into()).await?;
+    server.put("/v1/kv/a/secret", "x".into()).await?;
+    let (index, client) = (server.index("/v1/kv/a/?recurse").await, t.at("a1").with(&reader));
+    let query = async |delay: f64| {
+        t.sleep(delay).await;
+        client.timed(&format!("GET /v1/kv/a/?recurse&index={index}&wait=8s"), Value::Null).await
+    };
+    let change = async {
+        t.sleep(1.0).await;
+        server.put(&token, json!({"Policies": [{"ID": narrow}]})).await
+    };
+    let (answers, changed) = join(join_all([0.0, 0.1, 0.2].map(query)), change).await;
+    changed?;
+    let ends = Vec::from_iter(answers.iter().map(|(answer, took)| (list(&answer.body).len(), *took)));
+    ensure!(ends.iter().all(|(keys, took)| *keys == 1 && *took < 2.0), "keys and seconds of the queries: {ends:?}")
+}
+
 /// The first probe after a pause is answered before the cache has caught up, because its query needs a majority.
 pub async fn cache_after_a_pause(t: &Testbed) -> Checked {
     t.found(&THREE, &[]).await?;

@@ -126,7 +126,7 @@ cases! {
     autopilot: votes_and_removals health_of_servers read_replicas failed_leave commands_beside_a_dead_voter
         servers_that_come_back_changed readiness_of_each_role readiness_after_a_lost_disk;
     cache: cached_answers cache_without_servers cache_after_a_pause bounds_of_the_cache shared_queries
-        cache_of_another_datacenter wait_for_an_evicted_answer;
+        shared_queries_end_with_their_rights cache_of_another_datacenter wait_for_an_evicted_answer;
     callers: requests_beside_revocations reused_request_ids repeated_bootstrap;
     catch_up: one_snapshot_beside_writes trailing_logs_spare_a_snapshot unreadable_log_for_a_follower;
     chunks: lists_in_chunks;

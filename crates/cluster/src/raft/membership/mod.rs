@@ -418,6 +418,8 @@ pub(super) async fn finish_changes(raft: Raft) {
         raft.inner.world.sleep(limits::MEMBERSHIP_RETRY).await;
         if raft.is_leader() {
             retry.observe(raft.finish_change().await).await;
+        } else {
+            retry.succeed();
         }
     }
 }

@@ -195,7 +195,8 @@ impl WatchTable {
     pub async fn follow(self: Arc<Self>) {
         loop {
             self.usage.notified().await;
-            let mut retry = Retry::new(self.store.world(), "watches of ZooKeeper's clients", limits::FULL_DISK_RETRY);
+            let mut retry =
+                Retry::urgent(self.store.world(), "watches of ZooKeeper's clients", limits::FULL_DISK_RETRY);
             let wait = loop {
                 let pause = match self.store.inner.watch.wait(Scope::Key(Subject::Znode, "".into())) {
                     Ok(wait) => break wait,

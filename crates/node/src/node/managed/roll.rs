@@ -36,7 +36,10 @@ pub(super) async fn run(store: &Store, gossip: &Gossip) {
     let mut retry = Retry::new(world, "revocation and admission of hosts", limits::ROLL_POLL);
     loop {
         world.sleep(limits::ROLL_POLL).await;
-        let Some(term) = store.raft().leads_in() else { continue };
+        let Some(term) = store.raft().leads_in() else {
+            retry.succeed();
+            continue;
+        };
         retry.observe(Duty { store, term }.step(gossip, &mut searched).await).await;
     }
 }

@@ -48,7 +48,10 @@ pub(super) async fn run(store: &Store, gossip: &Gossip, notices: &Notices, feder
     let mut retry = Retry::new(store.world(), "rotation of secrets", limits::ROTATION_POLL);
     loop {
         store.world().sleep(limits::ROTATION_POLL).await;
-        let Some(term) = store.raft().leads_in() else { continue };
+        let Some(term) = store.raft().leads_in() else {
+            retry.succeed();
+            continue;
+        };
         retry.observe(Box::pin(driver.poll(term, &mut wait)).await).await;
     }
 }

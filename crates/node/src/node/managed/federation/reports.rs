@@ -50,6 +50,8 @@ impl Federator {
             });
             if let Some(term) = term.filter(|_| known.admitted().next().is_some()) {
                 retry.observe(Box::pin(self.report_where_due(term, &mut sent)).await).await;
+            } else {
+                retry.succeed();
             }
         }
     }
