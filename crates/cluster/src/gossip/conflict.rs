@@ -44,9 +44,14 @@ impl Claim {
 }
 
 fn conflict(first: &Card, second: &Card) -> Error {
+    // A copy of a server can be the first, for example while the original restarts.
+    let caution = match second.server_port {
+        Some(_) => ". But if the first runs on a copy of this server's data, stop the first instead, and erase nothing",
+        None => "",
+    };
     Error::Operator(format!(
         "node id conflict: {} at {} and {} at {} both have the id {}. The first keeps it, and the second cannot join: \
-         start it with an empty data directory, a node name of its own, and without node_id",
+         start it with an empty data directory, a node name of its own, and without node_id{caution}",
         first.name, first.address, second.name, second.address, first.id
     ))
 }

@@ -78,6 +78,11 @@ impl Inner {
         }
     }
 
+    /// Whether a recovered cluster has answered. An agent that gave up now would begin its wait anew with each start.
+    pub(super) fn has_successor(&self) -> bool {
+        self.identity.guard.hosts().is_some_and(|hosts| !hosts.successors().is_empty())
+    }
+
     /// The cluster that has issued the roll of this host.
     pub(super) fn enrolled_cluster(&self) -> Option<Uuid> {
         self.identity.guard.hosts()?.cluster()

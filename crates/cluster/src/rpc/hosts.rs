@@ -147,7 +147,7 @@ struct Known {
     issued: Option<Arc<Roll>>,
     /// The cluster that has issued it.
     cluster: Option<Uuid>,
-    /// The servers of the other cluster that gossip has last refused to follow.
+    /// The servers of the other cluster that this host has last refused to follow.
     successors: Vec<SocketAddr>,
     /// From the state of this server.
     applied: Option<Arc<Roll>>,
@@ -250,12 +250,12 @@ impl Hosts {
         self.change(|known| known.cluster = cluster);
     }
 
-    /// Where gossip has seen the servers of a recovered cluster. They have proven nothing yet.
+    /// Where this host has seen the servers of a recovered cluster. They have proven nothing yet.
     pub fn successors(&self) -> Vec<SocketAddr> {
         self.0.known.borrow().successors.clone()
     }
 
-    pub(crate) fn set_successors(&self, servers: Vec<SocketAddr>) {
+    pub fn set_successors(&self, servers: Vec<SocketAddr>) {
         self.change(|known| known.successors = servers);
     }
 

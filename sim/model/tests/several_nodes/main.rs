@@ -183,7 +183,8 @@ cases! {
     strangers: requests_without_a_token handshakes_without_a_token hidden_keys_in_transactions writes_without_an_entry;
     successor: recovered_copy_enrolls_no_server_of_the_original
         agents_follow_a_recovery_once_the_original_is_silent agent_behind_a_long_cut_follows_a_copy_alone
-        restarted_agents_follow_a_recovery_one_by_one
+        restarted_agents_follow_a_recovery_one_by_one retry_max_lets_an_agent_wait_for_a_recovery
+        agent_without_its_last_cluster_id_waits_too
         copy_at_an_announced_address_stops_no_server;
     upgrade: features_wait_for_their_version backups_of_releases;
     views: views_have_the_bytes_of_servers watchers_share_a_delta delayed_deltas permissions_in_a_view

@@ -110,6 +110,33 @@ pub async fn agents_follow_a_recovery_once_the_original_is_silent(t: &Testbed) -
     cluster.at("a2").soon(15.0, MARK, status(200)).await.map(drop)
 }
 
+/// The agent would give up after ten seconds, and each new start would begin its minute again.
+pub async fn retry_max_lets_an_agent_wait_for_a_recovery(t: &Testbed) -> Checked {
+    let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1"]).await?;
+    for host in ["a1", "s1", "s2"] {
+        t.kill(host).await;
+    }
+    cluster.recover_copy().await?;
+    t.start("a1", &["retry_max = 2", "retry_interval = \"5s\""]).await?;
+    t.sleep(30.0).await;
+    let failure = t.failure("a1").await;
+    ensure!(failure.is_err(), "a1 has given up: {failure:?}")?;
+    cluster.has_followed("a1", "s3").await
+}
+
+pub async fn agent_without_its_last_cluster_id_waits_too(t: &Testbed) -> Checked {
+    let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1"]).await?;
+    t.kill("a1").await;
+    t.remove_file("a1", "last-cluster-id").await;
+    cluster.recover_copy().await?;
+    t.cut(&["a1"], &ORIGINAL);
+    t.start("a1", &[&format!("retry_join = [\"{}\"]", ip("s3"))]).await?;
+    t.sleep(20.0).await;
+    t.heal();
+    t.cut(&["s3"], &ORIGINAL);
+    cluster.is_with_original("a1").await
+}
+
 /// To this agent, the copy looks like a true recovery.
 pub async fn agent_behind_a_long_cut_follows_a_copy_alone(t: &Testbed) -> Checked {
     let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1", "a2"]).await?;

@@ -59,6 +59,8 @@ pub(super) struct Credentials {
     pub next_key: Option<Secret>,
     /// From the last enrollment.
     pub roll: Option<Compact<Arc<Roll>>>,
+    /// The cluster that has issued `roll`.
+    pub cluster: Option<Uuid>,
     pub attestation: Option<Compact<Attestation>>,
     pub endorsements: Option<Compact<Endorsements>>,
     /// `None` while it is the one that follows from `secret`.
@@ -95,6 +97,7 @@ impl Credentials {
             key: Some(Secret(HostKey::generate(world).pem())),
             next_key: None,
             roll: None,
+            cluster: None,
             attestation: None,
             endorsements: None,
             agent_token: None,

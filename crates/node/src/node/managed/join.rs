@@ -35,7 +35,8 @@ struct Claim {
 }
 
 impl Host {
-    /// Enrolls before the node starts, and waits for a server as `retry_max` allows.
+    /// Enrolls before the node starts, and waits for a server as `retry_max` allows. A recovered cluster that has
+    /// answered is waited for without a limit.
     pub(super) async fn join(&mut self, join: &Join) -> Result<()> {
         let world = self.world.clone();
         let encrypt = Encrypt { key: None, accepts_plain: false, connects_plain: false, keyring_file: true };
@@ -47,7 +48,9 @@ impl Host {
             match Box::pin(self.try_to_join(&keyring)).await {
                 Ok(()) => break,
                 Err(EnrollError::Unavailable(why))
-                    if timeout.is_zero() || world.clock.now().since(started) < timeout =>
+                    if timeout.is_zero()
+                        || world.clock.now().since(started) < timeout
+                        || !self.guards.hosts.successors().is_empty() =>
                 {
                     probe!("a joining host finds no server that can enroll it");
                     tracing::warn!("cannot join the cluster yet: {why}");
@@ -96,6 +99,7 @@ impl Host {
             credentials.used_join_token = token.or(credentials.used_join_token);
             credentials.token_addresses = token_addresses;
             credentials.primary = response.primary.or(credentials.primary.take());
+            credentials.cluster = response.cluster.filter(|_| response.roll.is_some()).or(credentials.cluster);
             // Each server has another signature, and a new one for the same roll is worth no write.
             if response.roll.is_some() && (response.roll != credentials.roll || credentials.attestation.is_none()) {
                 (credentials.roll, credentials.attestation) = (response.roll, response.attestation);

@@ -109,7 +109,9 @@ impl Host {
             credentials.roll.iter().for_each(|roll| hosts.set_issued(roll.0.clone()));
             if credentials.roll.is_some() && !config.server {
                 // Gossip reports a file that cannot be read.
-                hosts.set_cluster(raft::read_id(world, &settings.dir, "last-cluster-id").await.unwrap_or_default());
+                let last = raft::read_id(world, &settings.dir, "last-cluster-id").await.unwrap_or_default();
+                // An agent that named no cluster would enroll with a recovered copy at once.
+                hosts.set_cluster(last.or(credentials.cluster));
             }
             let mut host = Box::new(Host {
                 world: world.clone(),

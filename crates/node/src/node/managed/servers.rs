@@ -78,6 +78,9 @@ impl Host {
         }
         if !round.recovered.is_empty() && !self.credentials.identity.server {
             probe!("a client agent waits until its lost servers are silent");
+            if self.guards.hosts.successors().is_empty() {
+                self.guards.hosts.set_successors(round.recovered.clone());
+            }
             tracing::warn!(
                 servers = ?round.recovered,
                 "this agent follows a recovered cluster only after the original has been silent for {:?}",

@@ -98,7 +98,7 @@ kinds! {
          addresses that it joins";
     IdConflict, "id_conflict", Error, EVENT,
         "two hosts have one node id",
-        "stop the later host, and start it with an empty data directory, a node name of its own, and without node_id";
+        "find out which host is the clone, and start it with an empty data directory, a node name of its own, and without node_id";
     MemberFailed, "member_failed", Warning, EVENT,
         "a member has failed",
         "start its agent and open its port for gossip, or remove it with quorate force-leave";
