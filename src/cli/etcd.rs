@@ -27,7 +27,7 @@ pub enum Etcd {
     quorate etcd import http://10.0.0.1:2379\n  \
     quorate etcd import -follow -prefix=/registry/ http://10.0.0.1:2379,http://10.0.0.2:2379\n  \
     quorate etcd import -cutover -prefix=/registry/ http://10.0.0.1:2379\n  \
-    quorate etcd import -etcd-ca-file=ca.crt -etcd-cert=client.crt -etcd-key=client.key https://10.0.0.1:2379\n  \
+    quorate etcd import -etcd-ca-file=ca.crt -etcd-cert=c.crt -etcd-key=c.key https://10.0.0.1:2379\n  \
     ETCDCTL_PASSWORD=… quorate etcd import -etcd-user=root http://10.0.0.1:2379")]
 pub struct Import {
     /// A file with the CA certificates that verify etcd [default: the system's CAs]

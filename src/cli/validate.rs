@@ -21,7 +21,7 @@ use quorate_node::node;
     quorate validate /etc/quorate.d\n  \
     quorate validate base.json secrets.hcl\n  \
     quorate validate -config-format=hcl agent.conf\n\n\
-    Exits with 1 and a message if the configuration is invalid. Warns about settings without effect, and about\n\
+    Exits with 1 and a message if the configuration is invalid. Warns about settings without effect, and about \
     problems that would prevent startup only on this host, such as a missing certificate.")]
 pub struct Validate {
     /// The format of the files [default: by file extension]

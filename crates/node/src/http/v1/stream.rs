@@ -36,7 +36,7 @@ pub static ROUTES: &[Route] = &[Route {
         &[
             text("prefix", "Only keys with this prefix."),
             number("since", "Starts with the first change after this index."),
-            number("index", "Like `since`, but 0 means now. Servers of release 0.1.0 ignore this parameter."),
+            number("index", "Like `since`, but 0 means now."),
             duration("wait", "Has no effect, because a stream does not end."),
             flag("prev", "Adds the old entry to each change."),
         ],
