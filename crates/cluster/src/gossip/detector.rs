@@ -276,6 +276,10 @@ impl Core {
     }
 
     fn apply(&mut self, member: Known, spread: bool, wishes: &mut Wishes) {
+        // A suspicion or a challenge can be older than the revocation.
+        if self.revoked.contains(&member.id().id) {
+            return;
+        }
         wishes.news = true;
         if let Err(error) = self.swim.apply_many([member].into_iter(), spread, wishes) {
             tracing::debug!(%error, "cannot change a member");

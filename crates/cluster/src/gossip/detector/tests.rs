@@ -111,6 +111,16 @@ fn a_failure_from_before_an_election_is_checked_again() {
 }
 
 #[test]
+fn a_probe_from_before_its_revocation_does_not_list_a_host() {
+    let mut core = node();
+    hear(&mut core, Known::down(card(4)), 0);
+    assert!(core.challenge(Known::alive(card(5))));
+    core.revoked.extend([card(4).id, card(5).id]);
+    probe(&mut core, false, 10);
+    assert_eq!((life(&core, 4), life(&core, 5)), (None, None));
+}
+
+#[test]
 fn a_reaped_member_only_comes_back_alive() {
     let mut core = with_failure();
     probe(&mut core, false, RECONNECT + 3);
