@@ -16,11 +16,9 @@ pub mod display;
 pub mod dns;
 pub mod errands;
 pub mod etcd;
-pub mod events;
 pub mod freshness;
 pub mod generated;
 pub mod http;
-pub mod keyring;
 pub mod locks;
 pub mod machines;
 pub mod majority;
@@ -74,8 +72,6 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<tokens::Tokens>,
     draw::<services::Services>,
     draw::<freshness::Freshness>,
-    draw::<keyring::Keyring>,
-    draw::<events::Events>,
     draw::<members::Members>,
     draw::<crowd::Crowd>,
     draw::<rights::Rights>,
