@@ -38,7 +38,7 @@ const FOLLOWS_RIGHTS: usize = 1;
 /// there for changes. A connection that has moved to the workers has two.
 const TASKS: usize = 44;
 const TASKS_FOR_GOSSIP: usize = 10;
-const TASKS_FOR_SERVER: usize = 9;
+const TASKS_FOR_SERVER: usize = 10;
 const TASKS_FOR_AGENT: usize = 7;
 /// Tasks of a client agent, and for each server that it has asked: one for calls, one for the rpc stream, and two for
 /// HTTP/2.
