@@ -301,7 +301,8 @@ impl Bug {
         let tested = head("Test:").is_some();
         let arguments = head(if tested { "Test:" } else { "Arguments:" }).unwrap_or_default();
         // Without a scenario, the hunt for one bug needs all clients. The model's are among them.
-        let all_clients = if tested || arguments.contains("--scenario") { "" } else { "--disable model-first" };
+        let has_chosen = tested || arguments.contains("--scenario") || arguments.contains("model-first");
+        let all_clients = if has_chosen { "" } else { "--disable model-first" };
         let arguments = arguments.split_whitespace().chain(all_clients.split_whitespace()).map(str::to_owned).collect();
         Ok(Bug { what: must("What:")?, after: must("After:")?, arguments, tested, name, patch })
     }
@@ -330,7 +331,7 @@ mod tests {
     fn no_hunt_draws_a_small_run() {
         for bug in all().unwrap().iter().filter(|bug| !bug.tested) {
             let arguments = bug.arguments.join(" ");
-            assert!(arguments.contains("--scenario") || arguments.contains("--disable model-first"), "{}", bug.name);
+            assert!(arguments.contains("--scenario") || arguments.contains("model-first"), "{}", bug.name);
         }
     }
 
