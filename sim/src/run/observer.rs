@@ -44,6 +44,8 @@ const TASKS_FOR_AGENT: usize = 7;
 /// HTTP/2.
 const TASKS_OF_AGENT: usize = 23;
 const TASKS_FOR_LINK: usize = 4;
+/// A client agent keeps the view of the list that `freshness` has watched for longer than [`LET_GO`].
+const TASKS_FOR_VIEW: usize = 1;
 /// Tasks that keep one cached answer current, on the client agent or on its server.
 const TASKS_FOR_CACHED: usize = 2;
 /// Tasks of a name server.
@@ -240,7 +242,7 @@ fn idle_tasks(node: &Node, servers: usize, agents: usize) -> usize {
                 + TASKS_FOR_SERVER * (servers - 1)
                 + TASKS_FOR_AGENT * agents
         }
-        false => TASKS_OF_AGENT + TASKS_FOR_LINK * servers,
+        false => TASKS_OF_AGENT + TASKS_FOR_VIEW + TASKS_FOR_LINK * servers,
     };
     own + names + if node.setup.managed { TASKS_FOR_MANAGED } else { 0 }
 }
