@@ -58,9 +58,8 @@ fn reach(scene: &Scene, focus: Option<Focus>, point: FaultPoint) -> Reach {
         FaultPoint::DnsResponse => common(has_agents && scene.setup.names.is_some()),
         FaultPoint::SnapshotInstall | FaultPoint::SnapshotResult => common(scene.servers() > 1),
         FaultPoint::ZooKeeperWatchWait => common(scene.setup.zookeeper),
-        FaultPoint::Subscription | FaultPoint::ViewPoll | FaultPoint::SharedList => {
-            rare(focus == Some(Focus::Discovery))
-        }
+        FaultPoint::ViewPoll => rare(focus == Some(Focus::Discovery) || (has_agents && plays("freshness"))),
+        FaultPoint::Subscription | FaultPoint::SharedList => rare(focus == Some(Focus::Discovery)),
         FaultPoint::SyncWrite | FaultPoint::SyncResult | FaultPoint::SyncComparison => rare(plays("services")),
         FaultPoint::ReplicaBatch | FaultPoint::ReplicaResult => rare(scene.setup.federated),
         FaultPoint::StreamWait => rare(plays("readers")),
