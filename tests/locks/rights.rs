@@ -84,11 +84,10 @@ fn a_watch_sees_its_keys_again_when_its_rights_return() {
     let _watch = Running(watch.spawn().unwrap());
     let shows = |text: &str| std::fs::read_to_string(&out).unwrap().contains(text);
     wait_until("the empty list", || shows("null"));
-    // A change of rights wakes only a query that waits already.
-    let mut padding = String::new();
+    // A change of rights wakes only a query that waits already, and the same rights in other words are no change.
+    let mut rules = [KEYS, SESSIONS].into_iter().cycle();
     wait_until("the key", || {
-        padding.push(' ');
-        cluster.set_rules(&format!("{KEYS}{padding}"));
+        cluster.set_rules(rules.next().unwrap());
         shows("job/a")
     });
 }
