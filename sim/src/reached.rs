@@ -13,6 +13,7 @@ use quorate_model::obligations::{self, Counts, Item, Kind};
 // The probes that the simulator asks for by name.
 pub const SNAPSHOT: &str = "a server catches up by a snapshot";
 pub const RESTORE: &str = "a backup is restored";
+pub const SEALED: &str = "a restore is sealed, and has not switched yet";
 pub const JOINT: &str = "a server is between the two steps of a change of the voters";
 pub const SLOW_CATCH_UP: &str = "a snapshot and the log after it pass a slow link";
 
@@ -86,7 +87,7 @@ mod tests {
     #[test]
     fn each_name_belongs_to_one_probe() {
         let all = Probe::all();
-        for name in all.iter().map(|probe| probe.name).chain([SNAPSHOT, RESTORE, JOINT, SLOW_CATCH_UP]) {
+        for name in all.iter().map(|probe| probe.name).chain([SNAPSHOT, RESTORE, SEALED, JOINT, SLOW_CATCH_UP]) {
             assert_eq!(all.iter().filter(|probe| probe.name == name).count(), 1, "{name}");
         }
     }

@@ -18,7 +18,7 @@ const LONGEST: Duration = Duration::from_secs(4);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trap {
     pub probes: Vec<&'static Probe>,
-    /// A power failure, a crash, a partition or a pause.
+    /// A power failure, a crash, a partition, a pause, or a sync that takes the whole `duration`.
     pub effect: Kind,
     /// The calm phase ends it in any case.
     pub duration: Duration,
@@ -54,6 +54,7 @@ impl Trap {
         match self.effect {
             Kind::Partition if nodes == 1 => Fault::of(Kind::Pause, place),
             Kind::Partition => Fault::alone(place, nodes),
+            Kind::Sync => Fault::slow_sync(place, self.duration),
             effect => Fault::of(effect, place),
         }
     }

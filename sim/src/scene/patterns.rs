@@ -119,31 +119,28 @@ pub fn missed_joins(scene: &mut Scene) {
 /// change of one voter has only one step.
 pub fn joint_change(scene: &mut Scene) {
     let at = Duration::from_secs(1);
-    let probes = Vec::from_iter(Probe::all().into_iter().filter(|probe| probe.name == reached::JOINT));
-    let trap = Some(Trap { probes, effect: Kind::Power, duration: Duration::from_secs(3) });
-    let outlasts_an_election = Fault { trap, ..Fault::of(Kind::Trap, 0) };
+    let outlasts_an_election = trap_at(reached::JOINT, Kind::Power, Duration::from_secs(3));
     scene.draw.plan.retain(|planned| !planned.fault.kind.is_errand() && planned.fault.kind != Kind::Trap);
     let faults = [outlasts_an_election, Fault::of(Kind::Grow, 0)];
     scene.draw.plan.splice(..0, faults.map(|fault| Planned { at, until: at, fault }));
 }
 
-/// Syncs are slow during each restore.
+/// The last entry of a restore waits for a sync that outlasts some leases, and all other entries are quick.
 pub fn slow_restores(scene: &mut Scene) {
-    let plan = &mut scene.draw.plan;
-    let mut free = Duration::ZERO;
-    for restore in std::mem::take(plan) {
-        let at = restore.at + restore.fault.time();
-        if restore.at < free {
-            continue;
-        }
-        // A restore is four entries, each of which may wait for the one before it and then for its own sync: whichever
-        // of them is on its way when syncs are fast again, the others have taken long.
-        let drawn = restore.at.subsec_millis();
-        let sync = Duration::from_millis(300 + u64::from(drawn) % 700);
-        let until = at + sync * (3 + drawn / 7 % 6);
-        plan.extend([restore, Planned { at, until, fault: Fault::slow_sync(0, sync) }]);
-        free = until + Duration::from_secs(2);
-    }
+    // One for each pass of the probe that can spring a trap.
+    const TRAPS: usize = 5;
+    let (mut rng, at) = (Rng::named(scene.seed, "slow restores"), Duration::ZERO);
+    let traps = (0..TRAPS).map(|_| {
+        let fault = trap_at(reached::SEALED, Kind::Sync, Duration::from_millis(rng.between(300, 4_000)));
+        Planned { at, until: at, fault }
+    });
+    scene.draw.plan.splice(..0, traps);
+}
+
+/// A trap that waits for the probe of this name.
+fn trap_at(name: &str, effect: Kind, duration: Duration) -> Fault {
+    let probes = Vec::from_iter(Probe::all().into_iter().filter(|probe| probe.name == name));
+    Fault { trap: Some(Trap { probes, effect, duration }), ..Fault::of(Kind::Trap, 0) }
 }
 
 /// Single links break for the whole run.

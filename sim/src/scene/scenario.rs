@@ -236,7 +236,7 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "slow-restores",
-        about: "backups are restored while syncs take long, under locks that many want as soon as syncs are fast again",
+        about: "the last entry of a restore waits for a slow sync, under a lock that many want as soon as the restore is done",
         nodes: Some(1),
         features: &[],
         faults: &[Kind::Restore],
