@@ -598,7 +598,7 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: JEPSEN,
-        about: "the runs of `cargo jepsen`: three servers and a client agent, all kinds of clients, and many faults",
+        about: "the runs of `cargo jepsen`: three servers and a client agent, clients of Consul's API, and many faults",
         nodes: Some(3),
         features: &["agents"],
         faults: &[
