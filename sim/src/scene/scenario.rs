@@ -236,7 +236,7 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "slow-restores",
-        about: "the last entry of a restore waits for a slow sync, under a lock that many want as soon as the restore is done",
+        about: "the last entry of a restore waits for a slow sync, under a lock that many want right afterwards",
         nodes: Some(1),
         features: &[],
         faults: &[Kind::Restore],
