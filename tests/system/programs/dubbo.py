@@ -21,8 +21,8 @@ def start(role, name):
     host = Machine(name)
     first, *others = ensemble.addresses
     registry = f"zookeeper://quorate:{token}@{first}?backup={','.join(others)}&session=10000"
-    # Dubbo would choose any of the host's two networks.
-    host.start_java("-Ddubbo.network.interface.preferred=shared", "trial.Peer", role, name, registry)
+    # Dubbo would choose any of the host's two networks. The first one leads to the other hosts.
+    host.start_java("-Ddubbo.network.interface.preferred=eth0", "trial.Peer", role, name, registry)
     return host
 
 

@@ -50,7 +50,7 @@ class Database(Host):
             "bootstrap": {"dcs": {"postgresql": {"use_pg_rewind": True}}, "initdb": [{"wal-segsize": "1"}]},
             "postgresql": {
                 "bin_dir": max(glob("/usr/lib/postgresql/*/bin")),
-                "data_dir": f"{self.files}/data",
+                "data_dir": f"{self.files}/postgresql",
                 "pgpass": f"{self.files}/pgpass",
                 "listen": "*:5432",
                 "connect_address": f"{self.shared}:5432",
