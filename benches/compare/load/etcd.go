@@ -158,6 +158,10 @@ func prepareEtcdWatchers(load *Load, tally *Tally) (func(context.Context), error
 func (watcher *EtcdWatcher) start(prefix string, tally *Tally) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer time.AfterFunc(timeout, cancel).Stop()
+	// A watch begins at its server's revision. Without this read, a follower could still lack the previous load's last put.
+	if _, err := watcher.Get(ctx, prefix); err != nil {
+		return err
+	}
 	answers := watcher.Watch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 	first := <-answers
 	if !first.Created || first.Err() != nil {
