@@ -73,7 +73,9 @@ impl Raft {
         let _room = self.reserve_log(command, size).await?;
         let cost = Cost::of(&self.view().state, command, size);
         let permit = inner.admission.admit(&inner.world, client, cost).await?;
-        let proposal = inner.seal(self.log_clock().await?, origin, command.clone())?;
+        let clock = self.log_clock().await?;
+        self.require_first_version()?;
+        let proposal = inner.seal(clock, origin, command.clone())?;
         let mut in_flight = InFlight { world: &inner.world, permit: Some(permit), outcome: None };
         let began = inner.world.clock.now();
         let write = async {

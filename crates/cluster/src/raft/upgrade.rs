@@ -7,9 +7,9 @@ use futures_util::future::join_all;
 use quorate_world::internal::Retry;
 use uuid::Uuid;
 
-use super::Raft;
 use super::message::{ClusterVersionResponse, Join, Nothing, call};
 use super::types::Member;
+use super::{Raft, no_leader};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::CallKind;
@@ -65,6 +65,12 @@ impl Raft {
             }
             self.inner.world.sleep(limits::FORWARD_RETRY).await;
         }
+    }
+
+    /// The leader of a new cluster takes no write until it has stored the cluster's version, because the write would be
+    /// applied by the rules of the oldest version. The write waits and is sent again, as during an election.
+    pub(super) fn require_first_version(&self) -> Result<()> {
+        require(&self.view().state, self.inner.links.cluster.first_version()).map_err(|_| no_leader())
     }
 
     /// Tells the state the time of a restore, and the cluster of its backup, if its version stores them.

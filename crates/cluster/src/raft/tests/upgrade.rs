@@ -93,3 +93,13 @@ fn a_new_command_waits_for_the_last_server_and_then_no_old_server_joins() {
     let bounded = |world: World| async move { world.timeout(Duration::from_secs(120), Box::pin(test(&world))).await };
     real::block_on(bounded).unwrap().expect("the test hangs");
 }
+
+/// A plain write names no version, but the limits and rules by which it is applied depend on the cluster's.
+#[test]
+fn the_first_write_of_a_new_cluster_is_applied_under_its_version() {
+    run(|machine| async move {
+        let raft = machine.start().await.unwrap();
+        raft.propose(None, set("a", "1")).await.unwrap();
+        assert_eq!(raft.view().state.cluster_version(), STATE_FORMAT);
+    });
+}
