@@ -209,7 +209,7 @@ impl Raft {
     ) -> Result<TypedResponse> {
         let client = Proposer::of(origin.guard, host.map(Host::id), None);
         // An older server could not read a guard.
-        origin.guard.take_if(|_| self.view().state.cluster_version() < ISOLATION_VERSION);
+        origin.guard.take_if(|_| self.agreed_version(&self.view().state) < ISOLATION_VERSION);
         let mut carrying = Carrying {
             raft: self,
             client,

@@ -67,16 +67,20 @@ impl Raft {
         }
     }
 
-    /// The leader of a new cluster takes no write until it has stored the cluster's version, because the write would be
-    /// applied by the rules of the oldest version. The write waits and is sent again, as during an election.
+    /// Refuses a submitted write until the leader of a new cluster has stored the cluster's version. Otherwise the rules
+    /// of the oldest version would apply. [`Raft::propose_anywhere`] repeats the write, as during an election.
     pub(super) fn require_first_version(&self) -> Result<()> {
         require(&self.view().state, self.inner.links.cluster.first_version()).map_err(|_| no_leader())
     }
 
+    /// The cluster's version, also while the leader of a new cluster has yet to store it.
+    pub(super) fn agreed_version(&self, state: &State) -> u8 {
+        state.cluster_version().max(self.inner.links.cluster.first_version())
+    }
+
     /// Tells the state the time of a restore, and the cluster of its backup, if its version stores them.
     pub(crate) async fn prepare_restore(&self, id: Uuid, cluster: Option<Uuid>) -> Result<()> {
-        let version = self.linearizable().await?.state.cluster_version().max(self.inner.links.cluster.first_version());
-        if version >= FACTS_VERSION {
+        if self.agreed_version(&self.linearizable().await?.state) >= FACTS_VERSION {
             let change = ClusterChange::PrepareRestore { id, time: self.time().0, cluster };
             self.submit(None, Command::Cluster(change)).await?;
         }
@@ -107,7 +111,7 @@ impl Raft {
             return Ok(());
         }
         let supported = self.supported_version(*id, member).await?;
-        let version = self.view().state.cluster_version().max(self.inner.links.cluster.first_version());
+        let version = self.agreed_version(&self.view().state);
         if supported >= version {
             return Ok(());
         }

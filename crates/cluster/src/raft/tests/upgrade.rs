@@ -8,7 +8,8 @@ use bytes::Bytes;
 
 use super::*;
 use crate::rpc::{self, CallKind, Peer, Receiver, Sender};
-use crate::state::{ClusterChange, STATE_FORMAT};
+use crate::state::refusal::Refusal;
+use crate::state::{ClusterChange, Guard, STATE_FORMAT};
 
 struct Versioned {
     service: Service,
@@ -101,5 +102,19 @@ fn the_first_write_of_a_new_cluster_is_applied_under_its_version() {
         let raft = machine.start().await.unwrap();
         raft.propose(None, set("a", "1")).await.unwrap();
         assert_eq!(raft.view().state.cluster_version(), STATE_FORMAT);
+    });
+}
+
+#[test]
+fn the_first_write_of_a_new_cluster_keeps_its_guard() {
+    run(|machine| async move {
+        let raft = machine.start().await.unwrap();
+        let id = RequestId { incarnation: Uuid::from_u128(7), born: 0, sequence: 1, acknowledged_below: 1 };
+        let origin = |fingerprint| {
+            let guard = Guard { token: None, fingerprint: Some(fingerprint) };
+            GuardedOrigin { request: Some(id), rights: None, guard: Some(guard) }
+        };
+        raft.submit(origin(1), set("a", "1")).await.unwrap();
+        assert_eq!(raft.submit(origin(2), set("b", "2")).await.unwrap().reply, Err(Refusal::RequestIdReused));
     });
 }
