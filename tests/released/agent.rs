@@ -116,7 +116,7 @@ released! {
         requests sessions_per_client txn_max_req_len }
     all_variants [quorate_agent::config::LogLevel] { Debug Error Info Trace Warn }
     all_fields [quorate_agent::config::LogTargets] { file syslog }
-    fields [quorate_agent::config::Managed] { absent_host_ttl dir extra_names init init_from join_token }
+    fields [quorate_agent::config::Managed] { absent_host_ttl dir extra_names init init_from init_identity join_token }
     members [quorate_agent::config::Managed] { BACKUPS CA CERTIFICATE CREDENTIALS }
     all_fields [quorate_agent::config::Mesh] { allows_by_default authority bootstrap enabled sidecar_ports }
     members [quorate_agent::config::Mesh] { overrides_default }

@@ -5,7 +5,8 @@ released! {
     items [quorate_api::api, quorate::api, quorate_client::api, quorate_node::api, quorate::client::api,
         quorate_node::client::api] { NO_LEADER acl agent authority autopilot ca catalog cluster config_entry coordinate
         datacenter decode definition duration etcd event exec folder glob host intention join_token json kv lock login
-        metrics operator phrase problem query register rollout session sidecar summary time txn weak zookeeper }
+        metrics operator phrase problem query register rollout rotation session sidecar summary time txn weak zookeeper
+        }
     items [quorate_api::api::acl, quorate::api::acl, quorate_client::api::acl, quorate_node::api::acl,
         quorate::client::api::acl, quorate_node::client::api::acl] { AgentToken Bootstrap Copied Expanded Link
         NodeIdentity Policy PolicyHead Replication Role ServiceIdentity Token }
@@ -239,9 +240,11 @@ released! {
     members [quorate_api::api::intention::Source] { towards }
     items [quorate_api::api::join_token, quorate::api::join_token, quorate_client::api::join_token,
         quorate_node::api::join_token, quorate::client::api::join_token, quorate_node::client::api::join_token] {
-        CreateJoinTokenRequest EnrolledHost JoinTokenInfo }
+        CreateJoinTokenRequest EnrolledHost EnrollmentRequest EnrollmentStatus JoinTokenInfo }
     all_fields [quorate_api::api::join_token::CreateJoinTokenRequest] { addresses server ttl uses }
     all_fields [quorate_api::api::join_token::EnrolledHost] { accessor_id join_time node server }
+    fields [quorate_api::api::join_token::EnrollmentRequest] { enforce }
+    fields [quorate_api::api::join_token::EnrollmentStatus] { enabled enforced missing missing_count }
     all_fields [quorate_api::api::join_token::JoinTokenInfo] { expiration_time id server token uses_left }
     items [quorate_api::api::json, quorate::api::json, quorate_client::api::json, quorate_node::api::json,
         quorate::client::api::json, quorate_node::client::api::json] { Style Writer or_null to_vec }
@@ -304,9 +307,14 @@ released! {
         NO_LEADER NO_OTHER_PEER NO_PATH NO_SUCH_PEER PERMISSION_DENIED QUERY_NOT_FOUND TOO_LARGE UNKNOWN_CHECK
         UNKNOWN_SERVICE name_taken no_config_entry no_ttl nothing_to_delete }
     items [quorate_api::api::problem, quorate::api::problem, quorate_client::api::problem, quorate_node::api::problem,
-        quorate::client::api::problem, quorate_node::client::api::problem] { Diagnosis Problem }
-    fields [quorate_api::api::problem::Diagnosis] { nodes omitted problems }
+        quorate::client::api::problem, quorate_node::client::api::problem] { BackupFile CertificateExpiry Diagnosis
+        NodeDetails Problem ScheduledBackups }
+    fields [quorate_api::api::problem::BackupFile] { name size time }
+    fields [quorate_api::api::problem::CertificateExpiry] { expiration_time name renewed }
+    fields [quorate_api::api::problem::Diagnosis] { details nodes omitted problems }
+    fields [quorate_api::api::problem::NodeDetails] { backups certificates node }
     fields [quorate_api::api::problem::Problem] { age_seconds cause cure kind node severity subject summary transient }
+    fields [quorate_api::api::problem::ScheduledBackups] { directory encrypted files interval }
     items [quorate_api::api::query, quorate::api::query, quorate_client::api::query, quorate_node::api::query,
         quorate::client::api::query, quorate_node::client::api::query] { Created Dns Execution Explanation Failover
         NAME_PREFIX Origin Query Service Target Template }
@@ -344,6 +352,16 @@ released! {
     members [quorate_api::api::rollout::HostState] { name }
     fields [quorate_api::api::rollout::Rollout] { folder_revision hosts revision }
     fields [quorate_api::api::rollout::RolloutHost] { draft error host prefix revision state time }
+    items [quorate_api::api::rotation, quorate::api::rotation, quorate_client::api::rotation,
+        quorate_node::api::rotation, quorate::client::api::rotation, quorate_node::client::api::rotation] { AdminToken
+        RotatedSecret RotationRequest RotationStatus RotationStep }
+    fields [quorate_api::api::rotation::AdminToken] { accessor_id replaces_caller secret_id }
+    variants [quorate_api::api::rotation::RotatedSecret] { Ca Gossip Hosts Mesh }
+    fields [quorate_api::api::rotation::RotationRequest] { certificate compromised dry_run key overlap secrets
+        self_signed }
+    fields [quorate_api::api::rotation::RotationStatus] { ca compromised hosts hosts_done id leaked locked_out
+        overlap_end primary remaining secrets step waiting_for }
+    variants [quorate_api::api::rotation::RotationStep] { Done Retire Trust Use }
     items [quorate_api::api::session, quorate::api::session, quorate_client::api::session, quorate_node::api::session,
         quorate::client::api::session, quorate_node::client::api::session] { Behavior Created NewSession SERF_HEALTH
         ServiceCheck Session }

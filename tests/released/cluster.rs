@@ -95,7 +95,7 @@ released! {
     variants [quorate_cluster::raft::Lag] { Behind Disk NoLeader SlowWrites }
     members [quorate_cluster::raft::Lag] { ALL is_stale label }
     all_fields [quorate_cluster::raft::Member] { address name }
-    unchecked_members [quorate_cluster::raft::Observer] { applied published }
+    unchecked_members [quorate_cluster::raft::Observer] { applied concluded published }
     all_fields [quorate_cluster::raft::Options] { bootstrap checkpoints cluster copied discovery member multiplier
         read_replica }
     members [quorate_cluster::raft::Raft] { activity alive allow_rejoin ask change_votes cluster confirmed diagnostics
@@ -159,7 +159,8 @@ released! {
     members [quorate_cluster::rpc::StreamKind] { admit from_number number repeat since }
     items [quorate_cluster::storage, quorate_node::storage] { CURE CheckpointStore Wal checkpoint lock original small
         wal }
-    unchecked_members [quorate_cluster::storage::CheckpointStore] { disk_bytes failures install load write }
+    unchecked_members [quorate_cluster::storage::CheckpointStore] { compact disk_bytes failures install load meta space
+        write }
     members [quorate_cluster::storage::Wal] { append appended_bytes bytes close committed durable entries exists failed
         failure index_keeping last open purge purged save_committed save_vote segment_bytes syncs truncate_after vote
         writable }

@@ -114,9 +114,10 @@ released! {
     unchecked_members [quorate_state::state::Catalog] { shuffled_instances sort_by_distance }
     fields [quorate_state::state::Change] { after before key revision }
     unchecked_members [quorate_state::state::Change] { without_before }
-    variants [quorate_state::state::ClusterChange] { Configure LowerAcl PlanRestore PrepareRestore RaiseAcl ServerMemory
-        Upgrade }
+    variants [quorate_state::state::ClusterChange] { Configure KeepToken LowerAcl PlanRestore PrepareRestore RaiseAcl
+        ServerMemory Upgrade }
     unchecked_all_fields [quorate_state::state::ClusterChange::Configure] { enforce_agent_tokens lock_delay quota }
+    unchecked_all_fields [quorate_state::state::ClusterChange::KeepToken] { accessor restore }
     unchecked_all_fields [quorate_state::state::ClusterChange::PrepareRestore] { cluster id time }
     unchecked_all_fields [quorate_state::state::ClusterChange::Upgrade] { new version }
     all_variants [quorate_state::state::Command] { Acl Annotated Authority AutopilotSet Cluster Config Deregister
@@ -284,7 +285,8 @@ released! {
     items [quorate_state::state::enrollment, quorate_node::state::enrollment] { CaRow Change HostRow JoinTokenRow
         NewHost SecretHash }
     all_fields [quorate_state::state::enrollment::CaRow] { admin certificate key }
-    variants [quorate_state::state::enrollment::Change] { CreateToken ExpireHost Init Join RevokeHost RevokeToken }
+    variants [quorate_state::state::enrollment::Change] { CreateToken ExpireHost Init Join RevokeHost RevokeToken Roll
+        Rotate }
     unchecked_all_fields [quorate_state::state::enrollment::Change::CreateToken] { now token }
     unchecked_all_fields [quorate_state::state::enrollment::Change::ExpireHost] { accessor name }
     unchecked_all_fields [quorate_state::state::enrollment::Change::Join] { host replaces token }
@@ -349,13 +351,15 @@ released! {
     all_fields [quorate_state::state::folder::Erasure] { drafts history versions }
     fields [quorate_state::state::folder::ExpectedHost] { host prefix row state }
     all_fields [quorate_state::state::folder::FileRule] { encoding format pattern schema }
-    variants [quorate_state::state::folder::FolderChange] { Abandon Commit Discard Erase EraseCopies Merge Publish
-        Report RetireHost SetExtendedRule SetRule Stage }
+    variants [quorate_state::state::folder::FolderChange] { Abandon Commit Discard Erase EraseCopies InstanceReport
+        Merge Publish Report RetireHost SetExtendedRule SetRule Stage }
     members [quorate_state::state::folder::FolderChange] { new_rule }
     unchecked_all_fields [quorate_state::state::folder::FolderChange::Abandon] { upload }
     unchecked_all_fields [quorate_state::state::folder::FolderChange::Discard] { name prefix }
     unchecked_all_fields [quorate_state::state::folder::FolderChange::Erase] { erasure prefix recurse }
     unchecked_all_fields [quorate_state::state::folder::FolderChange::EraseCopies] { bases keys }
+    unchecked_all_fields [quorate_state::state::folder::FolderChange::InstanceReport] { host instance prefix previous
+        report }
     unchecked_all_fields [quorate_state::state::folder::FolderChange::Merge] { merged name revision }
     unchecked_all_fields [quorate_state::state::folder::FolderChange::Publish] { name prefix revision }
     unchecked_all_fields [quorate_state::state::folder::FolderChange::Report] { host prefix report }
@@ -428,29 +432,29 @@ released! {
         AuthorityTooLarge BackupExceedsMemory BackupExhaustsRevisions BackupIncomplete BackupNotSealed
         BackupPartOutOfOrder BackupTooLarge BindingRuleMethodChanged BuiltInPolicyChanged BuiltInPolicyDeleted
         CanaryFilterTooLong CatalogRowNotFound CheckTooLarge ClientNameTooLong ClusterLockDelayTooLong
-        ConfigEntryTooLarge DatacenterNameTooLong DraftChanged DraftNotAsReviewed DraftNotMerged EditTooLarge
-        EmptyAclName EmptyCatalogName EmptyKey EtcdClaimDelayed EtcdImport EtcdRevisionTooHigh EtcdUrlTooLong
-        ExpiryNotAllowed FactsNeedUpgrade FenceCheckFailed FenceCheckNotHeld FolderChanged FoldersNeedUpgrade
-        HostNameTaken ImportConflict ImportedLeaseInUse ImportsOverlap IncarnationFromFuture IndexCheckFailed
-        IndexCheckKeyNotFound IntentionIdTaken InvalidCatalogName InvalidEtcdLease InvalidEtcdTxn InvalidExpiry
-        InvalidFileRules InvalidHandshake InvalidIntentions InvalidJoinToken InvalidName InvalidSecretLength
-        InvalidUserChange InvalidZooKeeperSession JoinTokenForClients KeyExists KeyNotFound KeyOutsideFolder KeyTooLong
-        Legacy LegacyConflict LockDelayed LockHeld LockNotHeld LockSessionNotFound LockWaitTooLong LockWithoutValue
-        LockedTwice LossyKey MalformedConfigEntry MalformedIntention MeshSettingsTooLarge MessageTooLong
-        MultiResultsTooLarge NoSpaceForLongName NodeNameTaken NodeNotFound NodeWithoutAddress NotPublisher PairsTooLarge
-        PartlyApplied PolicyNotFound PublisherWithoutReview QueryIdTaken QueryNameIsId QueryNameTaken QueryNameTooLong
-        QueryNotFound QueryTooLong QuotaExceeded ReadOnlyCopy ReadOnlyImport ReplicaCoversLock ReplicaCoversOwnData
-        ReplicaOverlaps ReportFromFuture ReportTooLarge RequestIdOfAnotherToken RequestIdReused ReservedLock
-        ReviewRequired RevisionsExhausted RoleNotFound RoleTooLarge RoleWithRoles RolledBack RootTooLarge RuleTooLarge
-        SecretChanged SecretTaken SequenceZero ServiceNotFound SessionCheckCritical SessionCheckFailed
-        SessionCheckKeyNotFound SessionCheckNotFound SessionEnded SessionIdTaken SessionLockDelayTooLong
-        SessionNameTooLong SessionNotFound SessionTtlTooLong SettingsNeedUpgrade StaleCatalogDelete StaleCatalogSet
-        StaleDelete StaleSet TagsNeedUpgrade TokenLocalityChanged TooManyAclLinks TooManyDrafts TooManyFirstVersions
-        TooManyImports TooManyJoinTokens TooManyOpenRequests TooManyOperations TooManyPolicyDatacenters TooManyReplicas
-        TooManyReports TooManyRetiredRoots TooManyRules TooManySessionChecks TooManyTaggedAddresses TooManyTags
-        TooManyTemplatedPolicies TooManyTrimmedVersions TooManyUploads TooManyWaiters TxnReadsTooMuch UnknownPublisher
-        UnmetRequirement UnreadableBackup UnreadableCommand UpdateOutsideDataset UploadLost UserTooLarge ValueTooLarge
-        VerbNotFenceable VersionsBeingTrimmed ZnodeImport ZxidTooHigh }
+        ConfigEntryTooLarge CopiesTooMuch DatacenterNameTooLong DraftChanged DraftNotAsReviewed DraftNotMerged
+        EditTooLarge EmptyAclName EmptyCatalogName EmptyKey EtcdClaimDelayed EtcdImport EtcdRevisionTooHigh
+        EtcdUrlTooLong ExpiryNotAllowed FactsNeedUpgrade FenceCheckFailed FenceCheckNotHeld FolderChanged
+        FoldersNeedUpgrade HostNameTaken ImportConflict ImportedLeaseExists ImportedLeaseInUse ImportsOverlap
+        IncarnationFromFuture IndexCheckFailed IndexCheckKeyNotFound IntentionIdTaken InvalidCatalogName
+        InvalidEtcdLease InvalidEtcdTxn InvalidExpiry InvalidFileRules InvalidHandshake InvalidIntentions
+        InvalidJoinToken InvalidName InvalidSecretLength InvalidUserChange InvalidZooKeeperSession JoinTokenForClients
+        KeyExists KeyNotFound KeyOutsideFolder KeyTooLong Legacy LegacyConflict LockDelayed LockHeld LockNotHeld
+        LockSessionNotFound LockWaitTooLong LockWithoutValue LockedTwice LossyKey MalformedConfigEntry
+        MalformedIntention MeshSettingsTooLarge MessageTooLong MultiResultsTooLarge NoSpaceForLongName NodeNameTaken
+        NodeNotFound NodeWithoutAddress NotPublisher PairsTooLarge PartlyApplied PolicyNotFound PublisherWithoutReview
+        QueryIdTaken QueryNameIsId QueryNameTaken QueryNameTooLong QueryNotFound QueryTooLong QuotaExceeded ReadOnlyCopy
+        ReadOnlyImport ReplicaCoversLock ReplicaCoversOwnData ReplicaOverlaps ReportFromFuture ReportTooLarge
+        RequestIdOfAnotherToken RequestIdReused ReservedLock ReviewRequired RevisionsExhausted RoleNotFound RoleTooLarge
+        RoleWithRoles RolledBack RootTooLarge RuleTooLarge SecretChanged SecretTaken SequenceZero ServiceNotFound
+        SessionCheckCritical SessionCheckFailed SessionCheckKeyNotFound SessionCheckNotFound SessionEnded SessionIdTaken
+        SessionLockDelayTooLong SessionNameTooLong SessionNotFound SessionTtlTooLong SettingsNeedUpgrade
+        StaleCatalogDelete StaleCatalogSet StaleDelete StaleSet TagsNeedUpgrade TokenLocalityChanged TooManyAclLinks
+        TooManyDrafts TooManyFirstVersions TooManyImports TooManyJoinTokens TooManyOpenRequests TooManyOperations
+        TooManyPolicyDatacenters TooManyReplicas TooManyReports TooManyRetiredRoots TooManyRules TooManySessionChecks
+        TooManyTaggedAddresses TooManyTags TooManyTemplatedPolicies TooManyTrimmedVersions TooManyUploads TooManyWaiters
+        TxnReadsTooMuch UnknownPublisher UnmetRequirement UnreadableBackup UnreadableCommand UpdateOutsideDataset
+        UploadLost UserTooLarge ValueTooLarge VerbNotFenceable VersionsBeingTrimmed ZnodeImport ZxidTooHigh }
     members [quorate_state::state::refusal::Refusal] { is_conflict }
     unchecked_all_fields [quorate_state::state::refusal::Refusal::AclFieldTooLong] { limit what }
     unchecked_all_fields [quorate_state::state::refusal::Refusal::AclIdTaken] { id what }
@@ -461,6 +465,7 @@ released! {
     unchecked_all_fields [quorate_state::state::refusal::Refusal::BackupIncomplete] { parts staged }
     unchecked_all_fields [quorate_state::state::refusal::Refusal::BackupPartOutOfOrder] { number staged }
     unchecked_all_fields [quorate_state::state::refusal::Refusal::CatalogRowNotFound] { kind name }
+    unchecked_all_fields [quorate_state::state::refusal::Refusal::CopiesTooMuch] { limit }
     unchecked_all_fields [quorate_state::state::refusal::Refusal::DraftChanged] { name }
     unchecked_all_fields [quorate_state::state::refusal::Refusal::DraftNotAsReviewed] { current name revision }
     unchecked_all_fields [quorate_state::state::refusal::Refusal::DraftNotMerged] { key name }
@@ -473,6 +478,7 @@ released! {
     unchecked_all_fields [quorate_state::state::refusal::Refusal::FolderChanged] { base current prefix }
     unchecked_all_fields [quorate_state::state::refusal::Refusal::HostNameTaken] { name }
     unchecked_all_fields [quorate_state::state::refusal::Refusal::ImportConflict] { name }
+    unchecked_all_fields [quorate_state::state::refusal::Refusal::ImportedLeaseExists] { lease }
     unchecked_all_fields [quorate_state::state::refusal::Refusal::ImportedLeaseInUse] { key lease }
     unchecked_all_fields [quorate_state::state::refusal::Refusal::ImportsOverlap] { root }
     unchecked_all_fields [quorate_state::state::refusal::Refusal::IndexCheckFailed] { current expected key }
@@ -599,8 +605,8 @@ released! {
     unchecked_all_fields [quorate_state::state::txn::Operation::Service] { node service verb }
     items [quorate_state::state::users, quorate_node::state::users] { Change Invalid Password Permission ROOT Role User
         Users }
-    variants [quorate_state::state::users::Change] { AddRole AddUser DeleteRole DeleteUser Disable Enable
-        GrantPermission GrantRole RevokePermission RevokeRole SetPassword }
+    variants [quorate_state::state::users::Change] { AddRole AddUser DeleteRole DeleteUser Disable DisableAndLogOut
+        Enable GrantPermission GrantRole RevokePermission RevokeRole SetPassword }
     unchecked_all_fields [quorate_state::state::users::Change::AddRole] { role }
     unchecked_all_fields [quorate_state::state::users::Change::AddUser] { id password user }
     unchecked_all_fields [quorate_state::state::users::Change::DeleteRole] { role }
@@ -611,7 +617,8 @@ released! {
     unchecked_all_fields [quorate_state::state::users::Change::RevokeRole] { role user }
     unchecked_all_fields [quorate_state::state::users::Change::SetPassword] { password user }
     variants [quorate_state::state::users::Invalid] { EmptyRange EmptyRoleName EmptyUserName NoRootRole NoRootUser
-        PermissionNotGranted RoleExists RoleNotFound RoleNotGranted RootRequired UserExists UserNotFound }
+        PasswordBarred PermissionNotGranted RoleExists RoleNotFound RoleNotGranted RootRequired UserExists UserNotFound
+        }
     all_fields [quorate_state::state::users::Password] { hash secret }
     all_fields [quorate_state::state::users::Permission] { range reads writes }
     fields [quorate_state::state::users::Role] { permissions }

@@ -97,21 +97,23 @@ released! {
     fields [quorate_world::world::Problem] { age cause is_transient kind reports subject }
     variants [quorate_world::world::ProblemKind] { AwaitingRestore BackupFailed CertificateExpired CertificateExpiring
         CertificateUnusable ClockSkew ConnectionClosed ConnectionRejected DataDiffers DiskLow DnsDenied HandshakeFailed
-        IdConflict JoinFailed LimitNear LimitReached MemberFailed MemberSilent MetricsFailed NoLeader NoServer
-        NotAdmitted PeerRefused RenewalFailed ReplicationFailed RolloutFailed ServerLags ServerUnreachable
-        SettingConflict SyncRefused UdpBlocked UnknownToken UnsafeSetting WriteFailed WrongPassword }
+        HostMissing IdConflict ImportStalled ImportUnfinished JoinFailed LimitNear LimitReached LocksDelayed LoginsFail
+        MemberFailed MemberSilent MetricsFailed MoveUnfinished NoLeader NoServer NotAdmitted Overloaded PeerRefused
+        RenewalFailed ReplicationFailed RolloutFailed SecretsLost ServerLags ServerUnreachable SettingConflict
+        SyncRefused TaskFailing UdpBlocked UnknownToken UnsafeSetting UpgradeUnfinished WriteFailed WritesFail
+        WrongPassword }
     members [quorate_world::world::ProblemKind] { ALL cure name severity summary }
     members [quorate_world::world::Problems] { list sweep }
     unchecked_members [quorate_world::world::Problems] { observe replace report resolve }
-    unchecked_members [quorate_world::world::Program] { end kill }
+    unchecked_members [quorate_world::world::Program] { discard_output end kill }
     all_fields [quorate_world::world::Requester] { address asked }
     all_variants [quorate_world::world::Severity] { Error Warning }
     members [quorate_world::world::Severity] { name }
     unchecked_members [quorate_world::world::Socket] { ask local_addr poll_recv_from poll_request reply send_to }
     all_fields [quorate_world::world::SocketOwner] { group mode user }
     all_fields [quorate_world::world::Space] { available files files_free free total }
-    unchecked_members [quorate_world::world::Spawn] { blocking machine memory_limit pool problems processors program
-        spawn usage variable }
+    unchecked_members [quorate_world::world::Spawn] { blocking machine memory_limit memory_used pool problems processors
+        program spawn usage variable }
     unchecked_members [quorate_world::world::Task] { abort }
     all_fields [quorate_world::world::TaskLost] { }
     all_fields [quorate_world::world::Usage] { anonymous cpu open_files resident threads }
