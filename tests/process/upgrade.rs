@@ -2,6 +2,7 @@
 //! `tests/upgrade/make` has created them. All keys, tokens and passwords in them are test keys.
 
 mod checkpoints;
+mod datacenters;
 mod managed;
 
 use std::fs::{self, File};
@@ -17,7 +18,8 @@ use tempfile::TempDir;
 use crate::support::{Agent, free_port, request, stderr, stdout, value_of, wait_until};
 
 /// The releases, each with the format of its state.
-const VERSIONS: &[(&str, u8)] = &[("d675fcd", 6), ("6d5a829", 7), ("58f2a5b", 8), ("1e0523f", 9), ("6f931a25", 10)];
+const VERSIONS: &[(&str, u8)] =
+    &[("d675fcd", 6), ("6d5a829", 7), ("58f2a5b", 8), ("1e0523f", 9), ("6f931a25", 10), ("96a0d3cc", 11)];
 
 /// Access control as in `tests/upgrade/make`.
 const ACL: &str = r#"-hcl=acl { enabled = true, tokens {
@@ -84,6 +86,27 @@ fn check_user(agent: &Agent, etcd: SocketAddr, name: &str) {
         let range = json!({"key": STANDARD.encode(key)}).to_string();
         assert_eq!(request(etcd, "POST", "/v3/kv/range", &headers, range.as_bytes()).unwrap().status, status, "{key}");
     }
+}
+
+/// A user of etcd that was added without a password can get none.
+fn check_user_without_password(etcd: SocketAddr, name: &str) {
+    let change = json!({"name": name, "password": "new"}).to_string();
+    let headers = [("Authorization", "00000000-0000-4000-8000-00000000000a")];
+    let response = request(etcd, "POST", "/v3/auth/user/changepw", &headers, change.as_bytes()).unwrap();
+    assert!(response.status == 400 && response.text().contains("without a password"), "{}", response.text());
+}
+
+/// Cancels the import that has overwritten this node, and expects the empty node that the cluster had before.
+fn check_overwritten_node(agent: &Agent, path: &str) {
+    let data = || {
+        let node = &agent.get(&format!("/v1/zookeeper/nodes?path={path}")).json()["Node"];
+        assert_eq!(node["Path"], path);
+        value_of(node)
+    };
+    assert_eq!(data(), b"copied");
+    let cancel = agent.run(&["zookeeper", "import", "-cancel", &format!("127.0.0.1:18792{path}")]);
+    assert!(cancel.status.success(), "{}", stderr(&cancel));
+    assert_eq!(data(), b"");
 }
 
 /// Repeats the writes that had request ids, and expects their first responses. The state forgets an id by log time, which
@@ -162,6 +185,12 @@ fn check_data_directory(dir: &Path, version: &str, format: u8) {
     if format >= 10 {
         check_user(&agent, etcd, "log");
     }
+    if format >= 11 {
+        for half in ["checkpoint", "log"] {
+            check_user_without_password(etcd, &format!("{half}-certified"));
+            check_overwritten_node(&agent, &format!("/{half}-overwritten"));
+        }
+    }
 }
 
 #[test]
@@ -195,6 +224,20 @@ fn an_interrupted_restore_of_an_earlier_version_changes_nothing() {
             assert_eq!(agent.put("/v1/kv/new", "x").text().trim(), "true");
             assert_eq!(agent.get("/v1/kv/?keys").json(), json!(["before", "new"]));
         }
+    }
+}
+
+#[test]
+fn a_request_id_that_an_earlier_version_has_evicted_is_not_applied_again() {
+    for &(version, _) in versions_from(11) {
+        let unpacked = unpack(version, "flooded.tar.gz");
+        let dir = unpacked.path().join("flooded");
+        keep_in_place(&dir);
+        let agent = Agent::start(&["-server", "-bootstrap", "-node=flooded", "-data-dir", dir.to_str().unwrap()]);
+        let headers = [("X-Quorate-Request-Id", "00000000-0000-4000-8000-000000000001/1")];
+        let retry = request(agent.http, "PUT", "/v1/kv/once", &headers, b"first").unwrap();
+        assert!(retry.text().contains("too old to be remembered"), "{}", retry.text());
+        assert_eq!(agent.get("/v1/kv/once?raw").text(), "second");
     }
 }
 
@@ -246,6 +289,10 @@ fn a_backup_of_an_earlier_version_is_restored() {
                 let scope = &call(&agent, etcd, imports)["Imports"][0]["Scope"];
                 assert!(still_says(scope, &answers(version)[imports]["Imports"][0]["Scope"]), "{scope:#}");
             }
+        }
+        if format >= 11 {
+            check_user_without_password(etcd, "checkpoint-certified");
+            check_overwritten_node(&agent, "/checkpoint-overwritten");
         }
     }
 }

@@ -65,9 +65,11 @@ class ZooKeeper:
         if error := struct.unpack_from(">iqi", reply)[2]:
             sys.exit(f"ZooKeeper's call {opcode} for {path}: error {error}")
 
-    def create(self, name: str, mode: int, opcode: int = 1, identity: bytes = b"world:anyone", ttl: bytes = b"") -> None:
+    def create(
+        self, name: str, mode: int, opcode: int = 1, identity: bytes = b"world:anyone", ttl: bytes = b"", data: bytes = b"first"
+    ) -> None:
         all_permissions = struct.pack(">ii", 1, 31) + b"".join(map(with_length, identity.split(b":", 1)))
-        self.call(opcode, name, b"first", all_permissions + struct.pack(">i", mode) + ttl)
+        self.call(opcode, name, data, all_permissions + struct.pack(">i", mode) + ttl)
 
     def use_token(self, secret: str) -> None:
         self.exchange(struct.pack(">iii", -4, 100, 0) + with_length(b"digest") + with_length(f"quorate:{secret}".encode()))

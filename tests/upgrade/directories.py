@@ -1,4 +1,4 @@
-"""The part of `make` that writes the directories of a cluster of `-init`, and of a server that was killed in a restore.
+"""The part of `make` that writes the directories of clusters of `-init`, and of servers in rare states.
 
 Arguments: the program, a directory to work in, and the beginning of the archives' paths.
 """
@@ -6,14 +6,21 @@ Arguments: the program, a directory to work in, and the beginning of the archive
 import datetime
 import os
 import re
+import shutil
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness import call, run, send, spawn, wait_until
 
 QUORATE, WORK, ARCHIVES = sys.argv[1], Path(sys.argv[2]), sys.argv[3]
 SETTINGS = 'limits { memory = "4GiB" }, raft_logstore { wal { segment_size_mb = 8 } }'
+# The test key of `tests/process/encrypted_backups.rs`.
+RECIPIENT = "age1snr76c7hx6sd8er8ut8dey2f3y3mr69qmjaax3svvcelcrhp6fuqyzf3np"
+IDENTITY = "AGE-SECRET-KEY-1T5A6PTCAWNC3MZTX6Z8EZPAAE3Z8DWY8ANSD23GNPRJ3AF0WT4KSNYS0X7"
+# A server remembers the request ids of so many writers.
+REMEMBERED_WRITERS = 16_384
 
 
 def in_the_past() -> dict[str, str]:
@@ -43,6 +50,15 @@ class Agent:
         metrics = send("GET", url, headers={"X-Consul-Token": self.token})[0].decode()
         return int(re.search(rf"^quorate_{name}_index (\d+)", metrics, re.MULTILINE)[1])
 
+    def wait_for_checkpoint(self) -> int:
+        """Returns the index of a checkpoint that has all writes so far."""
+        applied = self.index("raft_applied")
+        wait_until("a checkpoint", lambda: self.index("checkpoint") >= applied)
+        return self.index("checkpoint")
+
+    def load_admin_token(self) -> None:
+        self.token = re.search("TOKEN='(.*)'", wait_until("admin.env", (self.dir / "admin.env").read_text))[1]
+
     def kill(self) -> None:
         self.process.kill()
         self.process.wait()
@@ -55,7 +71,7 @@ def pack(ending: str, *names: str) -> None:
 def write_managed_cluster() -> None:
     past = in_the_past()
     server = Agent("server", 11700, "-init", '-hcl=raft_snapshot_interval = "30s"', environment=past)
-    server.token = re.search("TOKEN='(.*)'", wait_until("admin.env", (server.dir / "admin.env").read_text))[1]
+    server.load_admin_token()
 
     def join(name: str, port: int) -> Agent:
         join_token = server.run("join-token", "create", "-ttl=720h", "-uses=3").split()[0]
@@ -70,9 +86,7 @@ def write_managed_cluster() -> None:
     client.call("PUT", "agent/service/register", {"Name": "web", "Port": 80, "Check": {"TTL": "24h"}})
     wait_until("the service", lambda: server.call("GET", "catalog/service/web"))
     server.run("snapshot", "save", WORK / "backup.snap")
-    applied = server.index("raft_applied")
-    wait_until("a checkpoint", lambda: server.index("checkpoint") >= applied)
-    checkpoint = server.index("checkpoint")
+    checkpoint = server.wait_for_checkpoint()
 
     for name, port in ("left", 11720), ("revoked", 11730):
         agent = join(name, port)
@@ -86,6 +100,91 @@ def write_managed_cluster() -> None:
     server.kill()
     client.kill()
     pack("managed", "server", "client", "backup.snap")
+
+
+def write_two_datacenters() -> None:
+    """dc1 has had three CAs. The overlap of the first has ended whenever a test runs, and that of the second lasts 90 years."""
+    past, checkpoints = in_the_past(), '-hcl=raft_snapshot_interval = "30s"'
+    primary = Agent("primary", 11800, "-init", "-serf-wan-port=11803", "-https-port=11804", checkpoints, environment=past)
+    primary.load_admin_token()
+
+    def join(name: str, port: int, kind: list[str], *flags: str) -> Agent:
+        join_token = primary.run("join-token", "create", *kind).split()[0]
+        agent = Agent(name, port, f"-join-token={join_token}", *flags, environment=past)
+        agent.token = primary.token
+        wait_until(f"the node {name}", lambda: agent.call("GET", f"health/node/{name}"))
+        return agent
+
+    def context(*arguments: object) -> None:
+        run(QUORATE, "context", *arguments, env=os.environ | {"QUORATE_CONTEXTS": str(WORK / "contexts.json")})
+
+    secondary = join("secondary", 11810, ["-server", "-datacenter=dc2"], "-serf-wan-port=11813", checkpoints)
+    member = join("member", 11820, [])
+    revoked_client = join("revoked-client", 11830, [])
+    revoked_server = join("revoked-server", 11840, ["-server"], "-serf-wan-port=11843")
+
+    # The hosts that will be revoked take part in the rotations, so only the roll can keep them out.
+    shutil.copy(primary.dir / "tls/ca.pem", WORK / "first-ca.pem")
+    shutil.copy(primary.dir / "admin.env", WORK / "former-admin.env")
+    primary.run("rotate", "all", f"-env-file={primary.dir / 'admin.env'}")
+    primary.load_admin_token()
+    secondary.token = primary.token
+
+    def save_signing_ca(name: str) -> None:
+        (WORK / name).write_text(run("openssl", "x509", "-in", primary.dir / "tls/ca.pem"))
+
+    save_signing_ca("old-ca.pem")
+    primary.run("rotate", "ca", f"-overlap={90 * 365 * 24}h")
+    save_signing_ca("new-ca.pem")
+    for name in "old-ca", "new-ca":
+        trust = [f"-ca-file={WORK / name}.pem", "-tls-server-name=server.dc1.consul"]
+        context("add", "-http-addr=https://127.0.0.1:11804", *trust, f"-token={primary.token}", name)
+    context("use", "new-ca")
+
+    def write_keys(name: str) -> None:
+        for datacenter in "dc1", "dc2":
+            wait_until(datacenter, lambda at=datacenter: primary.call("PUT", f"kv/{name}?dc={at}", at.encode()))
+
+    revoked_client.kill()
+    primary.run("join-token", "revoke", "-host", "revoked-client")
+    write_keys("checkpoint")
+    (WORK / "identity.txt").write_text(IDENTITY + "\n")
+    primary.run("snapshot", "save", f"-recipient={RECIPIENT}", WORK / "backup.snap.age")
+    # In a cluster of `-init`, a restore keeps the token of its caller.
+    primary.run("snapshot", "restore", f"-identity={WORK / 'identity.txt'}", WORK / "backup.snap.age")
+    secondary.wait_for_checkpoint()
+    checkpoint = primary.wait_for_checkpoint()
+
+    primary.run("join-token", "revoke", "-host", "revoked-server")
+    for server in primary, secondary:
+        wait_until("two members of the WAN pool", lambda at=server: len(at.call("GET", "agent/members?wan=1")) == 2)
+    write_keys("log")
+    if primary.index("checkpoint") != checkpoint:
+        sys.exit("the checkpoint has the second half, too: run it again")
+    hosts = primary, secondary, member, revoked_client, revoked_server
+    for host in hosts:
+        host.kill()
+    files = "first-ca.pem", "old-ca.pem", "new-ca.pem", "former-admin.env", "contexts.json", "identity.txt", "backup.snap.age"
+    pack("datacenters", *(host.dir.name for host in hosts), *files)
+
+
+def write_evicted_request_id() -> None:
+    """The first writer has set a key that has changed since. So many writers follow that only a hash of its id remains."""
+    server = Agent("flooded", 11760, "-server", "-bootstrap", '-hcl=raft_snapshot_interval = "30s"')
+
+    def write(writer: int, key: str) -> None:
+        request_id = f"00000000-0000-4000-8000-{writer:012}/1"
+        send("PUT", f"http://{server.address}/v1/kv/{key}", b"first", {"X-Quorate-Request-Id": request_id})
+
+    wait_until("its own node", lambda: server.call("GET", "health/service/consul"))
+    write(1, "once")
+    server.call("PUT", "kv/once", b"second")
+    with ThreadPoolExecutor(32) as pool:
+        # This compare-and-set fails, so it leaves no history.
+        list(pool.map(lambda writer: write(writer, "once?cas=0"), range(2, REMEMBERED_WRITERS + 10)))
+    server.wait_for_checkpoint()
+    server.kill()
+    pack("flooded", "flooded")
 
 
 def write_interrupted_restore() -> None:
@@ -112,4 +211,6 @@ def write_interrupted_restore() -> None:
 
 
 write_managed_cluster()
+write_two_datacenters()
+write_evicted_request_id()
 write_interrupted_restore()

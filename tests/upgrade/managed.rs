@@ -4,6 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use quorate::state::STATE_FORMAT;
+
 use crate::support::datacenter::{retry, wait_for};
 use crate::support::{Agent, free_port, program, request, stderr, stdout, wait_until};
 use crate::{release, stop};
@@ -48,6 +50,11 @@ fn run(dir: &Path, line: &str) -> String {
     })
 }
 
+fn cluster_version(dir: &Path) -> u64 {
+    let status: serde_json::Value = serde_json::from_str(&run(dir, "operator cluster status -format=json")).unwrap();
+    status["Version"].as_u64().unwrap()
+}
+
 fn admin_token(dir: &Path) -> String {
     let exports = fs::read_to_string(dir.join("s1/admin.env")).unwrap();
     exports.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN=")).unwrap().trim_matches('\'').into()
@@ -71,6 +78,7 @@ fn a_cluster_of_init_revokes_rotates_and_restores_after_the_upgrade() {
     let (old_token, old_ca) = (admin_token(dir), fs::read_to_string(dir.join("a1/tls/ca.pem")).unwrap());
     run(dir, "kv put k before");
     run(dir, "snapshot save old.snap");
+    let from = cluster_version(dir);
 
     let mut staying = Vec::new();
     for host in hosts.into_iter().map(Host::restart) {
@@ -78,8 +86,18 @@ fn a_cluster_of_init_revokes_rotates_and_restores_after_the_upgrade() {
         staying.push(host);
     }
     let revoked = staying.split_off(3);
+    wait_for("the new cluster version", u64::from(STATE_FORMAT), || cluster_version(dir));
     let has_roll = |name| fs::read_to_string(dir.join(name).join("credentials")).unwrap().contains(r#""roll":""#);
     wait_until("the roll", || ["s1", "s2", "s3", "a1", "a2"].into_iter().all(has_roll));
+    let mut names = vec!["a1", "s1", "s2"];
+    if from >= 11 {
+        // A client agent that is never upgraded joins these servers, and follows their rotation.
+        let token = run(dir, "join-token create");
+        let old = Host::start(dir, "a3", format!("-join-token={}", token.trim()));
+        wait_until("its join", || old.status(READ, &old_token) == 200);
+        staying.push(old);
+        names.insert(1, "a3");
+    }
     for name in ["s3", "a2"] {
         run(dir, &format!("join-token revoke -host {name}"));
     }
@@ -101,5 +119,5 @@ fn a_cluster_of_init_revokes_rotates_and_restores_after_the_upgrade() {
     assert_eq!(run(dir, "kv get k"), "before\n");
     assert!(!fs::read_to_string(dir.join("a1/tls/ca.pem")).unwrap().contains(&old_ca));
     let enrolled = run(dir, "join-token hosts");
-    assert_eq!(Vec::from_iter(enrolled.lines().skip(1).map(|line| &line[..2])), ["a1", "s1", "s2"]);
+    assert_eq!(Vec::from_iter(enrolled.lines().skip(1).map(|line| &line[..2])), names);
 }

@@ -48,7 +48,10 @@ fn a_checkpoint_of_format_9_is_loaded_with_all_tables_that_the_format_added() {
 #[test]
 fn the_checkpoints_of_a_release_have_rows_in_every_table() {
     for &(version, format) in versions_from(10) {
-        let archives = [("tar.gz", "."), ("managed.tar.gz", "server"), ("restoring.tar.gz", "restoring")];
+        let mut archives = vec![("tar.gz", "."), ("managed.tar.gz", "server"), ("restoring.tar.gz", "restoring")];
+        if format >= 11 {
+            archives.extend([("datacenters.tar.gz", "primary"), ("flooded.tar.gz", "flooded")]);
+        }
         let filled = BTreeSet::from_iter(archives.into_iter().flat_map(|(ending, dir)| tables(version, ending, dir)));
         // A newer format has tables that the release did not know.
         if format == STATE_FORMAT {

@@ -11,19 +11,24 @@ use crate::support::{Agent, Response, free_port, request, stdout, wait_until};
 
 const ARCHIVE: &str = "managed.tar.gz";
 
-fn spawn(dir: &Path, flag: &str) -> Agent {
+pub(super) fn spawn(dir: &Path, flags: &[String]) -> Agent {
     let no_default_ports = "-hcl=ports { https = -1, etcd = -1, zookeeper = -1 }";
-    Agent::spawn(&["-bind=127.0.0.1", no_default_ports, "-data-dir", dir.to_str().unwrap(), flag])
+    let common = ["-bind=127.0.0.1", no_default_ports, "-data-dir", dir.to_str().unwrap()];
+    Agent::spawn(&Vec::from_iter(common.into_iter().chain(flags.iter().map(String::as_str))))
 }
 
-fn admin_token(server: &Path) -> String {
-    let exports = fs::read_to_string(server.join("admin.env")).unwrap();
+pub(super) fn admin_token(server: &Path) -> String {
+    token_in(&server.join("admin.env"))
+}
+
+pub(super) fn token_in(env_file: &Path) -> String {
+    let exports = fs::read_to_string(env_file).unwrap();
     let quoted = exports.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN=")).unwrap();
     quoted.trim_matches('\'').into()
 }
 
 /// Waits until the request succeeds.
-fn send(agent: &Agent, token: &str, method: &str, path: &str) -> Response {
+pub(super) fn send(agent: &Agent, token: &str, method: &str, path: &str) -> Response {
     let mut response = Response::default();
     wait_until(path, || {
         response = request(agent.http, method, path, &[("X-Consul-Token", token)], b"").unwrap_or_default();
@@ -36,11 +41,11 @@ fn check_cluster(dir: &Path) {
     let server_dir = dir.join("server");
     keep_in_place(&server_dir);
     let (token, port) = (admin_token(&server_dir), free_port());
-    let server = spawn(&server_dir, &format!("-server-port={port}"));
+    let server = spawn(&server_dir, &[format!("-server-port={port}")]);
     let get = |agent: &Agent, path: &str| send(agent, &token, "GET", path);
     assert_eq!(get(&server, "/v1/catalog/service/web").json()[0]["Node"], "client");
 
-    let client = spawn(&dir.join("client"), &format!("-retry-join=127.0.0.1:{port}"));
+    let client = spawn(&dir.join("client"), &[format!("-retry-join=127.0.0.1:{port}")]);
     for agent in [&server, &client] {
         for path in ["/v1/kv/checkpoint?raw", "/v1/kv/log?raw"] {
             assert_eq!(get(agent, path).text(), "value");
@@ -94,7 +99,7 @@ fn a_rebuild_takes_the_ca_from_a_backup_of_an_earlier_version() {
     for &(version, _) in versions_from(10) {
         let unpacked = unpack(version, ARCHIVE);
         let dir = unpacked.path();
-        let _server = spawn(&dir.join("new"), &format!("-init-from={}", dir.join("backup.snap").display()));
+        let _server = spawn(&dir.join("new"), &[format!("-init-from={}", dir.join("backup.snap").display())]);
         wait_until("the new cluster", || dir.join("new/admin.env").exists());
         let ca = |host: &str| fs::read_to_string(dir.join(host).join("tls/ca.pem")).unwrap();
         assert_eq!(ca("new"), ca("server"));
