@@ -1,5 +1,5 @@
-//! The steps of docs/operate/recovery.md for a lost primary datacenter, with three servers in each datacenter. The commands and
-//! the settings come from the page. Only its example address and its word TOKEN are replaced.
+//! The manual's steps for a lost primary datacenter, with three servers in each datacenter. The commands and the
+//! settings come from the pages. Only their example address and their word TOKEN are replaced.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -8,7 +8,8 @@ use std::process::Command;
 use crate::support::datacenter::{Client, Datacenter, ROOT, Token, retry, root_as, wait_for};
 use crate::support::{program, stderr};
 
-const PAGE: &str = include_str!("../../docs/operate/recovery.md");
+const PAGES: &str =
+    concat!(include_str!("../../docs/operate/recovery.md"), include_str!("../../docs/operate/without-join-tokens.md"));
 
 /// The numbered steps of a section. A test must take each of them, in their order.
 struct Steps<'a> {
@@ -21,7 +22,7 @@ struct Steps<'a> {
 
 impl<'a> Steps<'a> {
     fn of(heading: &str, dir: &'a Path, two: &Datacenter) -> Steps<'a> {
-        let section = PAGE.split_once(&format!("\n### {heading}\n")).unwrap().1.split("\n#").next().unwrap();
+        let section = PAGES.split_once(&format!("\n### {heading}\n")).unwrap().1.split("\n#").next().unwrap();
         let mut left = VecDeque::<String>::new();
         for line in section.lines() {
             if let Some(text) = line.strip_prefix(&format!("{}. ", left.len() + 1)) {
