@@ -4,7 +4,7 @@ metadata:
   name: quorate
 spec:
   serviceName: quorate-servers
-  # For a new cluster, bootstrap_expect in server.hcl must be the same. Read docs/operate/deploy.md before you lower it.
+  # For a new cluster, bootstrap_expect in server.hcl must be the same. Read README.md before you lower it.
   replicas: 3
   # No server is ready without a majority, so they must start together. The preStop hook guards the updates.
   podManagementPolicy: Parallel

@@ -1,4 +1,4 @@
-# Encryption, TLS and access control with default deny are always on. docs/operate/helm.md has the steps.
+# Encryption, TLS and access control with default deny are always on. docs/operate/deploy.md has the steps.
 
 image:
   # Where you have pushed the image of deploy/Dockerfile.
@@ -22,7 +22,7 @@ podSecurityContext: {}
 containerSecurityContext: {}
 
 server:
-  # Read "Scaling" in docs/operate/helm.md before you lower it.
+  # Read "Scaling" in docs/operate/deploy.md before you lower it.
   replicas: 3
   # Refuses an upgrade that would cost the majority, or that changes `storage`.
   checkUpgrades: true
