@@ -10,7 +10,7 @@ from harness.report import Report
 ROOT = Path(__file__).resolve().parents[3]
 IMAGES = ROOT / "docs/images"
 # The first page has one table for each scenario, and the second has whole reports.
-SUMMARIES, REPORTS = PAGES = ROOT / "docs/reference/performance.md", ROOT / "benches/README.md"
+SUMMARIES, REPORTS = PAGES = ROOT / "docs/reference/performance.md", ROOT / "benches/results.md"
 SECTION = re.compile(r"(<!-- scenario (\w+) -->\n).*?(<!-- end -->\n)", re.DOTALL)
 
 

@@ -2,7 +2,7 @@
 //!
 //! A workload is one file, with a type that is a [`Workload`]: what the seed draws for it, what its clients do, what must come
 //! to pass in calm, how the run is judged, and what it reports. Scenes, pages, tables and `minimize` know no workload by name;
-//! they ask the list, [`WORKLOADS`]. The steps for a new one are in CONTRIBUTING.md.
+//! they ask the list, [`WORKLOADS`]. The steps for a new one are in `README.md` of this folder.
 //!
 //! The operator, who changes the cluster, is no workload: every run has one.
 

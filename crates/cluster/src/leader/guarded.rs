@@ -2,6 +2,9 @@
 //!
 //! A renewal has no log entry that a revocation could refuse, and the server that has authorized it may lag. A read index
 //! would make every renewal wait for the entries of other clients (R10). So the request carries a [`Guard`], as an entry does.
+//!
+//! The guard has the token's id, and the index of the last revocation that the follower has applied. If the leader
+//! finds a newer revocation that affects the token, the follower must catch up and authorize the request again.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

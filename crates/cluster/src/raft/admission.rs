@@ -8,6 +8,11 @@
 //! waited for [`limits::BACKLOG_AGE`], no other one joins it. That refuses only the client whose queue it is.
 //!
 //! The leader's own entries, heartbeats and renewals do not come here. Start with [`Admission::admit`].
+//!
+//! A client may have only one very heavy entry in the log, and its permit returns only when that entry is applied or
+//! discarded. The end of a session or lease with 2,000 keys or more counts as very heavy, because counting further
+//! would hold up a worker. A follower also lets its clients take turns before it forwards their writes. It names a
+//! client without a token by a hash of its address and agent.
 
 #[cfg(test)]
 mod tests;

@@ -5,6 +5,10 @@
 //!
 //! If a checkpoint fails, openraft would stop the node. But a full disk is no reason to stop. So a checkpoint is
 //! repeated until it succeeds. Meanwhile the log grows until its own limit refuses writes (`room.rs`).
+//!
+//! When obsolete rows take up most of the checkpoint, it is rewritten from scratch. That happens at once after a
+//! restore, or after most rows are deleted. The rewrite also frees memory, because the old rows are held until the next
+//! checkpoint.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};

@@ -9,6 +9,9 @@
 //! - A follower that gets a notice applies the entries at once, and sends its answer together with the next one.
 //!
 //! No guarantee depends on this, because a network can delay both messages as well.
+//!
+//! A client counts as having waited if its watch has woken, its linearizable read has arrived, or its write was
+//! forwarded.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -2,6 +2,8 @@
 //!
 //! The handler only selects the rows. A body of one chunk is then sent whole. A longer one is encoded as its client reads
 //! it, unless it is shared with other clients: then it is built once, as far as the cache and the builder's share have room.
+//!
+//! A shared body may have 1/64 of the memory, and the first client's account pays for it while it grows.
 
 use std::sync::Arc;
 

@@ -2,6 +2,10 @@
 //!
 //! To add an endpoint, write its handler in the file of its family in `v1`, and add a row to the `ROUTES` of that file.
 //! The row declares the parameters, the rights and who may answer. All of that is checked before the handler runs.
+//!
+//! A handler can access the store only if it is declared to run on servers, and a debug build panics if it reads an
+//! undeclared parameter. Some parameters choose what a request acts on, as `peer` names another cluster. An endpoint
+//! that does not declare such a parameter refuses the request, which would otherwise reach the wrong target.
 
 mod row;
 #[cfg(test)]

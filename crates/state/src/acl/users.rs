@@ -1,6 +1,8 @@
 //! The rights of etcd's users, and of the other clients of that port after `auth enable`.
 //!
 //! They are [`Rights`] like those of a token, so the same code authorizes both. Start with [`AccessControl::user_rights`].
+//!
+//! A role cannot be translated into a policy, which can express neither arbitrary key ranges nor write-only access.
 
 use std::sync::Arc;
 

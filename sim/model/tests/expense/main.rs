@@ -4,11 +4,30 @@
 //! sends every route, call of etcd, opcode of ZooKeeper and command, and `procedures.rs` runs what concerns every table.
 //! `data.txt` has the data, `seeds.txt` the requests that `variants.rs` inflates, and `exceptions.txt` what may fail.
 //!
+//! Each request goes to a server with large data: with each parameter, with each part of the body as large as the
+//! server accepts, and with the pairs of parts whose costs multiply. `requests.rs` has the bounds. The procedures are a
+//! restart, a snapshot, a new leader, a backup and a restore, with N and with 10 N rows.
+//!
+//! Run it with `cargo test --test expense`, and add `-- --nocapture` to see the costs. It is too slow for `.ci/run`, so
+//! `.ci/long expense` runs it. `tests/run overload` sends the 30 most expensive requests to three real, full servers.
+//!
 //! | variable | effect |
 //! |---|---|
 //! | `EXPENSE_ONLY=TEXT` | sends only the operations whose names contain the text, and prints each cost |
 //! | `EXPENSE_SCALE=10` | multiplies the rows of each table, and tries all pairs of a body |
 //! | `EXPENSE_EXPORT=FILE` | writes the most expensive requests and their data, for `tests/run overload` |
+//!
+//! | finding | cure |
+//! |---|---|
+//! | `uncharged memory` | Charge the client's `Account` before you allocate, or produce the response in chunks. |
+//! | `memory` | Produce the response in chunks, or bound what the entry copies. |
+//! | `step` | Move the work to a background thread, or do it in batches. |
+//! | `estimate` | Count the entry's rows in `State::work`. |
+//! | `turns` | Admit the write by its work. |
+//! | `coverage`, `seed` | Add a small request that succeeds to `seeds.txt`, or rows to `data.txt`. |
+//!
+//! A `GET` route usually needs neither a seed nor rows. If a finding is intended, list it in `exceptions.txt` with its
+//! highest size and the constant of the product that bounds it.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 mod client;

@@ -1,4 +1,5 @@
 //! What a request costs when nothing is batched: the polls of tasks, and the packets between servers.
+//! The test pins both for a lone write, a lone read and an idle second.
 //!
 //! To see which tasks are polled, run `TASK_ORIGINS=1 cargo test --test several_nodes lone_requests -- --nocapture`.
 

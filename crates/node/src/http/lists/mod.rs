@@ -7,6 +7,11 @@
 //! An agent never decides about permissions or freshness. It answers a query only from the response to a poll that it
 //! has sent after the query arrived (`subscriber.rs`), and forwards the query if it gets no such response.
 //!
+//! After a write, a server encodes every row again that the write could have touched, and sends those whose bytes
+//! differ from the cache. So a query with a new filter tests each instance once, and later only those that have
+//! changed. Encoding each row alone costs more than encoding the list, so a server keeps rows only for a list that an
+//! agent polls, or that is requested again after a change.
+//!
 //! Start with [`ListQuery::respond`] for servers, and with [`Views::respond`] for client agents.
 
 mod cache;

@@ -1,4 +1,7 @@
 //! A read of a range that goes on piece by piece, and holds no list of its rows.
+//!
+//! It serves a range without sorting or filters. A sorted range and a transaction collect pointers to their rows
+//! instead.
 
 use super::{KeyRange, KeyRow, Query, Snapshot, Sort};
 use crate::state::Key;

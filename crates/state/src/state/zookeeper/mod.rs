@@ -3,6 +3,13 @@
 //! It has its own counter, the zxid, which rises by one with each write that changes nodes. While nobody uses it, it has
 //! no rows.
 //!
+//! A node is stored under its path, with a zero byte in place of the last slash: `/a/b` becomes `/a\0b`. A scan of the
+//! prefix `/a\0` thus finds the children of `/a`, but not its grandchildren.
+//!
+//! No old versions of nodes are kept, because the protocol cannot read them. They would also be expensive: creating a
+//! child changes its parent, so each new child would add a copy of the parent's data. The only history is a list of
+//! recent watch events in memory.
+//!
 //! Start at [`Change`]. `write.rs` has what a client can do to nodes, and `session.rs` who may do it.
 
 mod acl;

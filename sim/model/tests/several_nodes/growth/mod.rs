@@ -2,7 +2,16 @@
 //!
 //! Two clusters run the same operations. One has ten times as many rows and watchers of every kind, which no operation
 //! concerns. The test compares the rows that each operation visits, the tasks that it wakes and the bytes that it sends.
-//! `allowed.rs` lists what may grow, and why.
+//! It measures the simulator's random requests, every `GET` route, the watches of all three protocols, and the
+//! background work of one idle second.
+//!
+//! Run it with `cargo test --test several_nodes growth::`. If it reports your operation:
+//!
+//! - If the operation visits more rows, add an index. Use the types in `state/index.rs`, which count their visits for
+//!   the test, as tables and histories do.
+//! - If it wakes more tasks, make those tasks wait for a narrower kind of change, as `Subject::FailingCheck` does.
+//! - If its cost has to grow, list it in `allowed.rs` with the reason. The test also fails if the cost of a listed
+//!   operation does not grow.
 
 mod allowed;
 mod lists;
