@@ -1,4 +1,4 @@
-"""A lock with a fencing token, over quorate's HTTP API. docs/guides/clients.md explains the steps."""
+"""A lock with a fencing token, over quorate's HTTP API. docs/guides/locks.md explains the steps."""
 
 import json
 import os

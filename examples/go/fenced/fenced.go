@@ -1,4 +1,4 @@
-// Package fenced is a lock with a fencing token, over quorate's HTTP API. docs/guides/clients.md explains the steps.
+// Package fenced is a lock with a fencing token, over quorate's HTTP API. docs/guides/locks.md explains the steps.
 package fenced
 
 import (

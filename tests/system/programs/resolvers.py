@@ -1,4 +1,4 @@
-"""dnsmasq and systemd-resolved find a service, with the settings of `docs/guides/dns.md`.
+"""dnsmasq and systemd-resolved find a service, with the settings of `docs/guides/services.md`.
 
 The package of systemd-resolved would take over the machine's `/etc/resolv.conf`, so it is only unpacked.
 
@@ -14,7 +14,7 @@ from pathlib import Path
 from harness import FILES, Agent, make_networks, run, wait_until
 from hosts import Host
 
-PAGE = Path("../../../docs/guides/dns.md").read_text()
+PAGE = Path("../../../docs/guides/services.md").read_text()
 BUILT = Path(os.environ["BUILT"])
 
 

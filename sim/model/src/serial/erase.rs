@@ -1,4 +1,4 @@
-//! `/v1/folder/erase` removes a leaked value from all that can show it, and nothing else (docs/guides/keys.md).
+//! `/v1/folder/erase` removes a leaked value from all that can show it, and nothing else (docs/reference/folders.md).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Reports, canaries and rollouts (C6, docs/guides/rollouts.md).
+//! Reports, canaries and rollouts (C6, docs/reference/folders.md).
 
 use std::collections::BTreeMap;
 

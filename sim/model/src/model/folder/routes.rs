@@ -1,4 +1,4 @@
-//! `/v1/folder` (docs/guides/keys.md): rules, pushes, drafts, the log and reports.
+//! `/v1/folder` (docs/reference/folders.md): rules, pushes, drafts, the log and reports.
 
 use std::collections::BTreeMap;
 
