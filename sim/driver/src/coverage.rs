@@ -1,6 +1,10 @@
 //! `cargo sim coverage`: which lines of the distributed code and which obligations does a sweep reach?
 //!
 //! It builds a copy of the sources in which the product counts its lines, and runs one engine for each core.
+//!
+//! It runs 500 seeds on turmoil, without unit tests, and writes pages of annotated source. The true coverage is
+//! slightly higher than reported, because the tool misses a few async functions that the simulator calls directly, such
+//! as `Gossip::leave`.
 
 mod report;
 

@@ -7,6 +7,9 @@
 //! Some bugs are not for the simulator: an ordinary test must find them (`fixes.rs`).
 //!
 //! A patch that cannot be applied is a failure, and so is a bug that is not found.
+//!
+//! As a control, the command first runs each set of arguments that the bugs need with all bugs off, unless specific
+//! bugs are named. Those runs must pass. Then it tries seeds for each bug, for up to two CPU minutes (`--seconds`).
 
 use std::collections::BTreeSet;
 use std::fs;

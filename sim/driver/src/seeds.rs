@@ -1,7 +1,10 @@
 //! The file `planted/seeds.txt`: the seed and the checker that have last found each planted bug. A hunt begins there.
 //!
 //! A slow machine might not reach a failing seed from the first one. Many changes of the product change which seeds fail,
-//! so the hunt rewrites the file.
+//! so the hunt rewrites the file with what it finds on turmoil. `--starts N` repeats a hunt from other seeds.
+//!
+//! The file names only the checker that reports a bug first. So it lacks the workloads `quota`, `tokens` and
+//! `wrong-configuration`, which create the states in which other checkers find their bugs.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

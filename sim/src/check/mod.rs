@@ -4,6 +4,10 @@
 //! simulator. None looks into the servers; the clients' answers and the servers' own figures are all there is.
 //!
 //! Which there are, and what each is about: [`CHECKERS`], and those that workloads name.
+//!
+//! A new checker is a file with a function that takes the run's records and returns a [`Verdict`]. Call the function
+//! from a workload's `check`, and name the checker in that workload's `about`. Add histories that the checker must
+//! accept and reject to `tests/`.
 
 pub mod index;
 pub mod linear;

@@ -313,7 +313,7 @@ fn list() -> String {
     let mut text = String::new();
     let mut section = |title: &str, rows: Vec<(String, String)>| {
         text += &format!("{title}\n");
-        rows.iter().for_each(|(name, about)| text += &format!("  {name:<25} {about}\n"));
+        rows.iter().for_each(|(name, about)| text += &list_entry(name, about));
         text += "\n";
     };
     let feature = |feature: &Feature| (feature.name.to_owned(), format!("{} %: {}", feature.percent, feature.about));
@@ -333,6 +333,21 @@ fn list() -> String {
     checkers.extend(workloads.iter().flat_map(|about| about.checkers));
     section("checkers", checkers.iter().map(|(name, about)| (String::from(*name), String::from(*about))).collect());
     text
+}
+
+/// A name, and beside it its description in as many lines as that needs.
+fn list_entry(name: &str, about: &str) -> String {
+    const WIDTH: usize = 120;
+    let mut entry = String::new();
+    let mut line = format!("  {name:<25}");
+    for word in about.split(' ') {
+        if line.len() + 1 + word.len() > WIDTH {
+            entry += &format!("{line}\n");
+            line = format!("  {:<25}", "");
+        }
+        line += &format!(" {word}");
+    }
+    format!("{entry}{line}\n")
 }
 
 #[cfg(test)]

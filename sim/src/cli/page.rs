@@ -2,6 +2,8 @@
 //!
 //! One file without scripts: it opens anywhere and can be attached to an issue. Times run to the right; servers, what went
 //! wrong, locks and clients are below each other, and a red line stands where a checker found something.
+//!
+//! The page begins with the violation and its checker. The timeline, the faults and the seed's random choices follow.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

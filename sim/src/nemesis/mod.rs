@@ -23,34 +23,39 @@ use crate::rng::Rng;
 /// The longest round trip between servers that count as connected (R9).
 pub const ROUND_TRIP: Duration = Duration::from_millis(300);
 
-/// A kind of fault, as `--faults` names it.
+/// A kind of fault, as `--faults` names it. `cargo sim list` prints the comment of each.
+///
+/// A new kind also needs its `spec`, a line in `affected.rs` and in `describe.rs`, and its effect in `Cluster::begin`
+/// or `Cluster::set` (`run/cluster.rs`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Kind {
     /// A machine loses power; of what was not synced a random half of the sectors and names is kept
     Power,
-    /// A machine's syncs stand still, and then it loses power: what it was about to keep is lost
+    /// A machine's syncs stand still for up to 4 s, and then it loses power: what it was about to keep is lost
     Brownout,
     /// A process is killed; its machine keeps what was written, and closes its sockets
     Kill,
     /// A process is told to stop, and is started again
     Restart,
-    /// A node's tasks stand still while messages and timers pile up; then all of them go on
+    /// A node's tasks stand still while messages and timers pile up; then all of them go on. Half of the pauses hit the
+    /// leader
     Pause,
     /// A tenth of all polls of a node wait for some milliseconds
     Slow,
     /// Messages are lost: the leader or another node alone, halves, ring, bridge, one way, or clients and some nodes
     Partition,
-    /// Messages take long
+    /// Messages take up to 0.8 s
     Latency,
     /// All connections of a node are reset
     Reset,
-    /// The connections of a node, or those with servers, stand still; then what was sent arrives at once
+    /// The connections of a node, or those with servers, stand still; then they resume one after the other, each with
+    /// all that was sent. Half of the holds hit the leader
     Hold,
     /// A site of clients reads its answers a few hundred bytes at a time
     Trickle,
     /// A site of clients stands still, as in a long garbage collection
     Freeze,
-    /// Syncs take longer
+    /// Syncs take up to 2 s longer
     Sync,
     /// Syncs do not return
     Stuck,
@@ -66,7 +71,7 @@ pub enum Kind {
     Rot,
     /// A synced record is where another one was, and not where it should be
     Misdirect,
-    /// The wall clock jumps by hours
+    /// The wall clock jumps by up to 10 hours
     Clock,
     /// The lead is handed over, to somebody or to whom the leader picks
     Transfer,
@@ -80,37 +85,44 @@ pub enum Kind {
     Grow,
     /// A backup is taken, and restored a while later; now and then as if it were another cluster's
     Restore,
-    /// New tasks of a node wait before they begin, as on busy threads
+    /// Half of a node's new tasks start up to 0.4 s late, as on busy threads
     Late,
-    /// Single calls of a node to others fail, or their responses are lost or late, and its long timeouts shrink
+    /// 2 to 40 % of a node's calls to other nodes fail, lose their response, or get it up to 3 s late. A quarter of the
+    /// types of calls fail every second time. The node waits only a sixteenth of the usual time for a leader
     Call,
-    /// Datagrams are lost
+    /// Up to 90 % of all datagrams are lost
     Loss,
-    /// A server's data directory is put back from a copy that was made a while ago
+    /// A server's data directory is replaced by a copy that is up to 4 s old
     Copy,
-    /// A server's whole disk is turned back to what it was a while ago
+    /// A server's whole disk is turned back by up to 4 s, or sometimes to the cluster's bootstrap. Only in the scenario
+    /// old-disks, where a server that remembers the lost progress is always reachable
     Rollback,
     /// A client agent leaves for good, and comes back all the same
     Leave,
-    /// All nodes lose power at once, and are started again at once
+    /// All nodes lose power at once, and are started again at once. Only in runs with client agents
     Outage,
     /// The next node that passes one of some probes loses power, is killed, is cut off or is paused
     Trap,
-    /// A process of an older version is told to stop, and the current version starts in its place
+    /// A process of an older version is told to stop, and the current version starts in its place. Only with
+    /// mixed-versions, and for real processes
     Upgrade,
-    /// Every message on some links takes the same long time
+    /// Every message on some links takes the same long time. Only with lasting-faults, and in the scenario old-disks
     Delay,
-    /// Some links carry few bytes a second
+    /// Some links carry only 10 to 200 kB a second. Only with lasting-faults
     Bandwidth,
     /// One fault point of the product often stalls, fails or loses its result, at all nodes
     Point,
-    /// A node finds its memory nearly full: it drops caches, evicts clients, and refuses writes as a leader
+    /// A node finds 80 to 99 % of its memory in use, whatever it frees: it drops caches, evicts clients, and refuses
+    /// writes as a leader
     Memory,
-    /// The operator adds a host with a join token
+    /// The operator adds a host late, with a join token. Only in the scenario managed
     Join,
-    /// The operator revokes a host, which keeps running, boots again, or has left before
+    /// The operator revokes a server or a client agent, which keeps running, boots again, or has left before and boots
+    /// again. The host keeps its disk, and a token with all permissions. At least two servers stay. Only in the
+    /// scenario managed
     Revoke,
-    /// The operator replaces the gossip key, the CA, the tokens of the hosts, the administrator's token, or all of them
+    /// The operator replaces the gossip key, the CA, the tokens of the hosts, the administrator's token, or all of
+    /// them, in half of the cases as compromised. Only in the scenario managed
     Rotate,
 }
 

@@ -1,4 +1,12 @@
 //! Faults that wait for a probe of the product. A fault at a random time seldom hits the short moment after a rare step.
+//!
+//! Only the 1st, 2nd, 4th, 8th and 16th pass of a probe in a run can spring a trap, so that frequent probes leave traps
+//! for the rare ones.
+//!
+//! In the calm phase, the recovery from a lost majority and the promotion of a datacenter each set a trap at their own
+//! probes. Runs with `lasting-faults` set no random traps in the storm phase, and neither do scenarios that lack the
+//! fault `trap`. A scenario can aim a trap at one probe: `slow-restores` stalls the sync of the entry that ends a
+//! restore.
 
 use std::time::Duration;
 

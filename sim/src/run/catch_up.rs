@@ -4,6 +4,9 @@
 //! misses more log than the leader keeps for it, and returns over a link of which the writes take half. So during its
 //! snapshot the log grows by more than a leader keeps for an idle follower. A leader that purges this log must send one
 //! snapshot after the other.
+//!
+//! The follower must catch up within 60 s and with at most one snapshot, and no write may fail. The planted bug for
+//! this check is `snapshots-loop`.
 
 use std::net::SocketAddr;
 use std::time::Duration;

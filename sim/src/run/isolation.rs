@@ -3,6 +3,14 @@
 //! At the end of a run, in a settled cluster, some clients use all protocols at the leader, a follower and a client agent.
 //! Meanwhile others revoke their own permissions as fast as they can. Each is a [`Tenant`] that shares nothing with the
 //! rest. No request is retried, and every one must succeed.
+//!
+//! Each long general run, and an eighth of the short ones, has this check. It begins 10 s after the last fault or fault
+//! point, once every node has answered a consistent read. Each request has 4 s.
+//!
+//! - The first group uses keys, a transaction, a session, a lock, the catalog, the agent's services, a push and a
+//!   blocking query. If the run has their ports, it also uses etcd's keys and leases, and znodes with a watch.
+//! - In the second group, five clients change their policy, their role or their folder rule, delete tokens, or log out.
+//!   Without access control, three change folder rules. Below cluster version 10 this group does not run.
 
 mod protocols;
 mod revocations;

@@ -3,6 +3,9 @@
 //!
 //! What it saw is for `check::raft`. The one thing it decides itself is liveness: within [`TOGETHER`] of calm all servers
 //! answer, name one leader, and have the same state.
+//!
+//! It also reads every service from the caches of the client agents. When all clients have disconnected, a server must
+//! have no more tasks than a new one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -7,6 +7,9 @@
 //! - The caches of the client agents and the name servers answer as the servers do (R7).
 //!
 //! The workload `datacenters` compares the replicas in the same way.
+//!
+//! The copies must converge within 30 s. The observer compares them twice: before those final checks that inject their
+//! own faults, and after all final checks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,5 +1,7 @@
 //! At the end of some runs, somebody changes what the catalog has of each node. The agents and the leader must repair
 //! it (S4, N1). The change is one drawn field of a real row, or a whole row.
+//!
+//! An eighth of the short runs and half of the others do this, and then compare the copies again as `rest.rs` does.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 //!
 //! Under load, new entries soon cover the end of a truncated log, so no random crash meets it. Here a leader that is cut
 //! off appends many small entries, while the majority commits a few large ones. The former leader truncates its log, purges
-//! it, and restarts before the next write.
+//! it, and restarts before the next write. It must then have the same keys as the majority.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,5 +1,8 @@
 //! Judges the warnings and errors in the logs of the nodes: no request meets a bug, no view gets a wrong delta, and
 //! autopilot removes no server without a cause (N6).
+//!
+//! Autopilot may remove a server only with `cleanup_dead_servers`, and at least `server_stabilization_time` after the
+//! first fault that could make the server unreachable.
 
 use std::time::Duration;
 

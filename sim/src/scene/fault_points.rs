@@ -1,5 +1,8 @@
 //! Which fault points a seed turns on, and when. Each is a fault of the plan, so it excuses what other faults excuse,
 //! and `minimize` can leave it out.
+//!
+//! Each point is on at all nodes for 5 to 20 s, and injects a fault into 15 to 70 % of the step's executions. Every
+//! second activation injects only stalls, which end when the point is turned off.
 
 use std::time::Duration;
 

@@ -40,9 +40,9 @@ pub const FEATURES: &[Feature] = &[
     row("gossip", 35, "nodes find each other by gossip", |scene, _| scene.setup.gossip = true),
     row("acl", 50, "access control with default deny, and rights that change", |scene, _| scene.setup.access = true),
     row("encryption", 20, "nodes encrypt their traffic", |scene, _| scene.setup.encrypted = true),
-    row("autopilot", 25, "autopilot has other settings, and acts within seconds", autopilot),
+    row("autopilot", 25, "autopilot has another cleanup_dead_servers and min_quorum, and acts in seconds", autopilot),
     row("mixed-versions", 12, "servers begin as an earlier release, and most are upgraded under faults", versions),
-    row("short-timeouts", 40, "tokens, blocking queries and failed nodes time out within a run", timeouts),
+    row("short-timeouts", 40, "tokens, queries and failed nodes time out within a run; down_policy varies", timeouts),
     row("lease-reads", 40, "the leader answers default reads alone", |scene, _| scene.setup.lease_reads = true),
     row("dns-cache", 30, "client agents cache DNS answers", |scene, _| scene.setup.dns_cache = true),
     row("max-stale", 25, "discovery accepts old data up to a bound", |scene, rng| {

@@ -1,5 +1,20 @@
 //! Faults that last. The seed draws a majority of the servers, and a moment from which nothing happens to it. From then
 //! on the other servers have faults that do not end while the clients work, and the majority must serve (R9).
+//!
+//! The cluster has three or five servers. After the first 6 to 10 s, each server outside the majority has one or two of
+//! these faults until the clients stop, at least 30 s later:
+//!
+//! - Its disk is full, stuck or slow, or its checkpoints fail.
+//! - Its links to some nodes or to all are slow, throttled or partitioned, in both directions or in one.
+//! - The server is slow, paused or off, or its connections are frozen. Partitions, pauses and stuck disks can be
+//!   intermittent.
+//!
+//! In two of three runs, a server that will be faulty is first made the leader. In about a third of the runs, the links
+//! between all servers have up to 300 ms of latency.
+//!
+//! Steady writes keep a leader in office even if its heartbeats are broken, and so can hide a bug. With `idle`, the
+//! clients of the majority therefore pause for 5 to 12 s, and other workloads run only if a feature needs them. Each
+//! server outside the majority then has a network fault. With any other feature, every workload can run.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

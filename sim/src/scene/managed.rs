@@ -1,5 +1,9 @@
 //! The scenario of a cluster that `init` and join tokens make. Its operator adds and revokes hosts, rotates secrets, and
 //! restores backups from before that.
+//!
+//! A host has no power during half of these errands. A later restore uses a backup from before the first of them. In
+//! calm, a new machine joins under the name of each revoked host. The scenario has only the workloads `registers` and
+//! `revocations`, and no disk errors.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

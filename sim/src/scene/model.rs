@@ -1,4 +1,10 @@
 //! The seeds in which only the model's clients play. They judge the most responses in a CPU second.
+//!
+//! Their runs omit the features that they cannot use. `model-under-faults` has a few kinds of faults, a few scripted
+//! clients, and often services on its agents.
+//!
+//! In the scenario `model`, all clients stop sending for a while, and leave their lock requests and blocking queries
+//! waiting. In one run of twenty, this pause lasts 16 minutes. A fifth of these runs include the serial models.
 
 use std::time::Duration;
 

@@ -3,6 +3,8 @@
 //! Many seeds draw one of the model's (`model.rs`). Of the other seeds without lasting faults, the share `WITH_SCENARIO`
 //! draws one by its weight, and draws features and further clients as all seeds do.
 //! A scenario that is asked for by its name has only its own features and clients.
+//!
+//! The scenarios for benchmarks, for crowds and for real processes run only if `--scenario` names them.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! The golden script that a seed of the default sweep plays after its run.
+//!
+//! Each seed from 10 on plays one, unless options override what it draws. The seeds take turns, so a hundred
+//! consecutive seeds play all scripts.
 
 use quorate_model::script::Script;
 

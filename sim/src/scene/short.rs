@@ -2,6 +2,9 @@
 //!
 //! A bug seldom needs more than two or three things at once. So many small combinations find more in a CPU minute than a
 //! few runs with everything. The feature `long` keeps such runs as a small share.
+//!
+//! A short run has one or three servers, and 12 to 20 s with a few kinds of faults. It ends as soon as the audits of
+//! its own workloads have passed. A scenario or a feature can ask for more servers or more time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

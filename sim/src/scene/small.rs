@@ -1,4 +1,7 @@
 //! Small seeds are small runs, as the first cases of a property test are. A person tries them first, without optimization.
+//!
+//! The seeds below 10 have three servers, and a few clients of each protocol, under partitions, crashes, power failures
+//! and clock jumps. Such a seed gives a full-sized run only if the options ask for something that this scenario lacks.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -2,6 +2,9 @@
 //!
 //! In the storm a client saves backups, which must be readable. In calm it reads all tables, saves a backup, changes
 //! some rows, and restores the backup while queries wait for the tables. Then every node must show the saved rows.
+//!
+//! Some runs rebuild the cluster twice from one backup. The second cluster must give higher fencing tokens than the
+//! first (G2).
 
 mod recovery;
 mod tables;

@@ -61,7 +61,8 @@ impl Workload for Counters {
     }
 
     fn about(&self) -> About {
-        let what = "increment numbers under locks, and stand still between read and write";
+        let what = "increment a counter under a queued lock, once with the fencing token and once without. Sometimes \
+                    they pause between the read and the write until their session has expired";
         About { name: "counters", letter: "i", what, verdict: "", checkers: &[] }
     }
 

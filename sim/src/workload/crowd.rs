@@ -81,7 +81,7 @@ impl Workload for Crowd {
     }
 
     fn about(&self) -> About {
-        let what = "gossip, as the agents of many hosts do, and nothing else";
+        let what = "only gossip, as the agents of many hosts do: up to 1,000 nodes on eight hosts";
         About { name: "crowd", letter: "g", what, verdict: "", checkers: &[] }
     }
 

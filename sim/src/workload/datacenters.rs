@@ -4,6 +4,16 @@
 //! what is replicated in both directions (`copies.rs`). In calm, after all other audits, everything must work over the
 //! link, also after a promotion or a rebuild (`procedures.rs`). Then the other datacenters stop, and requests for them
 //! must fail at once (D2).
+//!
+//! In calm the replication token also loses permissions for a while. The clients check these rules:
+//!
+//! - A write to another datacenter is applied if it was acknowledged, and is not applied if it was refused (D1).
+//! - 4 s after a datacenter has stopped, a request for it fails at once, and a prepared query fails over to the next
+//!   one (D2).
+//! - A replica shows whole transactions in order, and is no staler than the lag that it reports. No client's write
+//!   changes a replica, and the source sends nothing that the replication token may not read (D3).
+//! - A deleted token works in a secondary datacenter no longer than its lag and its `down_policy` allow (D4).
+//! - Replicas converge within 60 s, even after a promotion or a rebuild.
 
 mod copies;
 mod host;
@@ -86,7 +96,8 @@ impl Workload for Datacenters {
     }
 
     fn about(&self) -> About {
-        let what = "are other datacenters, write over the link, read copies, and are promoted or rebuilt";
+        let what = "are other datacenters, write and lock over the link in both directions, read replicated keys and \
+                    tokens, and are promoted or rebuilt";
         About { name: NAME, letter: "dc", what, verdict: "copies in other datacenters were whole", checkers: &[] }
     }
 

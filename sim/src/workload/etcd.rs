@@ -2,6 +2,12 @@
 //!
 //! Every revision but that of a restore has an event for a watch of all keys. What any client learns about a revision
 //! goes into one [`Ledger`], which refuses a second opinion. The model judges reads and transactions (E1).
+//!
+//! - A revision never refers to two different states, even after a restore (E1).
+//! - A watch gets every revision exactly once, complete, and before the progress notification that covers it. A watch
+//!   that requires a leader ends when its server loses the leader (E2, E3).
+//! - A lease lives for at least its TTL after the last acknowledged renewal. In calm, all leases end, and their keys
+//!   are deleted (E4).
 
 pub mod imports;
 mod ledger;
@@ -56,7 +62,8 @@ impl Workload for Etcd {
     }
 
     fn about(&self) -> About {
-        let what = "write, watch, compact and hold leases with etcd's API";
+        let what = "write transactions, compact and hold leases through etcd's JSON gateway. Their watches use \
+                    HTTP/1.1 or HTTP/2, and resume at any server";
         About { name: "etcd", letter: "et", what, verdict: "etcd's watches missed no revision", checkers: &[] }
     }
 

@@ -3,6 +3,8 @@
 //!
 //! The first client gives an instance rising ports, which every way of looking shows. An answer must show every port that
 //! was acknowledged before the age that it claims. The next clients wait for changes, and the others ask often.
+//!
+//! A blocking query must end within 30 s after its result has changed and the last fault is over.
 
 use std::net::SocketAddr;
 use std::sync::Mutex;
@@ -72,7 +74,9 @@ impl Workload for Freshness {
     }
 
     fn about(&self) -> About {
-        let what = "read stale, from caches and by DNS, and wait for changes through faults";
+        let what = "read a rising port of a service with consistent, stale, max_stale and cached, and by DNS. Two \
+                    send identical blocking queries, which share a client agent's view, and keep waiting through \
+                    faults, snapshots and restores";
         let verdict = "stale reads kept their bounds, watches woke up";
         About { name: NAME, letter: "o", what, verdict, checkers: &[] }
     }

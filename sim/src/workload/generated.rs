@@ -1,6 +1,11 @@
 //! Generated requests for the whole API, through any node. The reference model must explain every answer.
 //!
 //! The crate `quorate-model` has the generator, the model and the checker. Here they meet the run.
+//!
+//! A server can refuse a write of Consul's API because permissions changed too often during the request. From cluster
+//! version 10 on, no fault justifies this refusal. The model accepts it only if the write's own token, roles or
+//! policies, or a rule of the generated folders, have changed meanwhile. The clients that check R9 count it as an
+//! ordinary failure.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

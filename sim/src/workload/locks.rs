@@ -3,6 +3,16 @@
 //! A holder counts its lease from before it sent the create or renewal that was answered, on its own clock, which runs up to
 //! 1 % fast or slow. While it believes, it writes fenced by its lock and looks who holds it; after it has stopped it tries once
 //! more, which nobody may see. What it believed and when, in true time, is for `check::locks`.
+//!
+//! The clients also check these rules:
+//!
+//! - No client learns that its session is gone while its lease runs, or while its checks pass (L5, L6).
+//! - A session whose end was acknowledged holds no lock and gets none (L8, L9).
+//! - A late release does not free a later holder's lock, and a retry with the same request id gets the first response
+//!   (L12, L13).
+//! - While a client relies on a lock, a read of the lock shows its session and its fencing token (L19).
+//! - In calm, every session that is not renewed expires within 20 s, or within 2 s if its TTL is 1 s. Every lock is
+//!   granted within 20 s (L14, L20).
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -63,7 +73,10 @@ impl Workload for Locks {
     }
 
     fn about(&self) -> About {
-        let what = "make sessions, hold locks, and believe in them as long as their leases allow";
+        let what = "create sessions with TTLs of 1 s or more, acquire locks with and without the queue and in \
+                    transactions, and rely on them as long as their leases allow, each by its own clock. They renew \
+                    sessions or let them expire, release locks late or twice, destroy sessions, delete locked keys, \
+                    read who holds a lock, and send fenced writes";
         About { name: "locks", letter: "l", what, verdict: "no lock had two holders", checkers: &[CHECKER] }
     }
 

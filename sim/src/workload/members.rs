@@ -4,6 +4,9 @@
 //! a node dies or leaves, with a service on it, and everybody must hear of it: the service is not handed out any more (N2, N3). In the end
 //! the node is back, and all is as it was. Another client agent stands still while the node returns (N4, S6). At last a client agent
 //! is cut off until it takes the others for dead. No fault touches those, so none of them may fail or lose a session (N5).
+//!
+//! A session with a TTL on the dead node must still be renewed through another node (G1). The client agent that stands
+//! still must stay alive, and its check with a short TTL must still pass.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -2,6 +2,8 @@
 //!
 //! A node gives no certificate to an unknown token, also from its cache. In calm, a rotation and the change of an
 //! intention reach the certificates and the cached decisions of every node. The model judges `intention check`.
+//!
+//! A certificate of the new root must have the cross-signed root in its chain.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -3,6 +3,9 @@
 //!
 //! In the storm the file keeps its `acl.tokens`, so all other clients use this server like any other, and check it. In
 //! calm the whole block is missing, and requests come without a token.
+//!
+//! The server must serve no unauthorized read, write or backup from the moment it starts, and the other servers must
+//! report the differing setting.
 
 use std::time::Duration;
 

@@ -1,6 +1,10 @@
 //! Readers of the event stream: each follows the keys under a prefix with the product's own client, over lost connections
 //! and from server to server, and writes down what it was told and up to where. Now and then one begins anew from an earlier
 //! index, which must give the same again. What the tapes prove is for `check::stream`.
+//!
+//! In two of five runs the history has only 20 to 400 revisions. A reader may be told of lost events only if it had not
+//! yet read them. A historical read returns what a read returned at that time. In calm, every reader catches up within
+//! 15 s (R5).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -3,6 +3,9 @@
 //! No two writes have the same value, so a read tells which write it saw. Some clients give up early, hang up, and turn to
 //! another server; some number their writes with `X-Quorate-Request-Id`, repeat them until they are answered, and now and
 //! then once more (L13). Some reads wait for what comes after the last one. What registers are made of is in `registers/kind.rs`.
+//!
+//! No read may see half of a pair of keys, a write of a failed transaction, or a write that returned status 500 (R1 to
+//! R3). The index never decreases for a register, the list of all keys, or the list of all catalog nodes (R4).
 
 mod kind;
 
@@ -118,7 +121,10 @@ impl Workload for Registers {
     }
 
     fn about(&self) -> About {
-        let what = "put, read, compare-and-set, delete and list keys, pairs of keys and machines";
+        let what = "put, read, compare-and-set and delete registers: keys, pairs of keys in one transaction, and \
+                    nodes in the catalog. They list keys, delete all at once, read old revisions, wait for changes, \
+                    and close connections early. They retry writes with request ids, even after the response. Some \
+                    transactions contain an operation that must fail";
         About { name: "registers", letter: "c", what, verdict: "", checkers: CHECKERS }
     }
 

@@ -2,6 +2,12 @@
 //! replaced secret, and every other host stays, however many rotations it has missed (A9).
 //!
 //! The operator revokes and rotates. This client looks at the revoked hosts, which still run and have a valid token.
+//!
+//! - From 10 s after its revocation, a host is not among Raft's servers, and gets no new key of a client or of the
+//!   gossip, neither in its responses nor in its log. After 10 s without a fault or an errand, no node has it in the
+//!   catalog, in DNS or among its members.
+//! - In calm, each rotation ends. No replaced secret is in use, no replaced token is accepted, and the administrator's
+//!   newest token works. Every host that was not revoked serves requests, and has the newest gossip key.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,5 +1,9 @@
 //! Rights that end while they are used (A1, A2). The model judges every single answer by the rights of its moment. This
 //! workload has what it does not see or seldom meets: event streams, the time until a refusal, and races.
+//!
+//! An event stream shows no key that its token may not read, and no key that was written after the permission was
+//! revoked. In calm, every node refuses a blocking query within 2 s after its permission is revoked. No transaction is
+//! refused after it was applied, and a lagging server refuses a write whose permission was revoked.
 
 mod grant;
 mod races;
@@ -49,7 +53,9 @@ impl Workload for Rights {
     }
 
     fn about(&self) -> About {
-        let what = "take rights away from event streams, blocking queries and transactions under way";
+        let what = "follow the event stream with a token, and revoke its permission by changing the token, its role, \
+                    policy or auth method, or by logging out. In calm they also revoke the permissions of blocking \
+                    queries, of transactions in flight, and of a write at a paused server";
         About { name: "rights", letter: "a", what, verdict: "no revoked permission had an effect", checkers: &[] }
     }
 

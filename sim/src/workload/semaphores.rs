@@ -3,6 +3,8 @@
 //! A contender locks `PREFIX/SESSION`, lists the prefix, drops the holders without a session, and adds itself to
 //! `PREFIX/.lock` by a check-and-set. It then relies on its slot for as long as its lease allows, like a holder that is
 //! cut off: no answer ends its belief.
+//!
+//! After a restore, a slot that is still held must not be granted. After a recovery, no slot may be granted.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

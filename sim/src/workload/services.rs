@@ -3,6 +3,9 @@
 //! A program owns its instances: it does one thing after the other, and gives an instance up once a change of it has no answer. So
 //! the [`Ledger`] knows what a reader must be shown (S1, S2), by HTTP from any server and by DNS. In calm the agents must know what
 //! they have acknowledged (S3). The observer compares the catalog and DNS with them (S4).
+//!
+//! In calm, changing or removing a check, or removing an instance, must wake a blocking query at every node within 3 s
+//! (S5).
 
 mod ledger;
 
@@ -81,7 +84,8 @@ impl Workload for Services {
     }
 
     fn about(&self) -> About {
-        let what = "register services, report their checks, and look for them by HTTP and DNS";
+        let what = "register services with any agent, report checks, stop reporting, start maintenance, replace \
+                    checks, and deregister. After each step they look for services by HTTP and DNS";
         About { name: "services", letter: "p", what, verdict: "the catalog and DNS followed the agents", checkers: &[] }
     }
 

@@ -3,6 +3,10 @@
 //!
 //! Every reply has a zxid. What clients learn about the zxids goes into one [`Ledger`], which judges the reads and the
 //! events at the end.
+//!
+//! Two clients compete for the lock, and rely on it for two thirds of the session timeout. They must never rely on it
+//! at once, and a server without a quorum must answer no ping. One client sends random requests, whose responses and
+//! events must match a model of the tree.
 
 mod ledger;
 mod locker;

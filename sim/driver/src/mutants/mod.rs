@@ -1,6 +1,10 @@
 //! `cargo sim mutants`: which small changes of the product does the default sweep miss?
 //!
 //! It draws mutants from all that `rules.rs` allows, builds one copy of the sources with a switch for each, and hunts them.
+//!
+//! Mutants come from every crate of the server, and with `--since` or `--in` also from the client library. The code
+//! that no simulation runs is left out, and counted: the command line, the real `World`, and the adapter of the storage
+//! engine. A run that takes more than 90 s or 6 GiB counts as failed.
 
 mod changes;
 mod rules;

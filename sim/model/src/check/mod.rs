@@ -9,6 +9,10 @@
 //! - Without a fault, a blocking query ends soon after its answer has changed, and not without a reason.
 //!
 //! `leases.rs` and `decisions.rs` judge the entries that no client has asked for.
+//!
+//! From each entry the model takes only what it cannot predict: the time and the random ids. "Soon" means within 1.5 s,
+//! and clocks may drift by 2 %. Faults can delay what servers do, so deadlines apply only from 10 s after the last
+//! fault.
 
 mod decisions;
 mod leases;

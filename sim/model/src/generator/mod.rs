@@ -1,6 +1,13 @@
 //! Draws requests. It uses few names, so that they collide, and the ids and indexes of earlier answers, also stale ones.
 //!
 //! `operations.rs` has a row for each route. A seed leaves out some of the rows, and prefers some families.
+//!
+//! - Five to 24 clients send requests, and a seed omits a fifth of the operations.
+//! - Some registrations repeat the previous registration with one field changed.
+//! - Some runs spend half of their requests on one area: service discovery if they have client agents, or else etcd's
+//!   keys and leases.
+//! - Permissions also come from identities, templated policies and the tokens stored in prepared queries.
+//! - One request in seven has a longer timeout than any server has, so that clients see the servers' timeouts.
 
 mod bodies;
 mod bounds;

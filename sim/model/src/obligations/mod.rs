@@ -3,6 +3,17 @@
 //!
 //! Only code that compares a response with an expected one counts an item. Each run has its own thread, so the counts
 //! belong to the thread.
+//!
+//! - A route or a call of etcd counts when the model, a serial model or a script has judged a successful response.
+//! - A parameter counts when such a request had it. Shared parameters, such as `?stale`, count once.
+//! - An opcode of ZooKeeper counts when a script has judged a successful reply.
+//! - A command counts when the model has replayed it, or the nodes of a script have applied it, without a refusal.
+//! - A refusal counts when the state has given it to the model, a serial model or a script.
+//! - A probe counts when a node has passed it, and a fault point when it has fired.
+//!
+//! A line of `exceptions.txt` that names no obligation is an error, and a sweep reports the exceptions that it has
+//! reached after all. The scripts alone meet every obligation without an exception, other than probes and fault points,
+//! which `cargo test --test one_node` checks.
 
 mod commands;
 mod coverage;

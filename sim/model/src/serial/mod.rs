@@ -2,6 +2,9 @@
 //!
 //! That client sends one request after the other, so it needs no log to know their order. Each file draws requests, keeps
 //! what they must have done, and compares every answer at once. A new feature needs a file, and a line in [`Serial::run`].
+//!
+//! These models run in `cargo test --test one_node` and in `cargo sim --scenario model`. Only that of znodes also runs
+//! under faults. The directory also has the boundary cases of limits, permissions and the quota.
 
 mod authority;
 mod drafts;

@@ -1,6 +1,13 @@
 //! Generated requests against one real node in memory, without faults. The model must explain every answer.
 //!
 //! `MODEL_SEEDS=100..200 cargo test --test one_node` tries other seeds.
+//!
+//! No request may fail. The tests also check that the random requests are thorough:
+//!
+//! - Every verb of a transaction is generated.
+//! - Every field of a request type is generated wherever it can occur. `fields.rs` lists the exceptions.
+//! - At least one lease expires in each protocol.
+//! - For each way of revoking a permission, at least one request races with the revocation.
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 

@@ -2,6 +2,9 @@
 //!
 //! The simulator's faults overlap, so its checkers must excuse much. Here nothing excuses a late or wrong answer.
 //! `MODEL_SEEDS=100..200 cargo test --test several_nodes` tries other seeds.
+//!
+//! Real nodes run in memory, with a clock that skips ahead whenever all nodes are waiting. Most cases follow a fixed
+//! script. To add a case, write a function in this directory, and list it in this file.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 mod anti_entropy;

@@ -1,5 +1,11 @@
 //! In calm, the operator promotes a secondary datacenter or rebuilds a lost one, as `docs/operate/datacenters.md` and
 //! `docs/operate/recovery.md` say. No last copy is erased on the way, and afterwards all copies follow their sources (D3, D4).
+//!
+//! - The operator promotes dc2, and then dc1 again. After a promotion, a denying intention and the deletion of a token
+//!   hold in all datacenters, and no secret is lost.
+//! - Or the operator rebuilds one of them, empty or from its backup. A rebuild without data erases no replica of its
+//!   keys and tokens, even if the replicating datacenter restores a backup. Replication resumes once the source has
+//!   restored its backup, or with `replication.overwrite`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -3,6 +3,10 @@
 //!
 //! The source is a list of changes in memory. The command line is no part of the simulator, so `importer.rs` sends the steps
 //! that `quorate etcd import` would send. Each import has a root of its own.
+//!
+//! No two clients may rely on a lock that is being imported: before the cutover, across it, or across a later restore.
+//! A cutover keeps the source's data. A cancellation deletes the copy, and leaves the cluster's own znodes as they
+//! were. These clients never play beside the workload `etcd`, whose watchers expect an event for every revision.
 
 mod importer;
 mod keys;
@@ -44,7 +48,8 @@ impl Workload for Imports {
     }
 
     fn about(&self) -> About {
-        let what = "import from etcd and ZooKeeper, cut over or cancel, and lock on both sides";
+        let what = "import from etcd and ZooKeeper, take over after failures, and cut over or cancel. Contenders \
+                    lock at the source and at the copy, and some renew at the copy too early";
         About { name: NAME, letter: "im", what, verdict: "no import gave a lock two holders", checkers: &[] }
     }
 

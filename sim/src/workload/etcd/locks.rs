@@ -3,6 +3,8 @@
 //! A contender repeats its call at any server, as a client does after a timeout. So calls that give up race with the one
 //! that is granted. Its key must be the first at the revision of the grant, and for as long as its lease cannot have ended.
 //! A restore can take the key away, but even then no rival gets the lock within that time (G1.8).
+//!
+//! An observer of an election sees only keys that were first. In calm, every server must grant the lock.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -57,7 +59,8 @@ impl Workload for EtcdLocks {
     }
 
     fn about(&self) -> About {
-        let what = "lock, campaign and observe with etcd's API";
+        let what = "call etcd's Lock and Campaign for one name, and repeat a call that fails or times out (after 10 \
+                    ms to 4 s) with the same lease at any server. One observes the election";
         About { name: "etcd-locks", letter: "el", what, verdict: "etcd's lock had one holder", checkers: &[] }
     }
 

@@ -1,5 +1,9 @@
 //! Backups and restores, by the operator (R4, G1.8, L17): a backup is a read of every register, and a restore a write of all of
 //! them, so the checkers of registers judge both.
+//!
+//! No session from before a restore, or from the backup, may be alive afterwards. Indexes and fencing tokens never
+//! decrease. No lock is granted while an old holder may rely on it, and readers of event streams are told of the
+//! restore.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
