@@ -2,7 +2,6 @@
 
 mod api;
 mod checkpoint;
-mod configuration;
 mod locks;
 mod openapi;
 mod process;

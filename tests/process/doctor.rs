@@ -104,12 +104,3 @@ fn a_certificate_that_changes_on_disk_is_served_once_its_key_fits() {
     wait_until("the end of the report", || !is_reported());
     assert!(is_signed_by("ca.crt"));
 }
-
-#[test]
-fn the_manual_has_a_section_for_each_kind_of_problem() {
-    let manual = std::fs::read_to_string("docs/operate/troubleshooting.md").unwrap();
-    for kind in ProblemKind::ALL {
-        let start = format!("### {}\n\n`{}`, {}.", kind.summary(), kind.name(), kind.severity().name());
-        assert!(manual.contains(&start), "docs/operate/troubleshooting.md lacks:\n{start}");
-    }
-}

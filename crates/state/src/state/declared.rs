@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::digest::Digest;
 use super::history::{self, History, Recorded, Replaced};
-use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring};
+use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Replication, Restore, Restoring};
 use super::stored::open;
 use super::table::{Row, Table, row_digest, stored_digest};
 use super::{Key, Loader, Mismatch, State, StoredRow};
@@ -62,7 +62,6 @@ pub(super) struct Decisions {
     pub name: &'static str,
     pub backup: Backup,
     pub restore: RestoreKind,
-    pub rebuild: Rebuild,
     pub import: Import,
     pub replication: Replication,
     pub promotion: Promotion,
@@ -81,7 +80,7 @@ pub(super) enum RestoreKind {
 
 impl<R> Lifecycle<R> {
     pub fn decisions(&self, name: &'static str) -> Decisions {
-        let Lifecycle { backup, ref restore, rebuild, import, replication, promotion, quota } = *self;
+        let Lifecycle { backup, ref restore, import, replication, promotion, quota, .. } = *self;
         let restore = match restore {
             Restore::Replace(_) | Restore::Adopt { .. } | Restore::Share { keeps_own: None, .. } => {
                 RestoreKind::Replace
@@ -91,7 +90,7 @@ impl<R> Lifecycle<R> {
             Restore::Keep(_) => RestoreKind::Keep,
             Restore::Merge(_) => RestoreKind::Merge,
         };
-        Decisions { name, backup, restore, rebuild, import, replication, promotion, quota }
+        Decisions { name, backup, restore, import, replication, promotion, quota }
     }
 }
 

@@ -7,13 +7,38 @@ use super::replica::{Dataset, Record};
 use super::{LogTime, State};
 
 /// The decisions for one table. No field has a default, so a new table needs them all.
+///
+/// Each field is a column of docs/reference/data-lifecycle.md, and its comment explains that column to users.
 pub(super) struct Lifecycle<R> {
+    /// Whether a [backup](docs/operate/backups.md) contains the data.
     pub backup: Backup,
+    /// What happens to the cluster's current data when you restore a backup. This also applies when you rebuild a
+    /// cluster from a backup, and to a [recovery](docs/operate/recovery.md), which restores the cluster's own data.
+    /// "Replaced or kept" means that the backup's data replaces the current data, with
+    /// [some exceptions](#when-a-restore-keeps-the-current-data). "Merged" means that the cluster combines its data
+    /// with the backup's. It keeps the longer lock-delay, the higher revision, the stricter access control, and its own
+    /// quota.
     pub restore: Restore<R>,
+    /// Who writes the data again if you rebuild the cluster without a backup. "Servers" does not mean that everything
+    /// returns. The servers create a new root certificate and whatever their configuration specifies. In a secondary
+    /// datacenter, they also copy the replicated data again.
+    #[expect(dead_code, reason = "only the generator of the manual reads it")]
     pub rebuild: Rebuild,
+    /// Whether an [import of a Consul snapshot](docs/guides/migrating.md) includes the data. Sessions are marked "yes",
+    /// but do not survive the import. quorate uses them only to keep their locks blocked until the old holders' leases
+    /// have run out.
     pub import: Import,
+    /// Whether another datacenter can keep a copy.
     pub replication: Replication,
+    /// What happens when you promote
+    /// [a datacenter's read-only replica](docs/operate/datacenters.md#when-replication-would-overwrite-data), so that
+    /// it takes the place of the original. "Extended" means that the datacenter is added to the data's
+    /// [list of owners](docs/reference/federation.md#when-a-source-may-replace-data).
     pub promotion: Promotion,
+    /// What happens to new data [when the cluster is full](docs/reference/servers.md#at-the-storage-quota). "Reserve"
+    /// means that even a full cluster accepts the data, unless the catalog (nodes, services and checks) fills the whole
+    /// quota by itself, or has used its part of the reserve. Each kind of data in a backup also has a ceiling, even if
+    /// its cell is empty.
     pub quota: AtQuota,
 }
 

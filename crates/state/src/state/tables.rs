@@ -1,7 +1,9 @@
 //! The declaration of all tables: where each one is in the state, and its [`Lifecycle`].
 //!
 //! Digests, checkpoints, backups, restores, imports, replication and the quota all go through this list.
-//! `tests/lifecycle.rs` compares each table with its declaration, and with the table in docs/reference/data-lifecycle.md.
+//! `tests/lifecycle.rs` compares each table with its declaration. `tests/run reference` generates
+//! docs/reference/data-lifecycle.md from the declarations, and from the first paragraph of the comment of each condition
+//! that is named `keeps_…`.
 
 use super::acl::{Indexed, PolicyRow, RoleRow, TokenRow};
 use super::catalog::{CheckRow, NodeRow, ServiceRow};
@@ -316,10 +318,9 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.autopilot.load(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::ReplaceUnless(
-                |at| at.backup.autopilot.config().is_none(),
-                |row, at| Some(AutopilotRow { create_index: at.revision, modify_index: at.revision, ..*row }),
-            ),
+            restore: Restore::ReplaceUnless(keeps_autopilot, |row, at| {
+                Some(AutopilotRow { create_index: at.revision, modify_index: at.revision, ..*row })
+            }),
             rebuild: Rebuild::Servers,
             import: Import::Imported,
             replication: Replication::Local,
@@ -678,11 +679,23 @@ const fn shared_with_tokens<R>(renew: Renew<R>, stamp: fn(&mut R, u64)) -> Resto
     Restore::Share { keeps_own: Some(keeps_acl), share: |_, _| {}, renew, stamp }
 }
 
+/// ACL data, such as tokens, policies, roles and auth methods, stays if the backup has no tokens at all. So a backup
+/// with tokens but no roles deletes the current roles.
+///
 /// A backup from before access control must not shut everybody out.
 pub(super) fn keeps_acl(at: &Restoring<'_>) -> bool {
     at.backup.acl.tokens.len() == 0
 }
 
+/// Autopilot's settings stay if the backup has none.
+fn keeps_autopilot(at: &Restoring<'_>) -> bool {
+    at.backup.autopilot.config().is_none()
+}
+
+/// The service mesh's root certificate, with its key and settings, stays if the backup has no root. It also stays if
+/// only the current root has a private key, or if the backup is this cluster's and
+/// [`rotate all`](docs/operate/rotation.md) has run.
+///
 /// Agents may have certificates of a root that can sign, so that one is preferred.
 fn keeps_root(at: &Restoring<'_>) -> bool {
     let (own, backup) = (&at.own.authority, &at.backup.authority);

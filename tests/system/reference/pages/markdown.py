@@ -13,6 +13,12 @@ def prose(text: str) -> str:
     return "`".join(parts)
 
 
+def comment(source: str) -> str:
+    """The Markdown in a comment of Rust. Its links start at the root of the repository, and come to start at the page."""
+    text = re.sub(r"^ *///? ?", "", source, flags=re.M).strip()
+    return text.replace("](docs/reference/", "](").replace("](docs/", "](../")
+
+
 def codes(names: Iterable[str]) -> str:
     return ", ".join(f"`{name}`" for name in names)
 

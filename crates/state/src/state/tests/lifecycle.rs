@@ -13,7 +13,7 @@ use crate::state::catalog::{Check, Node, Service};
 use crate::state::config::{ConfigChange, StoredEntry};
 use crate::state::declared::{Decisions, Declared, RestoreKind};
 use crate::state::folder::{Commit, Edit, FolderChange, NewDraft, Report, Rule, Stamp, Value};
-use crate::state::lifecycle::{AtQuota, Backup, Import, Promotion, Rebuild, Replication};
+use crate::state::lifecycle::{AtQuota, Backup, Import, Promotion, Replication};
 use crate::state::replica::{Ancestor, Dataset, Lineage, Position, ReplicaChange, Source, Staged, Update};
 use crate::state::restore::{Parts, RestorePlan, Stage};
 use crate::state::table::id;
@@ -440,45 +440,4 @@ fn every_table_has_a_bound_in_bytes() {
             "the {name} need either a ceiling or a line in OTHER_BOUNDS"
         );
     }
-}
-
-#[test]
-fn the_manual_shows_the_declarations() {
-    let line = |Decisions { name, backup, restore, rebuild, import, replication, promotion, quota }| {
-        let yes = |holds| if holds { "yes" } else { "" };
-        let restore = match restore {
-            RestoreKind::Replace => "replaced",
-            RestoreKind::ReplaceUnless => "replaced or kept",
-            RestoreKind::Clear => "cleared",
-            RestoreKind::Keep => "kept",
-            RestoreKind::Merge => "merged",
-        };
-        let rebuild = match rebuild {
-            Rebuild::Nobody => "",
-            Rebuild::Agents => "agents",
-            Rebuild::Servers => "servers",
-        };
-        let promotion = match promotion {
-            Promotion::Unchanged => "",
-            Promotion::Writable => "writable",
-            Promotion::Removed => "removed",
-            Promotion::Extended => "extended",
-        };
-        let quota = match quota {
-            AtQuota::Refused => "refused",
-            AtQuota::Reserved => "reserve",
-            AtQuota::Accepted => "",
-        };
-        let (saved, copied) =
-            (yes(matches!(backup, Backup::Saved)), yes(matches!(replication, Replication::Copied(_))));
-        let imported = yes(import == Import::Imported);
-        format!("| {name} | {saved} | {restore} | {rebuild} | {imported} | {copied} | {promotion} | {quota} |\n")
-            .replace("  ", " ")
-    };
-    let table: String = tables().map(|(_, decisions)| line(decisions)).collect();
-    let manual = include_str!("../../../../../docs/reference/data-lifecycle.md");
-    assert!(
-        manual.contains(&format!("---|\n{table}\n")),
-        "docs/reference/data-lifecycle.md must have this table:\n{table}"
-    );
 }

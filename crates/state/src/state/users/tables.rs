@@ -77,6 +77,9 @@ pub(in crate::state) static AUTHENTICATION: Rows<Enabled> = Rows {
     })),
 };
 
+/// etcd's users and roles stay if the backup has neither. They also stay if etcd's authentication is enabled in the
+/// cluster but not in the backup.
+///
 /// A backup from before the users, or from before they had to include `root`, must not shut everybody out.
 fn keeps_users(at: &Restoring<'_>) -> bool {
     let saved = &at.backup.users;

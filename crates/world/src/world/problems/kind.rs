@@ -1,4 +1,7 @@
-//! The kinds of problems. Each has a section in `docs/operate/troubleshooting.md`, under its summary.
+//! The kinds of problems. `tests/run reference` generates docs/reference/problems.md from their table.
+//!
+//! The comment of a kind is for operators, and says what its summary and its cure leave out. Links start at the root of
+//! the repository. The summary is also the heading of the kind's section, to which other pages link.
 
 use std::time::Duration;
 
@@ -44,11 +47,14 @@ const RETRIED: Timing = Timing { ttl: Some(PROBLEM_RETRY_TTL), ..CONDITION };
 const SUSTAINED: Timing = Timing { delay: PROBLEM_DELAY, ..RETRIED };
 
 macro_rules! kinds {
-    ($($variant:ident, $name:literal, $severity:ident, $timing:ident, $summary:literal, $cure:literal;)*) => {
+    ($(
+        $(#[$about:meta])+
+        $variant:ident, $name:literal, $severity:ident, $timing:ident, $summary:literal, $cure:literal;
+    )*) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         #[non_exhaustive]
         pub enum ProblemKind {
-            $(#[doc = $summary] $variant,)*
+            $($(#[$about])+ $variant,)*
         }
 
         impl ProblemKind {
@@ -79,153 +85,379 @@ macro_rules! kinds {
 }
 
 kinds! {
-    // Between nodes
+    // --- Between nodes ---
+
+    /// For 10 s, every connection to this address has failed. A client agent reports only the servers that it tries to
+    /// use. If the subject is a datacenter, requests for it fail because none of its servers answers.
+    ///
+    /// | cause | what to do |
+    /// |---|---|
+    /// | `Connection refused` | start the server, or correct its `advertise_addr` |
+    /// | `no connection within 3s` | open its TCP port in the firewall: 8300, or 8302 between datacenters |
+    /// | `not signed by a trusted authority` | give both nodes the same CA and gossip key |
+    /// | a certificate has expired, or is not valid yet | renew the certificate, or correct the clocks |
+    ///
+    /// If the server is gone for good, run `quorate operator raft remove-peer -address=HOST:8300`.
     ServerUnreachable, "server_unreachable", Error, SUSTAINED,
         "cannot connect to a server",
         "start that server, and open its TCP port; after an error of TLS, compare the CAs and clocks of both nodes";
+
+    /// At least 8 of the last 32 successful liveness probes had to fall back to TCP. No member is marked as failed
+    /// because of this, but membership updates and user events spread slowly. Open UDP port 8301 in both directions, or
+    /// 8302 between datacenters. In Docker, publish `8301/udp` too.
     UdpBlocked, "udp_blocked", Warning, RETRIED,
         "members respond over TCP, but not over UDP",
         "open the port for gossip for UDP too, in both directions";
+
+    /// The agent could not join any of its configured addresses, and the message gives the error for each. Check
+    /// `retry_join`, TCP port 8301 and `encrypt`. If the message says `wan`, check `retry_join_wan` and port 8302
+    /// instead. The agent [keeps trying](docs/operate/without-join-tokens.md#joining).
     JoinFailed, "join_failed", Warning, CONDITION,
         "no node to join has answered",
         "check retry_join, that the port for gossip is open, and that both nodes have the same key (encrypt)";
+
+    /// For 10 s, gossip has listed no live server, so requests for the cluster's data fail.
     NoServer, "no_server", Error, SUSTAINED,
         "this agent has no server",
         "start the servers, and name them in retry_join";
+
+    /// The peer was revoked, has a different gossip key, CA or cluster id, or has opened too many connections. Run
+    /// `quorate doctor -local` on that host to see its view. If the address does not belong to a node, a scanner or an
+    /// HTTP client is connecting to a port for traffic between nodes (8300 to 8302).
     PeerRefused, "peer_refused", Warning, EXTERNAL,
         "refused a connection from a node",
         "stop that node if it was revoked. Otherwise give it the key (encrypt) and the CA of this cluster, or correct the \
          addresses that it joins";
+
+    /// A data directory was cloned, or two configurations have the same `node_id`. The first host keeps the id. Stop
+    /// the agent on the other host. Start it again with an empty data directory, a node name of its own, and without
+    /// `node_id`. In a cluster of `-init`, give it a join token too. To avoid this, see [machine
+    /// images](docs/operate/cluster.md#machine-images).
+    ///
+    /// If both hosts are servers, first find out which one has the current data. A copy can be the first host, for
+    /// example if it has started while the original was restarting. Stop the copy then, and erase nothing on the
+    /// original.
     IdConflict, "id_conflict", Error, EVENT,
         "two hosts have one node id",
         "find out which host is the clone, and start it with an empty data directory, a node name of its own, and without node_id";
+
+    /// The other agents cannot reach this member. Run `quorate force-leave NAME` only if the host is gone.
+    ///
+    /// A failed member appears in cluster-wide reports such as `quorate doctor`, but not in the metric
+    /// `quorate_problems`. In the log, look for `a node does not answer`.
     MemberFailed, "member_failed", Warning, EVENT,
         "a member has failed",
         "start its agent and open its port for gossip, or remove it with quorate force-leave";
+
+    /// The leader has this host in its catalog, but has not heard of it for a minute. Usually the cluster was
+    /// [rebuilt](docs/operate/recovery.md#all-servers-are-lost) at new addresses. To revoke a host that is gone, run
+    /// `quorate join-token revoke -host NODE`.
     HostMissing, "host_missing", Warning, CONDITION,
         "an enrolled host has not found the servers",
         "restart its agent with -retry-join and the address of a server, or revoke the host if it is gone";
+
+    /// The cluster has begun to [move to join
+    /// tokens](docs/operate/without-join-tokens.md#move-a-running-cluster-to-join-tokens), and still admits nodes
+    /// without one. The message names the hosts that have not enrolled. If one of them is gone, remove it with `quorate
+    /// force-leave`.
     MoveUnfinished, "move_unfinished", Warning, CONDITION,
         "the move to join tokens is unfinished",
         "restart each host that has not enrolled with a join token, and then run quorate join-token enforce";
+
+    /// Before a [recovery](docs/reference/backups.md#revocations-and-rotations), the lost servers had changed the hosts
+    /// or the secrets of the cluster, and no survivor had those changes. So a secret that you have replaced can be
+    /// valid again. The problem lasts until you run `quorate rotate all`.
     SecretsLost, "secrets_lost", Warning, CONDITION,
         "a recovery has lost changes of hosts or secrets",
         "check quorate join-token hosts and quorate join-token list, and then run quorate rotate all";
+
+    /// The member is alive, but did not send its problems within 5 s. Either TCP port 8301 is closed, or the member
+    /// runs a release without `doctor`. This problem does not appear in logs or metrics.
     MemberSilent, "member_silent", Warning, EVENT,
         "cannot get the problems of a member",
         "open its port for gossip for TCP, or upgrade it if it is older; meanwhile, read its log";
+
+    /// The clock is at least 30 s from the median of the servers' clocks. Locks and leases are unaffected, but the node
+    /// can refuse valid certificates. If all client agents report this, suspect the servers.
     ClockSkew, "clock_skew", Warning, RETRIED,
         "the clock of this node differs from the cluster's",
         "synchronize the clocks of all hosts, for example with NTP";
 
-    // Servers
+    // --- Servers ---
+
+    /// Writes and consistent reads fail on this server. Look for `server_unreachable` and `member_failed` in the same
+    /// report. A new cluster has no leader until `bootstrap_expect` servers have joined. If the quorum is permanently
+    /// lost, [recover the cluster](docs/operate/recovery.md).
     NoLeader, "no_leader", Error, CONDITION,
         "this server has no leader",
         "start a majority of the servers (in a new cluster: bootstrap_expect), and let them reach each other";
+
+    /// This server cannot keep up, and sends its clients to other servers. Check its disk (`quorate_log_sync_seconds`),
+    /// CPU and network. The message gives the reason:
+    ///
+    /// - `disk`: The server's disk is full, stalled or slow.
+    /// - `behind`: The server hears from the leader, but has stale data. This is normal while a new server receives the
+    ///   data.
+    /// - `slow_writes`: The server forwarded a write to the leader, and that write took seconds.
     ServerLags, "server_lags", Warning, CONDITION,
         "this server lags, and leaves its clients to other servers",
         "check its disk, its CPU and its network";
+
+    /// The server has found the others, but for 10 s the leader has not added it. The cluster needs a leader that
+    /// reaches the new server on port 8300.
     NotAdmitted, "not_admitted", Error, SUSTAINED,
         "this server cannot join the cluster yet",
         "check that the cluster has a leader, and that the leader reaches this server";
+
+    /// Two servers have different data after applying the same log entry, so one of them returns wrong results. It
+    /// takes a majority of servers with equal data to decide which one is wrong, so start any servers that are down.
+    /// The server that differs from the majority then stops. [Replace its
+    /// data](docs/reference/servers.md#servers-with-different-data).
     DataDiffers, "data_differs", Error, CONDITION,
         "this server's data differs from that of another, and no majority agrees",
         "start the missing servers; then the server that differs from the majority stops";
+
+    /// A setting that should be equal on all servers differs, and the message lists each server's value. This is
+    /// expected during the rolling restart that changes the setting.
     SettingConflict, "setting_conflict", Warning, CONDITION,
         "servers differ in a setting",
         "give all servers the same value, and restart those that had another";
+
+    /// The message names one of the settings below. A port that listens only on loopback is never reported as unsafe.
+    ///
+    /// - `encrypt`: The server port (8300) or the gossip port (8301) accepts connections without a key or a
+    ///   certificate.
+    /// - `ports.http`, `ports.https`, `ports.etcd`, `ports.zookeeper`: The port has no TLS, or is protected by neither
+    ///   `acl.default_policy = "deny"`, client certificates nor etcd's users.
+    /// - `enable_script_checks`, `disable_remote_exec`: Clients can run commands on the host, and access control does
+    ///   not deny by default.
+    /// - `tls.internal_rpc.verify_server_hostname`: It is off, although `verify_outgoing` is on.
+    /// - `limits.memory`: It exceeds the memory of the machine or the cgroup.
+    ///
+    /// The [security checklist](docs/operate/security.md) has the steps to secure a cluster.
     UnsafeSetting, "unsafe_setting", Warning, CONDITION,
         "a setting is unsafe",
         "change the setting, and restart the agent";
 
-    // Resources
+    // --- Resources ---
+
+    /// At least 80 % of the resource is in use. What to do depends on the subject:
+    ///
+    /// - `storage quota`: Delete data, or [raise the quota](docs/operate/sizing.md#storage-quota).
+    /// - `memory`, `streams`, `waits`, `watch_bytes`: Add [memory](docs/reference/servers.md#the-memory-plan), or
+    ///   spread the clients over more nodes.
+    /// - `ports.NAME`: Raise the limit of open files, or spread the clients.
     LimitNear, "limit_near", Warning, CONDITION,
         "a limit is nearly reached",
         "raise the limit, or lower the use";
+
+    /// A client has exceeded its [share of the node's resources](docs/reference/servers.md#a-clients-share)
+    /// or its [request rate limit](docs/operate/access.md#limit-the-requests-of-a-client). The message names the last
+    /// client that did so.
+    ///
+    /// If `limit_reached` names the `storage quota`, or a kind of data such as `drafts` or `waits for locks`, the
+    /// cluster has refused a write because all clients together have used up that limit. The message says what to
+    /// delete or raise.
+    ///
+    /// If `limit_reached` names `memory`, the node is under [memory
+    /// pressure](docs/reference/servers.md#memory-pressure). The message says what it has refused, or which client it
+    /// has disconnected. Reduce that client's load, delete data, or add memory.
+    ///
+    /// If `limit_reached` names the limit `members`, this node has too little memory to track all agents of the
+    /// cluster. Raise `limits.memory`.
     LimitReached, "limit_reached", Warning, EVENT,
         "a limit is reached",
         "raise the limit, or lower the use";
+
+    /// A server's data directory has less free space than the size of the data and its history plus 256 MiB, even after
+    /// a compaction. Free some space before checkpoints and writes fail.
     DiskLow, "disk_low", Warning, CONDITION,
         "the disk is nearly full",
         "free space on it, or make it larger";
+
+    /// The message says what could not be written: the checkpoint (a server's data on disk), the agent's registrations,
+    /// the status of its checks, the log file or the audit log. Check the free space and the file permissions. The
+    /// agent keeps retrying. If it restarts before a retry succeeds, it loses the new registrations. Lines of the log
+    /// file and the audit log can be lost too. If it names `new data` or the `log`, the server [refuses writes that add
+    /// data](docs/reference/servers.md#a-full-disk).
     WriteFailed, "write_failed", Error, CONDITION,
         "cannot write to the disk",
         "check its free space, its health, and the permissions of the directory";
 
-    // Clients
+    // --- Clients ---
+
+    /// During a [migration](docs/guides/migrating.md), the new cluster refuses requests until it has the old cluster's
+    /// data.
     AwaitingRestore, "awaiting_restore", Error, CONDITION,
         "the cluster waits for its data",
         "run quorate snapshot restore FILE, or begin empty with quorate operator cluster set -await-restore=false";
+
+    /// After a [restore](docs/operate/backups.md#restore-a-backup) or a
+    /// [recovery](docs/reference/backups.md#what-clients-see), former holders can still believe in their locks, so
+    /// nobody else gets them. Programs that elect a leader, such as Vault, have none meanwhile. The message says which
+    /// locks are blocked, and for how much longer. One session with a long TTL can make this hours.
+    ///
+    /// If you know that the former holders have stopped, `quorate operator cluster set -lock-delay=0s` ends the delay
+    /// of all locks, and the delays of etcd's locks. A single blocked lock of Consul's API is not reported during its
+    /// last minute, because an ordinary lock-delay can last that long.
     LocksDelayed, "locks_delayed", Error, CONDITION,
         "locks are blocked",
         "wait until their former holders can no longer rely on them";
+
+    /// An import from [etcd](docs/guides/migrating-etcd.md) or [ZooKeeper](docs/guides/migrating-zookeeper.md) is under
+    /// way, and its importer has not confirmed the copy for 45 s. Readers get old data, and writers are refused. Run
+    /// the import again with `-follow`, or read the importer's warnings if it still runs.
     ImportStalled, "import_stalled", Warning, CONDITION,
         "no importer keeps an imported copy current",
         "run the import again with -follow, or end it with -cutover or -cancel";
+
+    /// The copy is read-only until the cutover, and the message names its prefix or path. Run the import with
+    /// `-cutover`, or give the client the addresses of the source again. A single refused write is only a `NOTE`.
     ImportUnfinished, "import_unfinished", Warning, EXTERNAL,
         "a client writes to an import before its cutover",
         "end the import with -cutover, or send the client back to the source";
+
+    /// A client uses a feature that not all servers have. `quorate operator cluster status` lists the servers that hold
+    /// back the [cluster version](docs/operate/upgrading.md#the-cluster-version). A single refused request is only a
+    /// `NOTE`.
     UpgradeUnfinished, "upgrade_unfinished", Warning, EXTERNAL,
         "a request needs a newer cluster version",
         "upgrade all servers, and remove those that are gone";
+
+    /// Writes through this server have kept failing for 10 s, and the message has the last error. Usually the same
+    /// report has the reason, such as `write_failed` or `server_lags` on the leader. Otherwise check the servers' disks
+    /// (`quorate_log_sync_seconds`) and the network between them. If the subject is `bug`, please report it.
     WritesFail, "writes_fail", Error, SUSTAINED,
         "writes fail although there is a leader",
         "look for other problems of the servers, and check their disks and their network";
+
+    /// A queue that all clients share is full. A single burst is only a `NOTE`.
+    ///
+    /// | subject | cause |
+    /// |---|---|
+    /// | `writes` | the log, the checkpoints or the memory cannot take the writes of several clients |
+    /// | `passwords` | logins from many addresses wait for their passwords to be hashed |
+    /// | `tokens` | the agent waits for the servers to resolve too many tokens |
+    /// | `backups` | a backup has waited too long for other backups |
+    /// | `changes of permissions` | tokens or policies change so often that a write cannot be authorized |
     Overloaded, "overloaded", Warning, EXTERNAL,
         "this node refuses requests because it is overloaded",
         "lower the load, or give the node more processors and a faster disk";
+
+    /// The message has the client's address and the agent that it used. The token is mistyped, deleted, expired, or
+    /// from another cluster. The secret is never logged.
     UnknownToken, "unknown_token", Warning, EXTERNAL,
         "a client sends an unknown token",
         "give the client a token that exists and has not expired";
+
+    /// An etcd or ZooKeeper login from this address was refused.
     WrongPassword, "wrong_password", Warning, EXTERNAL,
         "a client sends a wrong user name or password",
         "correct the credentials of the client, or set the user's password again";
+
+    /// A [login](docs/operate/access.md#when-a-login-fails) has failed because of the auth method or its identity
+    /// provider. The message has the provider's own words. Usual causes are an expired client secret, a provider that
+    /// the servers cannot reach, and an `OIDCDiscoveryURL` that differs from the issuer by a slash. The problem ends
+    /// with the next login that this server verifies, or a minute after the last failure.
     LoginsFail, "logins_fail", Warning, EVENT,
         "the logins of an auth method fail",
         "correct the auth method's settings, or repair its identity provider";
+
+    /// The client uses no TLS, does not trust the node's CA, or lacks a certificate that `verify_incoming` accepts.
+    /// `etcdctl` shows this only as `context deadline exceeded`. A health check that only opens a TCP connection is not
+    /// reported.
     HandshakeFailed, "handshake_failed", Warning, EXTERNAL,
         "the TLS handshake of a client has failed",
         "let the client use TLS and trust this node's CA; with verify_incoming, give it a certificate of ca_file";
+
+    /// The port has too many open connections, either in total or from this client's address. The message names the
+    /// limit.
     ConnectionRejected, "connection_rejected", Warning, EVENT,
         "rejected a connection",
         "have clients reuse their connections, or raise the limit";
+
+    /// The server has disconnected a client, and reports the reason here because ZooKeeper's protocol cannot tell the
+    /// client. Usually a request exceeds `zookeeper.max_request_bytes`, or only one side uses TLS.
     ConnectionClosed, "connection_closed", Warning, EXTERNAL,
         "closed the connection of a ZooKeeper client",
         "remove the cause; the client cannot be told, and only sees a lost connection";
+
+    /// The name exists, but access control hid its records. DNS queries carry no token, so the agent named in the
+    /// message uses its `acl.tokens.dns`. Give that token `service:read` and `node:read`. The setting defaults to the
+    /// agent's own token in a cluster created with `-init`, and otherwise to `acl.tokens.default`.
     DnsDenied, "dns_denied", Warning, EVENT,
         "ACLs have emptied a DNS answer",
         "give that agent a token that may read the service and its nodes (acl.tokens.dns)";
 
-    // Certificates
+    // --- Certificates ---
+
+    /// The named file contains a certificate or CA that expires in less than 30 days. [Replace the
+    /// file](docs/operate/security.md#serve-your-own-certificate). In a cluster created with `-init`, give the cluster
+    /// [the next intermediate CA](docs/operate/rotation.md#your-companys-ca) instead. If your certificates are always
+    /// that short-lived, run `quorate doctor` with `-ignore=certificate_expiring`, and alert on the metric
+    /// `quorate_agent_tls_cert_expiry_seconds` instead.
     CertificateExpiring, "certificate_expiring", Warning, CONDITION,
         "a certificate expires soon",
         "replace the file; the agent reads it again by itself. For the CA of a cluster of -init, run quorate rotate ca";
+
+    /// Peers refuse new connections. If the dates in the file are right, the host's clock is wrong.
     CertificateExpired, "certificate_expired", Error, CONDITION,
         "a certificate is no longer valid",
         "replace the file, or correct the clock of this host";
+
+    /// The certificate files have changed, and the agent cannot load them: a file is missing or unreadable, or a key
+    /// does not match its certificate. All ports keep their old certificates for now.
     CertificateUnusable, "certificate_unusable", Error, CONDITION,
         "cannot use the changed certificate files",
         "correct the files; the old certificates stay in use, but a restart would fail";
+
+    /// The node asked the servers for a certificate, and the request failed. Check that the node can reach a server,
+    /// and that its agent token has `node:write` for the node's name.
+    ///
+    /// If a `renewal_failed` message mentions a join token, the cluster no longer accepts this host's credentials. The
+    /// host was [revoked](docs/operate/rotation.md#revoke-a-host), or the cluster was rebuilt from a backup that is too
+    /// old for the host. Restart the host with a new [join token](docs/operate/cluster.md#join-tokens).
     RenewalFailed, "renewal_failed", Error, CONDITION,
         "cannot obtain or renew a certificate",
         "check that this node reaches a server, and that its agent token exists and may write its node";
 
-    // Background work
+    // --- Background work ---
+
+    /// The servers have refused to register or update this agent's node, service or check, so the catalog is out of
+    /// date. The message names the missing permission, and the setting that holds the token.
     SyncRefused, "sync_refused", Warning, EVENT,
         "the cluster refuses a registration of this agent",
         "correct the token or the registration; the agent tries again";
+
+    /// The directory `backup.dir` must exist, so create or mount it. The problem ends with the next [successful
+    /// backup](docs/operate/backups.md#scheduled-backups).
     BackupFailed, "backup_failed", Error, CONDITION,
         "cannot write the scheduled backup",
         "check the free space and the permissions of backup.dir; the server tries again";
+
+    /// This datacenter [copies data from another one](docs/operate/datacenters.md), and for 10 s the server could not
+    /// confirm that the copy is current. Read the message from this datacenter's leader, which gives the most precise
+    /// cause. Check that `quorate members -wan` shows the source datacenter, and that `acl.tokens.replication` has
+    /// enough permissions there.
     ReplicationFailed, "replication_failed", Error, SUSTAINED,
         "cannot replicate from another datacenter",
         "check that quorate members -wan lists its servers as alive, and acl.tokens.replication";
+
+    /// The address of statsd cannot be resolved or reached.
     MetricsFailed, "metrics_failed", Warning, CONDITION,
         "cannot send metrics",
         "correct telemetry.statsd_address or telemetry.dogstatsd_addr";
+
+    /// Some hosts that sync this folder of keys have rejected its newest revision, or went away before applying it.
+    /// `quorate kv status FOLDER` shows [their states](docs/reference/folders.md#rollouts). For a host that is
+    /// gone, run `quorate kv status -forget=HOST FOLDER`.
     RolloutFailed, "rollout_failed", Warning, CONDITION,
         "a rollout has failed",
         "push a corrected version of the folder, or run quorate kv rollback";
+
+    /// A task of this node, such as the expiry of sessions or a rotation of secrets, has failed again and again for 10
+    /// s. The message names the task and its last error. The cause is often another problem, such as a full disk, so
+    /// cure those first.
     TaskFailing, "task_failing", Warning, SUSTAINED,
         "a background task keeps failing",
         "remove the cause that the message names, and look for other problems of the servers; the task tries again";
