@@ -88,7 +88,7 @@ def look_up(host, hosts):
 
 
 def operate(servers):
-    """Restarts the servers, and then replaces them. docs/operate/operations.md describes the same steps."""
+    """Restarts the servers, and then replaces them. The manual describes the same steps."""
 
     def wait_for(server, event):
         """Waits until this server says that all servers are healthy and have a vote."""

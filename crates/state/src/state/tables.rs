@@ -2,8 +2,8 @@
 //!
 //! Digests, checkpoints, backups, restores, imports, replication and the quota all go through this list.
 //! `tests/lifecycle.rs` compares each table with its declaration. `tests/run reference` generates
-//! docs/reference/data-lifecycle.md from the declarations, and from the first paragraph of the comment of each condition
-//! that is named `keeps_…`.
+//! docs/reference/data-lifecycle.md from the declarations, and from the first paragraph of the comment of each
+//! condition that is named `keeps_…`.
 
 use super::acl::{Indexed, PolicyRow, RoleRow, TokenRow};
 use super::catalog::{CheckRow, NodeRow, ServiceRow};

@@ -37,6 +37,23 @@ quorate kv get -format=json web/port | jq -r '.Value | @base64d'
 The commands `agent`, `completion`, `connect proxy`, `lock` and `man` have no `-format`. In `kv rule set`, `-format` is the
 format of the values."""
 
+FLAGS = """## Empty and misplaced flags
+
+A command refuses an empty flag that would change what the command does, such as `keyring -remove=`, `exec -node=` or
+`kv push -draft=`. Flags for which an empty value is harmless may be empty, such as `-token`, `-datacenter`, `-filter` and
+`-description`. A few, such as `kv sync -check=`, get only a warning. `quorate agent` has
+[its own rules](enrollment.md#empty-secrets).
+
+Flags end at the first argument, so a later flag is a value. The command warns about such a flag, and refuses one that has a
+secret. To pass such a value on purpose, put `--` before it:
+
+```sh
+quorate kv put app/args -token=abc       # refused, because it would store the token
+quorate kv put -- app/args -token=abc    # stores "-token=abc"
+```
+
+The arguments of a program that `lock`, `exec`, `watch` or `kv sync` runs are not checked."""
+
 
 def section(title: str, text: str) -> str:
     found = re.search(rf"^{title}:\n(?: .*\n)+", text, flags=re.M)
@@ -62,6 +79,7 @@ def page(program: Path) -> Iterator[str]:
     yield INTRODUCTION
     yield table(["command", "description"], ([link(f"`{name}`"), text] for name, text in summaries.items() if " " not in name))
     yield FORMATS
+    yield FLAGS
     yield f"## HTTP options\n\nThe commands that connect to an agent share these flags.\n\n```text\n{shared}```"
     for name, text in texts.items():
         yield f"{'###' if ' ' in name else '##'} `{name}`"

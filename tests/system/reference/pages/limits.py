@@ -14,9 +14,9 @@ INTRODUCTION = """# Limits
 This page lists the built-in sizes, counts and timeouts that an application or an operator can meet. For example, a key longer
 than `MAX_KEY` gets status 414. Each name is a constant in a `limits.rs` of the source, where the internal bounds are too.
 If a description says that a [setting](configuration.md) changes the limit, the value is the default.
-[Resource budgets](budgets.md) also scale with the node's memory.
+[Resource budgets](servers.md#resource-budgets) also scale with the node's memory.
 
-An application usually meets only the limits of [keys](../guides/keys.md#limits), [folders](folders.md#limits),
+An application usually meets only the limits of [keys](keys-and-locks.md#limits), [folders](folders.md#limits),
 [filters](filters.md#limits), [etcd's API](etcd-compatibility.md#limits) or
 [ZooKeeper's protocol](zookeeper-compatibility.md#limits), so look there first.
 

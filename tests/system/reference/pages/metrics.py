@@ -16,7 +16,7 @@ from .markdown import codes, contents, table
 INTRODUCTION = """# Metrics
 
 Each node serves its own metrics. [Monitoring](../operate/monitoring.md) shows how to scrape them, and lists the metrics that
-also have [Consul's names](../operate/monitoring.md#consuls-names).
+also have [Consul's names](telemetry.md#consuls-names).
 
 ```sh
 curl 'localhost:8500/v1/agent/metrics?format=prometheus'

@@ -1,6 +1,6 @@
 //! Our metrics under Consul's names and in its units, for dashboards and alerts that were made for it.
 //!
-//! Only a metric with the same meaning has a row in `NAMES`. docs/operate/monitoring.md lists the others.
+//! Only a metric with the same meaning has a row in `NAMES`. docs/reference/telemetry.md lists the others.
 
 use std::fmt::Write;
 use std::time::Duration;
