@@ -74,12 +74,15 @@ const LAYERS: &[(&str, &[&str])] = &[
             "compat",
         ],
     ),
-    ("crates/node", &["limits", "serve", "dns", "http", "etcd", "zookeeper", "node", "internal", "compat"]),
+    (
+        "crates/node",
+        &["limits", "serve", "dns", "http", "etcd", "zookeeper", "enrollment", "node", "internal", "compat"],
+    ),
     (".", &["allocator", "internals", "limits", "proxy", "cli", "compat", "main"]),
 ];
 
 /// The modules of `crates/node` that are no protocol.
-const AROUND_PROTOCOLS: &[&str] = &["limits", "serve", "node", "internal", "compat"];
+const AROUND_PROTOCOLS: &[&str] = &["limits", "serve", "enrollment", "node", "internal", "compat"];
 
 /// The modules of `src/compat.rs`, which are for other programs.
 const MOVED: &[&str] = &[

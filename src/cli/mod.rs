@@ -18,6 +18,7 @@ mod context;
 mod contexts;
 mod debug;
 mod doctor;
+mod enrollment;
 mod etcd;
 mod event;
 mod exec;
@@ -29,7 +30,6 @@ mod http_flags;
 mod info;
 mod intention;
 mod join;
-mod join_token;
 mod keygen;
 mod keyring;
 mod kv;
@@ -43,7 +43,6 @@ mod monitor;
 mod operator;
 mod output;
 mod reload;
-mod rotate;
 mod rtt;
 mod services;
 mod session;
@@ -127,7 +126,7 @@ enum Command {
     Join(join::Join),
     /// Creates and revokes the tokens that add hosts to a cluster
     #[command(subcommand)]
-    JoinToken(Box<join_token::JoinToken>),
+    JoinToken(Box<enrollment::join_token::JoinToken>),
     /// Generates a key for encrypting the traffic between agents
     Keygen(keygen::Keygen),
     /// Lists and rotates the keys that encrypt the traffic between agents
@@ -158,7 +157,7 @@ enum Command {
     Reload(reload::Reload),
     /// Replaces the administrator's token, the gossip key or the CA while the cluster runs
     #[command(subcommand)]
-    Rotate(Box<rotate::Rotate>),
+    Rotate(Box<enrollment::rotate::Rotate>),
     /// Estimates the round-trip time between two nodes
     Rtt(rtt::Rtt),
     /// Registers, removes and lists the services of an agent
@@ -309,7 +308,7 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::ForceLeave(command) => join::force_leave(cx, command).await,
         Command::Info(info) => info::run(cx, info).await,
         Command::Join(join) => join::join(cx, join).await,
-        Command::JoinToken(command) => Box::pin(join_token::run(cx, *command)).await,
+        Command::JoinToken(command) => Box::pin(enrollment::join_token::run(cx, *command)).await,
         Command::Keygen(keygen) => keygen::run(cx, &keygen),
         Command::Keyring(keyring) => keyring::run(cx, keyring).await,
         Command::Kv(kv) => Box::pin(kv::run(cx, *kv)).await,
@@ -321,7 +320,7 @@ async fn dispatch(cx: &mut Context, command: Command) -> anyhow::Result<ExitCode
         Command::Monitor(monitor) => monitor::run(cx, monitor).await,
         Command::Operator(operator) => operator::run(cx, operator).await,
         Command::Reload(reload) => reload::run(cx, reload).await,
-        Command::Rotate(command) => Box::pin(rotate::run(cx, *command)).await,
+        Command::Rotate(command) => Box::pin(enrollment::rotate::run(cx, *command)).await,
         Command::Rtt(rtt) => rtt::run(cx, rtt).await,
         Command::Services(services) => services::run(cx, services).await,
         Command::Session(session) => session::run(cx, session).await,

@@ -5,9 +5,9 @@
 pub use crate::backup::details::describe_backups;
 pub use crate::backup::reading::{BackupReader, Identity, ReadError};
 pub use crate::backup::writing::{Encryption, Receipt};
-pub use crate::config::in_place::{has_implied_deny, has_token_file, is_in_place};
-pub use crate::config::init_file::InitFile;
-pub use crate::config::join_token::{primary_of, with_primary};
+pub use crate::config::enrollment::in_place::{has_implied_deny, has_token_file, is_in_place};
+pub use crate::config::enrollment::init_file::InitFile;
+pub use crate::config::enrollment::join_token::{primary_of, with_primary};
 pub use crate::config::recipients::{RecipientError, Recipients};
 pub use crate::config::rules::datacenter_name;
 pub use crate::config::secrets::has_met_others;

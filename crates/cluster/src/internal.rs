@@ -6,6 +6,8 @@ pub use crate::backstop::run as run_backstop;
 pub use crate::budget::charged::charged_bytes;
 pub use crate::budget::eviction::{KeptView, evicted, on_pressure};
 pub use crate::budget::ext::AccountExt;
+pub use crate::gossip::keyring::KEYRING_FILE;
+pub use crate::raft::membership::cluster::NODE_ID_FILE;
 pub use crate::store::authorized::{AuthorizedStoreExt, AuthorizedStreamExt, Writer};
 pub use crate::store::etcd::ext::EtcdStoreExt;
 pub use crate::store::etcd::lease::LeaseLeft;
@@ -26,12 +28,13 @@ pub mod details {
     pub const DETAIL_BACKUPS: usize = crate::limits::DETAIL_BACKUPS;
 }
 
-/// Which peers are hosts of a cluster of `-init`.
-pub mod hosts {
+/// Which peers are enrolled hosts, and the connections on which they enroll.
+pub mod enrollment {
+    pub use crate::gossip::enrollment::GossipExt;
     pub use crate::gossip::keyring::adopt_keys;
-    pub use crate::gossip::roll::GossipExt;
-    pub use crate::raft::recovery::roll::revoke_lost_servers;
-    pub use crate::rpc::enrollment::{ServerCheck, enroll_host};
+    pub use crate::raft::recovery::enrollment::revoke_lost_servers;
+    pub use crate::rpc::enrollment::endorsements::{Endorsements, is_rebuilt_from, server_in};
+    pub use crate::rpc::enrollment::exchange::{ServerCheck, enroll_host};
+    pub use crate::rpc::enrollment::hosts::{Federation, Hosts, Notice, Registrar};
     pub use crate::rpc::guard::{GuardExt, InPlace};
-    pub use crate::rpc::hosts::{Endorsements, Federation, Hosts, Notice, Registrar, is_rebuilt_from, server_in};
 }

@@ -6,6 +6,7 @@
 pub mod compat;
 #[doc(hidden)]
 pub mod dns;
+mod enrollment;
 #[doc(hidden)]
 pub mod etcd;
 #[doc(hidden)]

@@ -5,13 +5,12 @@
 //!
 //! Start with [`start`].
 
+mod auto_encrypt;
 mod certificate_files;
 mod consul;
 mod data;
 mod details;
 mod edges;
-mod enrollment;
-mod managed;
 mod mesh;
 mod monitor;
 mod obstacles;
@@ -39,6 +38,7 @@ use crate::agent::watches::{self, Watches};
 use crate::agent::{Agent, Defined};
 use crate::config::Config;
 use crate::context::{Backend, Context, Stop};
+use crate::enrollment::Host;
 use crate::error::{Error, Result};
 use crate::forward::{Data, Forwarder};
 use crate::gossip::{self, Gossip, Keyring};
@@ -57,7 +57,6 @@ use crate::wan::Wan;
 use crate::world::{Lock, MemoryDisk, Pool, ProblemKind, Task, World};
 
 use edges::Joined;
-use managed::Host;
 use protection::Protection;
 use server::Server;
 
@@ -89,8 +88,8 @@ pub struct Node {
     /// `None` if remote commands are off.
     exec: Option<Exec>,
     /// The task of `auto_encrypt`.
-    enrollment: Option<Stopping>,
-    /// The task that renews the credentials of a managed host.
+    auto_encrypt: Option<Stopping>,
+    /// The task that renews the credentials of an enrolled host.
     renewal: Option<Stopping>,
     _mesh: Option<Stopping>,
     _settings: Option<Stopping>,
@@ -411,7 +410,7 @@ impl Node {
     /// Whether this client agent waits for its first certificate.
     #[doc(hidden)]
     pub fn is_enrolling(&self) -> bool {
-        self.server.is_none() && self.enrollment.is_some() && !self.protection.issued.exists()
+        self.server.is_none() && self.auto_encrypt.is_some() && !self.protection.issued.exists()
     }
 
     /// The store. `None` on a client agent.
@@ -498,7 +497,7 @@ impl Node {
 
     /// Hands over the leadership, stops accepting requests, finishes the open ones, and stops.
     pub async fn shutdown(self) {
-        drop((self.watches, self.exec, self.enrollment, self.renewal, self.backups));
+        drop((self.watches, self.exec, self.auto_encrypt, self.renewal, self.backups));
         drop((self.monitor, self.backstop));
         // This comes first, while clients are still served. Their requests go to the next leader.
         self.agent.shutdown().await;

@@ -6,7 +6,7 @@ pub use crate::acl::control::shed_compiled_rules;
 pub use crate::acl::rights::RightsExt;
 pub use crate::state::acl::identity::{create_token, spelled_accessor, subject_of};
 pub use crate::state::catalog::ext::CatalogExt;
-pub use crate::state::cluster::{INSTANCE_VERSION, KEPT_TOKEN_VERSION, SHARES_VERSION};
+pub use crate::state::cluster::{INSTANCE_VERSION, KEPT_TOKEN_VERSION, ROLL_VERSION, SHARES_VERSION};
 pub use crate::state::cursor::{
     Cursor, child_names, ephemerals, etcd_changes, etcd_leases, etcd_timers_after, instances_after, key_count,
     keys_of_lease, role_names, scanned, session_ids_after, user_names, znode_events_after, zookeeper_timers_after,
@@ -26,29 +26,19 @@ pub mod logins {
     pub use crate::state::users::change::NO_PASSWORD;
 }
 
-/// The datacenters that have joined with a token.
-pub mod datacenters {
+/// The roll of enrolled hosts, the other datacenters, and the rotation of secrets.
+pub mod enrollment {
     pub use crate::state::enrollment::datacenters::{
-        Datacenter, DatacenterChange, DatacenterRow, Datacenters, DatacentersExt, Directory, Report,
+        Datacenter, DatacenterChange, DatacenterRow, Datacenters, Directory, Report,
     };
-}
-
-/// The keys by which hosts know each other.
-pub mod roll {
-    pub use crate::state::enrollment::recovery::{LostRoll, RecoveryExt, Revocations};
+    pub use crate::state::enrollment::recovery::{LostRoll, Revocations, recover_roll};
     pub use crate::state::enrollment::roll::{
-        HostKeyRow, HostKeys, PublicKey, RebuildKey, Revoked, Roll, RollChange, RollExt, RollRow,
+        HostKeyRow, HostKeys, PublicKey, RebuildKey, Revoked, Roll, RollChange, RollRow,
     };
-}
-
-/// The move of a running cluster to join tokens.
-pub mod in_place {
-    pub use crate::state::enrollment::in_place::InPlaceExt;
-}
-
-/// The rotation of a managed cluster's secrets.
-pub mod rotation {
-    pub use crate::state::enrollment::rotation::{Action, FormerCa, NextCa, OtherCas, Plan, Progress, RotationRow};
+    pub use crate::state::enrollment::rotation::{
+        FormerCa, NextCa, OtherCas, RotationAction, RotationPlan, RotationProgress, RotationRow,
+    };
+    pub use crate::state::enrollment::view::EnrollmentView;
 
     /// See `limits::ROTATION_NAMES`.
     pub const ROTATION_NAMES: usize = crate::limits::ROTATION_NAMES;

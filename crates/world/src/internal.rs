@@ -3,14 +3,18 @@
 pub use crate::world::real::heap::reserve_heap;
 pub use crate::world::retry::Retry;
 
-/// TLS between hosts that know each other by their keys.
-pub mod host {
-    pub use crate::tls::host::{HostCertificate, HostKey, Proof, Verifier, client, enrolling, is_signed_by, server};
-}
+/// TLS between hosts that know each other by their keys, and the replacement of their CA.
+pub mod enrollment {
+    pub use crate::tls::enrollment::host::{HostCertificate, HostKey, Proof, Verifier, is_signed_by};
 
-/// The replacement of a cluster's CA.
-pub mod succession {
-    pub use crate::tls::succession::{
-        accept, certificates, cross_sign, end, have_same_key, is_intermediate, sign_permitted,
-    };
+    /// The two sides of a connection between hosts, and the client's side of an enrollment.
+    pub mod host {
+        pub use crate::tls::enrollment::host::{client, enrolling, server};
+    }
+
+    pub mod succession {
+        pub use crate::tls::enrollment::succession::{
+            accept, certificates, cross_sign, end, have_same_key, is_intermediate, sign_permitted,
+        };
+    }
 }

@@ -8,24 +8,21 @@
 mod acceptor;
 pub mod ca;
 #[doc(hidden)]
-pub mod cluster_ca;
-#[doc(hidden)]
 pub mod constraints;
 mod credential;
 mod curves;
 mod der;
 mod distinguished;
+pub(crate) mod enrollment;
 pub mod expiry;
 mod explain;
 mod files;
-pub(crate) mod host;
 pub mod issue;
 pub mod mesh;
 pub mod mutual;
 #[doc(hidden)]
 pub mod normalize;
 mod subject;
-pub(crate) mod succession;
 #[cfg(test)]
 mod testing;
 mod verifier;
@@ -49,6 +46,8 @@ use crate::world::{BoxStream, Clock, World};
 
 pub use acceptor::{Acceptor, Names, Negotiated, Served};
 pub use credential::Credential;
+#[doc(hidden)]
+pub use enrollment::cluster_ca;
 pub use explain::{advice, explain};
 pub use files::{Certificates, Files, authorities_in, certificates, key};
 

@@ -39,7 +39,7 @@ pub(super) fn read(read: &Read, server: bool, data_dir: Option<&Path>) -> Result
         return Err(read.wrong(DIR, "-dev stores nothing: run -server -bootstrap with a data directory"));
     };
     // A managed server can count on no other directory. Each one keeps its own backups.
-    let is_default = read.merged.get(DIR).is_some_and(|setting| setting.source == super::managed::SOURCE);
+    let is_default = read.merged.get(DIR).is_some_and(|setting| setting.source == super::enrollment::SOURCE);
     if dir.starts_with(data_dir) && !is_default {
         return Err(read.wrong(DIR, "is inside data_dir, and would be lost with it: choose another directory"));
     }

@@ -16,15 +16,12 @@ mod audit;
 mod backup;
 mod certificates;
 mod dns;
+pub(crate) mod enrollment;
 mod etcd;
 mod files;
 mod gossip;
-pub(crate) mod in_place;
-pub(crate) mod init_file;
-pub(crate) mod join_token;
 pub mod keys;
 mod listeners;
-mod managed;
 mod meant;
 mod memory;
 mod merge;
@@ -60,11 +57,9 @@ pub use certificates::AutoEncrypt;
 pub use certificates::{Certificates, Tls};
 pub use dns::DnsCache;
 pub use dns::{Dns, RecursorStrategy, Soa};
+#[doc(hidden)]
+pub use enrollment::{HostIdentity, JoinToken, Managed};
 pub use etcd::Etcd;
-#[doc(hidden)]
-pub use join_token::JoinToken;
-#[doc(hidden)]
-pub use managed::{HostIdentity, Managed};
 pub use meant::{
     Addresses, Autopilot, CheckRules, Checkpoints, Config, HttpRules, Join, Limits, LogLevel, Performance, Ports,
     Rates, Ui,
@@ -139,7 +134,7 @@ impl Config {
             merged.add(layer);
         }
         warnings.extend(merged.warnings());
-        let managed = Box::pin(managed::expand(world, &mut merged, flags.dev)).await?;
+        let managed = Box::pin(enrollment::expand(world, &mut merged, flags.dev)).await?;
         let read = rules::Read { merged: &merged, net: &*world.net };
         warnings.extend(secrets::check(&read, secrets::standing(world, &read, managed.is_some() || flags.dev).await)?);
         let mut config = rules::config(&merged, flags.dev, world.net.as_ref(), warnings)?;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_base::internal::probe;
-use quorate_state::internal::datacenters::DatacentersExt;
+use quorate_state::internal::enrollment::EnrollmentView;
 
 use super::lineage;
 use super::messages::{Description, Message, Newest, SourcePosition, Subscription, parts, receive, send};
@@ -152,7 +152,7 @@ impl Source {
             return Err(Error::Retry(format!("{name} has no config entries of its own")));
         }
         // The subscriber has proven that it is a server, and a revocation ends its connection. A token would outlive that.
-        if state.is_federated() {
+        if EnrollmentView::of(state).is_federated() {
             return Ok(());
         }
         let refused = |why: String| Error::Operator(format!("{name} refuses acl.tokens.replication: {why}"));

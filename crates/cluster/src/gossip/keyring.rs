@@ -17,6 +17,9 @@ use crate::storage::small;
 use crate::tls::Credential;
 use crate::world::World;
 
+/// The file with the keys in a data directory.
+pub const KEYRING_FILE: &str = "keyring";
+
 /// The keys of this node. Cloning it returns another handle.
 #[derive(Clone)]
 pub struct Keyring(Arc<Inner>);

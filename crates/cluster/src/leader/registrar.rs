@@ -10,8 +10,8 @@ use std::net::SocketAddr;
 
 use futures_util::future::join_all;
 use quorate_base::internal::probe;
+use quorate_state::internal::enrollment::EnrollmentView;
 use quorate_state::internal::instances_after;
-use quorate_state::internal::roll::RollExt;
 use uuid::Uuid;
 
 use super::changed_nodes::ChangedNodes;
@@ -166,7 +166,8 @@ fn registers_host(command: &Command, own: &Identity, members: &Members) -> bool 
 
 /// Whether a member is a host of the cluster. Without a roll, each one is.
 fn is_enrolled(state: &State, id: Uuid, name: &str) -> bool {
-    state.roll().is_none() || state.host_key(id).is_some_and(|row| row.name.eq_ignore_ascii_case(name))
+    EnrollmentView::of(state).roll().is_none()
+        || EnrollmentView::of(state).host_key(id).is_some_and(|row| row.name.eq_ignore_ascii_case(name))
 }
 
 /// An index that rises with every change that can make a refused registration possible.

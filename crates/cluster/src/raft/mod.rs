@@ -42,7 +42,7 @@ mod links;
 mod log_clock;
 mod log_store;
 mod lookahead;
-mod membership;
+pub(crate) mod membership;
 mod memory;
 mod message;
 mod network;

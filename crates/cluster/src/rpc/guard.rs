@@ -18,7 +18,7 @@ use std::task::{Context, Poll};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use quorate_world::internal::host::{self, HostCertificate, Proof, Verifier};
+use quorate_world::internal::enrollment::{HostCertificate, Proof, Verifier, host};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
@@ -26,9 +26,10 @@ use tokio::sync::watch;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use uuid::Uuid;
 
+use super::enrollment::hosts::Hosts;
+use super::enrollment::trust::{Exclusion, Role};
 use super::error::Lost;
 use super::hold;
-use super::hosts::{Exclusion, Hosts, Role};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::tls::mesh::Holder;

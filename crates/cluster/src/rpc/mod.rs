@@ -29,7 +29,7 @@
 //! dropped at any await.
 //!
 //! **Strangers** learn nothing and cannot connect if the nodes share a key: see `guard`. In a cluster of `-init`, each
-//! peer must be an enrolled host: see `hosts`.
+//! peer must be an enrolled host: see `enrollment`.
 //!
 //! **Cluster ids.** A node that has not joined a cluster does not know its id, and talks to any node. When it learns
 //! the id, its client connections do the handshake again, and its server ends connections from other clusters.
@@ -49,7 +49,6 @@ mod error;
 mod frame;
 pub(crate) mod guard;
 mod handshake;
-pub(crate) mod hosts;
 mod lineage;
 mod pool;
 mod queue;
@@ -72,7 +71,7 @@ pub use admission::Admission;
 pub use call::Call;
 pub(crate) use call::CallError;
 pub use client::Client;
-pub use enrollment::{enroll, enroll_pinned};
+pub use enrollment::exchange::{enroll, enroll_pinned};
 pub use error::{Refusal, RpcError};
 pub use guard::{Guard, Own, Rules};
 pub(crate) use lineage::successor;

@@ -13,11 +13,11 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use uuid::Uuid;
 
 use super::connection::{FrameReader, split, write_queue};
+use super::enrollment::trust::Exclusion;
 use super::error::{Lost, Refusal, encode};
 use super::frame::{Frame, What};
 use super::guard::{Entrance, Unjudged};
 use super::handshake::{Hello, Lane, answer, hear};
-use super::hosts::Exclusion;
 use super::queue::{Push, Queued, queue};
 use super::share::{Seat, Shares};
 use super::stream::{Receiver, Sender, pair};
@@ -205,7 +205,7 @@ impl Node {
         let entrance = self.identity.guard.accept(&self.world, stream).await?;
         let Entrance { mut stream, welcome, server, enrolls, unjudged } = entrance;
         if enrolls {
-            Box::pin(super::enrollment::serve(&*self.service, address, unjudged, stream)).await?;
+            Box::pin(super::enrollment::exchange::serve(&*self.service, address, unjudged, stream)).await?;
             return Ok(None);
         }
         let hello = hear(&mut stream).await?;

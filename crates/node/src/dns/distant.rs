@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use domain::base::MessageBuilder;
-use quorate_state::internal::datacenters::DatacentersExt;
+use quorate_state::internal::enrollment::EnrollmentView;
 use serde::{Deserialize, Serialize};
 
 use super::answer::{Aliases, Better, Reply};
@@ -176,7 +176,12 @@ impl Resolver<'_> {
             .map(|(of, all)| Ok((name(of)?, records(&all).unwrap_or_default())))
             .collect::<Result<Aliases>>()?;
         let query = query.map(|query| serde_json::from_str(&query)).transpose().map_err(unreadable)?;
-        let own = |state: &State| state.host_token(self.store.identity().id).filter(|_| state.is_federated()).cloned();
+        let own = |state: &State| {
+            EnrollmentView::of(state)
+                .host_token(self.store.identity().id)
+                .filter(|_| EnrollmentView::of(state).is_federated())
+                .cloned()
+        };
         let token = if token.0 == HOST_TOKEN { self.store.here(own).unwrap_or_default() } else { token };
         let (message, agent, token, query) = (&message, (&*node, &*datacenter), &token.0, query.as_ref());
         let request = Request { message, question, settings, agent, client, token, seed, now, aliases, query };

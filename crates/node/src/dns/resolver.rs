@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use domain::base::Header;
 use domain::base::header::HeaderCounts;
 use domain::base::iana::Rcode;
-use quorate_state::internal::datacenters::DatacentersExt;
+use quorate_state::internal::enrollment::EnrollmentView;
 
 use super::answer::{Aliases, Better, Facts, Reply, answer};
 use super::question::Question;
@@ -102,7 +102,13 @@ impl<'a> Resolver<'a> {
 
     async fn ask(&self, wan: &Wan, link: &Forwarder, request: Request<'_>) -> Result<Reply> {
         let token = match request.token {
-            token if self.store.here(|state| state.is_federated() && state.is_host_token(token)) => HOST_TOKEN,
+            token
+                if self.store.here(|state| {
+                    EnrollmentView::of(state).is_federated() && EnrollmentView::of(state).is_host_token(token)
+                }) =>
+            {
+                HOST_TOKEN
+            }
             token if wan.is_local_token(self.access, token) => "",
             token => token,
         };

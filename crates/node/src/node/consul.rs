@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quorate_cluster::internal::KEYRING_FILE;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use super::protection::KEYRING;
 use crate::acl::{Named, Purpose};
 use crate::agent::local::Kept;
 use crate::agent::{self, States};
@@ -37,8 +37,8 @@ const OUTDATED: [&str; 11] = [
     "gossip",
     "gossip-wan",
     "members",
-    super::enrollment::CERTIFICATE,
-    KEYRING,
+    super::auto_encrypt::CERTIFICATE,
+    KEYRING_FILE,
     TOKENS,
     IMPORTED,
 ];
@@ -109,8 +109,8 @@ pub(super) async fn import(world: &World, dir: &Path, config: &Config) -> Result
     if config.acl.persist && lacks(TOKENS) {
         Tokens::import(world, source.tokens().await?, &dir.join(TOKENS)).await?;
     }
-    if config.encrypt.keyring_file && lacks(KEYRING) {
-        Keyring::import(world, &source.keys().await?, &config.encrypt, &dir.join(KEYRING)).await?;
+    if config.encrypt.keyring_file && lacks(KEYRING_FILE) {
+        Keyring::import(world, &source.keys().await?, &config.encrypt, &dir.join(KEYRING_FILE)).await?;
     }
     let (mut lan, mut wan) = (String::new(), String::new());
     if lacks("gossip") {

@@ -5,11 +5,10 @@
 
 use std::path::{Path, PathBuf};
 
-pub(super) use quorate_agent::internal::has_met_others;
+use quorate_cluster::internal::{KEYRING_FILE, NODE_ID_FILE};
 use uuid::Uuid;
 
 use super::consul;
-use super::protection::KEYRING;
 use crate::config::{Config, Managed};
 use crate::error::{Error, Result};
 use crate::raft;
@@ -26,38 +25,36 @@ pub(super) struct Data {
     pub(super) lock: Box<dyn Lock>,
 }
 
-/// The file with the node's id.
-pub(super) const ID: &str = "node-id";
 /// The file that says that a client agent has made the id.
 const CLIENT_ID: &str = "client-id";
 /// The files that only a client agent writes. A server removes them before it can vote.
 const OF_CLIENTS: [&str; 2] = [CLIENT_ID, "last-cluster-id"];
 /// The names of our files in a data directory.
 const OURS: &[&str] = &[
-    super::managed::ADMIN_ENV,
+    crate::enrollment::ADMIN_ENV,
     "agent",
     // The usual directory of an audit log.
     "audit",
     CLIENT_ID,
     "cluster-id",
-    super::enrollment::CERTIFICATE,
+    super::auto_encrypt::CERTIFICATE,
     consul::IMPORTED,
     Managed::CREDENTIALS,
     "gossip",
     "gossip-wan",
-    KEYRING,
+    KEYRING_FILE,
     "last-cluster-id",
     "left-cluster-id",
     "lock",
     "members",
-    ID,
+    NODE_ID_FILE,
     "raft",
     "refused",
     RESET,
     TOKENS,
 ];
-/// The further names on a managed host. On any other host, they belong to the operator.
-const OF_MANAGED_HOSTS: &[&str] = &[Managed::BACKUPS, "tls"];
+/// The further names on an enrolled host. On any other host, they belong to the operator.
+const OF_ENROLLED_HOSTS: &[&str] = &[Managed::BACKUPS, "tls"];
 
 /// The directory of the log.
 pub(super) fn wal(dir: &Path) -> PathBuf {
@@ -110,29 +107,19 @@ pub(super) async fn open_client(world: &World, dir: &Path, config: &Config) -> R
         consul::put_aside(world, dir).await?;
         Box::pin(consul::import(world, dir, config)).await?;
     }
-    let kept = raft::read_id(world, dir, ID).await?;
+    let kept = raft::read_id(world, dir, NODE_ID_FILE).await?;
     agrees(dir, kept, config)?;
     let id = match kept.or(config.node_id) {
         Some(id) => id,
         None => world.entropy.uuid(),
     };
     if kept.is_none() {
-        for name in [CLIENT_ID, ID] {
+        for name in [CLIENT_ID, NODE_ID_FILE] {
             let written = raft::write_id(world, dir, name, id).await;
             written.map_err(|e| Error::io(format!("cannot write the node's id in {}", dir.display()), &e))?;
         }
     }
     Ok((id, lock))
-}
-
-/// Replaces an id that no other node has seen, unless it is configured. Machines from an image would share it.
-pub(super) async fn renew_id(world: &World, dir: &Path, config: &Config, id: &mut Uuid) -> Result<()> {
-    if config.node_id.is_none() {
-        *id = world.entropy.uuid();
-        let written = raft::write_id(world, dir, ID, *id).await;
-        written.map_err(|e| Error::io(format!("cannot write the node's id in {}", dir.display()), &e))?;
-    }
-    Ok(())
 }
 
 /// Whether a client agent has used the directory, and nothing shows that a server has ever been in a cluster with it.
@@ -164,7 +151,7 @@ pub(super) async fn check(world: &World, config: &Config) -> Result<()> {
         listed => listed.map_err(|error| Error::io(format!("cannot use data_dir {}", dir.display()), &error))?,
     };
     consul::is_pending(world, dir, config.server).await?;
-    agrees(dir, raft::read_id(world, dir, ID).await?, config)
+    agrees(dir, raft::read_id(world, dir, NODE_ID_FILE).await?, config)
 }
 
 /// Refuses a configured id that differs from the stored one.
@@ -186,7 +173,7 @@ fn agrees(dir: &Path, kept: Option<Uuid>, config: &Config) -> Result<()> {
 /// and entries on which other servers rely. Only the id of Consul or of a client agent never had a log of ours, and
 /// only a recovery sets one aside.
 async fn identity(world: &World, dir: &Path, config: &Config, copied: bool, is_consuls: bool) -> Result<(Uuid, Wal)> {
-    let (log, kept) = (wal(dir), raft::read_id(world, dir, ID).await?);
+    let (log, kept) = (wal(dir), raft::read_id(world, dir, NODE_ID_FILE).await?);
     agrees(dir, kept, config)?;
     if let Some(kept) = kept
         && !is_consuls
@@ -206,7 +193,7 @@ async fn identity(world: &World, dir: &Path, config: &Config, copied: bool, is_c
         None => config.node_id,
     };
     let id = id.unwrap_or_else(|| world.entropy.uuid());
-    let written = raft::write_id(world, dir, ID, id).await;
+    let written = raft::write_id(world, dir, NODE_ID_FILE, id).await;
     written.map_err(|e| Error::io(format!("cannot write the node's id in {}", dir.display()), &e))?;
     Ok((id, wal))
 }
@@ -224,7 +211,7 @@ fn nameless(dir: &Path, wal: &Wal) -> Error {
         "{} holds the data of a server, but its id is missing, and under another id its cluster does not know it. Write the id \
          into {}: quorate operator raft list-peers shows it on the other servers{voted}. If it cannot be found: {CURE}",
         dir.display(),
-        dir.join(ID).display()
+        dir.join(NODE_ID_FILE).display()
     ))
 }
 
@@ -232,7 +219,7 @@ fn nameless(dir: &Path, wal: &Wal) -> Error {
 /// versions left some files readable.
 async fn make_private(world: &World, dir: &Path) {
     let all = world.disk.list(dir).await.unwrap_or_default();
-    let managed = if all.iter().any(|name| name == Managed::CREDENTIALS) { OF_MANAGED_HOSTS } else { &[] };
+    let managed = if all.iter().any(|name| name == Managed::CREDENTIALS) { OF_ENROLLED_HOSTS } else { &[] };
     let is_ours = |name: &&String| OURS.iter().chain(managed).any(|own| *own == name.trim_end_matches(".tmp"));
     // If there are other files in the directory, their users may need access.
     if all.iter().all(|name| is_ours(&name)) && world.disk.make_private(dir).await.unwrap_or(false) {

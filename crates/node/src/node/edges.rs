@@ -8,9 +8,8 @@ use quorate_agent::internal::TokensExt;
 use quorate_cluster::internal::details::DiagnosisExt;
 use tokio::sync::{mpsc, watch};
 
+use super::auto_encrypt::{self, AutoEncryptClient};
 use super::certificate_files::CertificateFiles;
-use super::enrollment::{self, Enrollment};
-use super::managed::Host;
 use super::monitor::Monitor;
 use super::protection::Protection;
 use super::server::{self, Server};
@@ -21,6 +20,7 @@ use crate::agent::watches::{self, Watches};
 use crate::agent::{self, Agent, Distant, Servers, SyncService, exec};
 use crate::config::Config;
 use crate::context::{self, Backend, Context};
+use crate::enrollment::Host;
 use crate::error::Result;
 use crate::forward::Data;
 use crate::gossip::Gossip;
@@ -65,11 +65,13 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
             tokens.prefer_own();
         }
         tokens.set_issued(&host.agent_token());
-        if let Some((server, gossip)) = server.as_ref().zip(gossip.as_ref()) {
+        if let (Some(server), Some(gossip), Some(wan)) = (&server, &gossip, &wan) {
             Box::pin(host.commit_init(&server.store)).await?;
             Box::pin(host.commit_founding(&server.store)).await?;
-            wan.iter().for_each(|wan| host.federate(config, &server.store, wan, &protection.keyring));
-            server.service.issuer.get_or_init(|| host.start_issuer(&server.store, gossip, &protection.keyring));
+            server
+                .service
+                .issuer
+                .get_or_init(|| host.start_server(config, &server.store, (gossip, wan, &protection.keyring)));
         }
     }
     let access = Arc::new(access_control(config));
@@ -102,7 +104,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         }
     };
     let agent = start_agent(&context, config, &protection, servers, gossip.clone()).await?;
-    let enrollment = enroll(&context, config, &protection, server.as_ref(), gossip.clone()).map(spawn);
+    let auto_encrypt = auto_encrypt_task(&context, config, &protection, server.as_ref(), gossip.clone()).map(spawn);
     let _mesh = store.and_then(|store| mesh::task(store, config)).map(spawn);
     let (scheduled, backups) = schedule_backups(&context, config)?.unzip();
     let details = details::source(config, &protection, scheduled);
@@ -180,7 +182,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         watches,
         protection,
         exec,
-        enrollment,
+        auto_encrypt,
         renewal,
         _mesh,
         _settings,
@@ -221,7 +223,7 @@ async fn start_agent(
 }
 
 /// The task of `auto_encrypt`: a client agent gets its certificates, and a server admits those that it has issued.
-fn enroll(
+fn auto_encrypt_task(
     context: &Context,
     config: &Config,
     protection: &Protection,
@@ -230,21 +232,21 @@ fn enroll(
 ) -> Option<BoxFuture<'static, ()>> {
     match (&context.backend, server, config.auto_encrypt.clone().zip(gossip)) {
         (Backend::Client(forwarder), _, Some((settings, gossip))) => {
-            let enrollment = Enrollment {
+            let client = AutoEncryptClient {
                 world: context.world.clone(),
                 node: context.identity.name.clone(),
                 settings,
-                file: config.data_dir.clone().unwrap_or_default().join(enrollment::CERTIFICATE),
+                file: config.data_dir.clone().unwrap_or_default().join(auto_encrypt::CERTIFICATE),
                 tokens: context.tokens.clone(),
                 gossip,
                 forwarder: forwarder.clone(),
                 issued: protection.issued.clone(),
             };
-            Some(enrollment.run().boxed())
+            Some(client.run().boxed())
         }
         (_, Some(server), _) if config.tls.keyed_clients => {
             let guard = server.service.guard.get_or_init(|| protection.issued.guard.clone());
-            Some(enrollment::admit_agents(server.store.clone(), guard.clone()).boxed())
+            Some(auto_encrypt::admit_agents(server.store.clone(), guard.clone()).boxed())
         }
         _ => None,
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_cluster::internal::StoreExt;
-use quorate_state::internal::in_place::InPlaceExt;
+use quorate_state::internal::enrollment::EnrollmentView;
 use tokio::sync::watch;
 
 use super::obstacles::{Importers, delayed_locks, lost_secrets};
@@ -133,7 +133,9 @@ impl Monitor {
     }
 
     fn unfinished_move(&self, state: &State) -> Option<(String, String)> {
-        let nodes = state.is_moving().then(|| state.unenrolled_nodes().take(limits::UNENROLLED_NAMES))?;
+        let nodes = EnrollmentView::of(state)
+            .is_moving()
+            .then(|| EnrollmentView::of(state).unenrolled_nodes().take(limits::UNENROLLED_NAMES))?;
         let cause = match Vec::from_iter(nodes.map(|node| &*node.name)).join(", ") {
             names if names.is_empty() => "all hosts have enrolled, but others are still admitted".into(),
             names => format!("these hosts have not enrolled: {names}"),

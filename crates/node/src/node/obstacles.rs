@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_state::internal::roll::RollExt;
+use quorate_state::internal::enrollment::EnrollmentView;
 use quorate_state::internal::{Blocked, blocked_locks};
 use uuid::Uuid;
 
@@ -32,7 +32,7 @@ pub(super) fn delayed_locks(state: &State, now: LogTime) -> Vec<(String, String)
 /// The subject and the cause of `secrets_lost`.
 pub(super) fn lost_secrets(state: &State) -> Option<(String, String)> {
     let cause = "hosts have heard of changes that no survivor had. Their revocations are repeated, but no rotation is";
-    state.roll()?.lost.as_ref()?.was_newer.then(|| ("the last recovery".into(), cause.into()))
+    EnrollmentView::of(state).roll()?.lost.as_ref()?.was_newer.then(|| ("the last recovery".into(), cause.into()))
 }
 
 /// When the importer of each import has last written. One that follows its source also writes while nothing changes.

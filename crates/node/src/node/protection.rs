@@ -4,9 +4,11 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
+use quorate_agent::internal::has_met_others;
 use quorate_agent::internal::is_in_place;
+use quorate_cluster::internal::KEYRING_FILE;
 
-use super::{data, server};
+use super::server;
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::gossip::Keyring;
@@ -16,9 +18,6 @@ use crate::sync::{Mutex, MutexExt};
 use crate::tls::expiry::{Expiries, ExpiryMonitor};
 use crate::tls::{self, Acceptor, Credential, Files, Served};
 use crate::world::{ProblemKind, WallTime, World};
-
-/// The file with the keys.
-pub(super) const KEYRING: &str = "keyring";
 
 /// The keys and certificates of a node.
 #[derive(Clone)]
@@ -121,10 +120,10 @@ impl Protection {
         wan.change(machine, |rules| rules.own = configured.own.clone().map(for_wan))?;
         let issued = Issued::new(machine, guard.clone(), configured)?;
         let guards = vec![guard.clone(), wan.clone(), Guard::default()];
-        if !data::has_met_others(world, dir).await {
-            Keyring::forget_unproven(world, &config.encrypt, &dir.join(KEYRING)).await?;
+        if !has_met_others(world, dir).await {
+            Keyring::forget_unproven(world, &config.encrypt, &dir.join(KEYRING_FILE)).await?;
         }
-        let keyring = Keyring::open(world, guards, &config.encrypt, Some(dir.join(KEYRING))).await?;
+        let keyring = Keyring::open(world, guards, &config.encrypt, Some(dir.join(KEYRING_FILE))).await?;
         if let Some(risk) = expose(config, guard.is_closed(), keyring.guard().is_closed())? {
             world.problems().report(ProblemKind::UnsafeSetting, "encrypt", risk);
         }
@@ -223,7 +222,7 @@ async fn own(machine: &World, config: &Config) -> Result<Option<Own>> {
     let wanted = &tls.internal_rpc;
     let certificates = wanted.files().read(machine).await?;
     let name = match config.managed.as_deref().filter(|managed| !is_in_place(managed)) {
-        Some(_) => super::managed::server_name(&config.datacenter),
+        Some(_) => crate::enrollment::server_name(&config.datacenter),
         None => format!("server.{}.{}", config.datacenter, config.dns.domain.trim_end_matches('.')),
     };
     // As in Consul, these settings mean nothing without TLS, and so turn it on.
@@ -253,7 +252,7 @@ pub(super) async fn check(machine: &World, config: &Config) -> Result<()> {
     let renewed = Renewed::read(machine, config, serves_https(config)).await?;
     let trial = Issued::new(machine, Guard::default(), renewed.configured)?;
     let stored = machine.disk.list(config.data_dir.as_deref().unwrap_or(Path::new(""))).await.unwrap_or_default();
-    let has_key = config.encrypt.key.is_some() || stored.iter().any(|name| name == KEYRING);
+    let has_key = config.encrypt.key.is_some() || stored.iter().any(|name| name == KEYRING_FILE);
     let needs_key = has_key && !config.encrypt.accepts_plain;
     expose(config, needs_key || trial.guard.is_closed(), needs_key).map(drop)
 }

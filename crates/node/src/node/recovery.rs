@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_base::internal::probe;
-use quorate_cluster::internal::hosts::revoke_lost_servers;
+use quorate_cluster::internal::NODE_ID_FILE;
+use quorate_cluster::internal::enrollment::revoke_lost_servers;
 use uuid::Uuid;
 
 use super::data::{self, Data};
@@ -44,7 +45,7 @@ impl Offline {
     pub async fn open(world: &World, dir: &Path) -> Result<Offline> {
         let log = data::wal(dir);
         let empty = || Error::Operator(format!("{} has no data of a server: check -data-dir", dir.display()));
-        let id = raft::read_id(world, dir, data::ID).await?.ok_or_else(empty)?;
+        let id = raft::read_id(world, dir, NODE_ID_FILE).await?.ok_or_else(empty)?;
         if !Wal::exists(world, &log).await? {
             return Err(empty());
         }

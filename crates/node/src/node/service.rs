@@ -9,10 +9,10 @@ use bytes::Bytes;
 use futures_util::future::{Either, ready};
 use http::{HeaderMap, Request};
 
-use super::managed::Issuer;
 use crate::agent::SyncService;
 use crate::context::{Context, remote_rights};
 use crate::dns;
+use crate::enrollment::Issuer;
 use crate::error::{Error, Result};
 use crate::forward::{self, Streams};
 use crate::gossip;
@@ -37,7 +37,7 @@ pub(super) struct Service {
     pub(super) wan: Arc<OnceLock<WeakWan>>,
     /// Set if this server issues certificates.
     pub(super) guard: Arc<OnceLock<rpc::Guard>>,
-    /// Set if this server enrolls managed hosts.
+    /// Set if this server enrolls hosts with join tokens.
     pub(super) issuer: Arc<OnceLock<Option<Arc<Issuer>>>>,
 }
 
@@ -111,7 +111,7 @@ impl rpc::Service for Service {
         }
         match self.edges.get().zip(self.guard.get()) {
             Some((edges, guard)) => {
-                super::enrollment::answer(edges.store.unchecked(), &edges.context.access, guard, request).await
+                super::auto_encrypt::answer(edges.store.unchecked(), &edges.context.access, guard, request).await
             }
             None => br#"{"Err":"it is starting"}"#.into(),
         }

@@ -33,6 +33,8 @@ pub const FOOTPRINT_VERSION: u8 = 10;
 pub const MERGE_VERSION: u8 = 10;
 /// The first version in which all tables share one ceiling, and a token's request ids evict only its own.
 pub const SHARES_VERSION: u8 = 11;
+/// The first version in which hosts know each other by their keys, and secrets can be rotated.
+pub const ROLL_VERSION: u8 = 11;
 /// The first version in which a restore can keep the token of its caller.
 pub const KEPT_TOKEN_VERSION: u8 = 11;
 /// The first version in which reports tell hosts with one name apart.

@@ -10,7 +10,7 @@ use anyhow::ensure;
 use bytes::Bytes;
 use quorate_agent::backup::Decoder;
 use quorate_state::internal::KEPT_TOKEN_VERSION;
-use quorate_state::internal::roll::RollExt;
+use quorate_state::internal::enrollment::EnrollmentView;
 use quorate_state::state::restore::unpack;
 use quorate_state::state::{Key, Mismatch, State};
 use serde::Serialize;
@@ -230,9 +230,9 @@ fn untouched_tokens(now: &State, backup: &State) -> BTreeSet<Uuid> {
     for (state, with_hosts, with_admins) in [(now, true, true), (backup, !is_rebuilt, has_same_admin)] {
         for host in state.enrolled_hosts().filter(|_| with_hosts) {
             all.insert(host.accessor);
-            all.extend(state.host_key(host.id).and_then(|row| row.former_token));
+            all.extend(EnrollmentView::of(state).host_key(host.id).and_then(|row| row.former_token));
         }
-        if let Some(roll) = state.roll().filter(|_| with_admins) {
+        if let Some(roll) = EnrollmentView::of(state).roll().filter(|_| with_admins) {
             all.extend(roll.admins.iter().copied());
         }
     }

@@ -34,6 +34,8 @@ pub struct Cluster {
     expects_restore: bool,
 }
 
+/// The file with the id of a node, also of a client agent.
+pub const NODE_ID_FILE: &str = "node-id";
 pub(crate) const FILE: &str = "cluster-id";
 /// This file exists while the server has left the cluster.
 pub(crate) const LEFT: &str = "left-cluster-id";

@@ -4,7 +4,7 @@
 //! when it gets a vote, and `roster.rs` makes the change. A server that returns with another address stays the same
 //! member.
 
-pub(super) mod cluster;
+pub(crate) mod cluster;
 pub(super) mod join;
 mod readiness;
 pub(super) mod roster;

@@ -7,8 +7,8 @@
 //! Start with [`Survivor`]. `state/recovery.rs` says what happens to indexes, sessions and locks.
 
 mod election;
+pub(crate) mod enrollment;
 mod peers;
-pub(crate) mod roll;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

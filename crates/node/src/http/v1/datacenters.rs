@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::{HeaderMap, Method};
-use quorate_state::internal::datacenters::Datacenters;
+use quorate_state::internal::enrollment::EnrollmentView;
 
 use crate::api::datacenter::{Federation, Link, Replica};
 use crate::api::metrics::Labels;
@@ -73,7 +73,7 @@ async fn federation(call: ServerCall) -> Outcome {
         shown.links.push(link);
     }
     // A datacenter that has joined with a token can connect, also while gossip does not know it.
-    for row in call.store.unchecked().here(Datacenters::of).admitted() {
+    for row in call.store.unchecked().here(|state| EnrollmentView::of(state).datacenters()).admitted() {
         if shown.links.iter().all(|link| link.datacenter != row.datacenter.name) {
             let mut link = Link::default();
             (link.datacenter, link.servers) = (row.datacenter.name.clone(), row.datacenter.roll.servers.len() as u64);

@@ -11,12 +11,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::roll::{Roll, RollChange, RollExt};
+use super::roll::{Roll, RollChange};
 use super::{HostRow, JoinTokenRow, SecretHash, is_rebuilt, saved, tables};
 use crate::codec::stored;
 use crate::limits::{MAX_ADMIN_TOKENS, MAX_DATACENTERS, MAX_REVOKED_HOSTS, MAX_TICKETS};
-use crate::secret::Secret;
-use crate::state::cluster::SHARES_VERSION;
+use crate::state::cluster::ROLL_VERSION;
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{Restore, Restoring};
 use crate::state::refusal::{Refusal, Result};
@@ -92,25 +91,21 @@ pub struct Directory {
 impl Report {
     /// Whether it changes this state.
     pub fn is_news(&self, state: &State) -> bool {
-        self.new_admins(state).is_some() || !Datacenters::of(state).changed_by(self).is_empty()
+        self.new_admins(state).is_some() || !state.enrollment().datacenters().changed_by(self).is_empty()
     }
 
     fn new_admins(&self, state: &State) -> Option<&[Uuid]> {
         let admins = &self.directory.as_ref()?.admins;
         let newest = &admins[admins.len().saturating_sub(MAX_ADMIN_TOKENS)..];
-        (state.roll()?.admins != newest).then_some(newest)
+        (state.enrollment().roll()?.admins != newest).then_some(newest)
     }
 }
 
 /// The rows of one state.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Datacenters(Table<DatacenterRow>);
+pub struct Datacenters(pub(super) Table<DatacenterRow>);
 
 impl Datacenters {
-    pub fn of(state: &State) -> Datacenters {
-        Datacenters(state.enrollment.datacenters.clone())
-    }
-
     /// Also the revoked ones.
     pub fn all(&self) -> impl Iterator<Item = &DatacenterRow> {
         self.0.prefix(b"", None).map(|(_, row)| &**row)
@@ -189,54 +184,14 @@ impl From<DatacenterChange> for Command {
     }
 }
 
-/// The methods of [`State`] about other datacenters.
-pub trait DatacentersExt {
-    /// Whether other datacenters have joined by token. Then the WAN port admits only the servers of the rolls.
-    fn is_federated(&self) -> bool;
-
-    /// The join token with this hash.
-    ///
-    /// # Errors
-    /// It admits no server at this time.
-    fn authorize_server(&self, token: &SecretHash, now: u64) -> Result<&JoinTokenRow>;
-
-    /// Whether this is the ACL token that the cluster has issued to one of its hosts.
-    fn is_host_token(&self, secret: &str) -> bool;
-
-    /// That token of the host with this node id.
-    fn host_token(&self, id: Uuid) -> Option<&Secret>;
-}
-
 /// A server of another datacenter, which takes no name here.
-fn applicant(token: &SecretHash, now: u64) -> HostRow {
+pub(super) fn applicant(token: &SecretHash, now: u64) -> HostRow {
     HostRow { name: String::new(), id: Uuid::nil(), server: true, hash: *token, accessor: Uuid::nil(), joined: now }
-}
-
-impl DatacentersExt for State {
-    fn is_federated(&self) -> bool {
-        self.roll().is_some() && Datacenters::of(self).admitted().next().is_some()
-    }
-
-    fn authorize_server(&self, token: &SecretHash, now: u64) -> Result<&JoinTokenRow> {
-        self.authorize_join(token, &applicant(token, now))
-    }
-
-    fn is_host_token(&self, secret: &str) -> bool {
-        let Some((accessor, row)) = self.acl.borne(secret) else { return false };
-        let host = row.token.grants.nodes.first().and_then(|node| self.host_row(&node.name));
-        let former = host.and_then(|host| self.key_row_of(host)?.former_token);
-        host.is_some_and(|host| host.accessor == accessor) || former == Some(accessor)
-    }
-
-    fn host_token(&self, id: Uuid) -> Option<&Secret> {
-        let host = self.host_row(&self.host_key(id)?.name)?;
-        Some(&self.acl.token(host.accessor)?.token.secret)
-    }
 }
 
 impl State {
     pub(super) fn change_datacenters(&mut self, change: &DatacenterChange) -> Result<bool> {
-        let known = Datacenters::of(self);
+        let known = self.enrollment().datacenters();
         let row = match change {
             DatacenterChange::Found { datacenter, .. } if known.get(&datacenter.name).is_some() || known.is_full() => {
                 return Ok(false);
@@ -248,7 +203,7 @@ impl State {
             DatacenterChange::Admit { token, now, name, ticket } => {
                 let row = known.get(name).filter(|row| row.issued.iter().all(|issued| issued.hash != *ticket));
                 let Some(mut row) = row.cloned() else { return Ok(false) };
-                let expires = self.authorize_server(token, *now)?.expires;
+                let expires = self.enrollment().authorize_server(token, *now)?.expires;
                 self.use_join_token(token, &applicant(token, *now))?;
                 row.issued.retain(|issued| *now < issued.expires);
                 row.issued.drain(..(row.issued.len() + 1).saturating_sub(MAX_TICKETS));
@@ -272,7 +227,7 @@ impl State {
     }
 
     fn hear_report(&mut self, report: &Report, seen: Option<u64>, now: u64) -> Result<bool> {
-        let known = Datacenters::of(self);
+        let known = self.enrollment().datacenters();
         let sender = known.get(&report.sender.name);
         if sender.map(|row| row.datacenter.roll.version) != seen {
             return Ok(false);
@@ -295,14 +250,14 @@ impl State {
     /// Also the tickets that another datacenter has not received yet.
     pub(super) fn drop_join_tokens(&mut self) {
         tables(self).tokens = Table::default();
-        for row in Datacenters::of(self).all().filter(|row| !row.issued.is_empty()) {
+        for row in self.enrollment().datacenters().all().filter(|row| !row.issued.is_empty()) {
             self.set_datacenter(DatacenterRow { issued: Vec::new(), ..row.clone() });
         }
     }
 
     /// In a full table, a new datacenter takes the place of a revoked one.
     fn set_datacenter(&mut self, row: DatacenterRow) {
-        let (known, name) = (Datacenters::of(self), Key::from(&*row.datacenter.name));
+        let (known, name) = (self.enrollment().datacenters(), Key::from(&*row.datacenter.name));
         if known.0.len() >= MAX_DATACENTERS && known.0.get(name.as_bytes()).is_none() {
             let Some(revoked) = known.all().find(|row| row.is_revoked()) else { return };
             tables(self).datacenters.remove(revoked.datacenter.name.as_bytes());
@@ -316,7 +271,7 @@ impl State {
     /// As with hosts, only a rebuilt cluster adds those of the backup. Their tickets may have been used since.
     fn merge_datacenters(&mut self, at: &Restoring<'_>) {
         tables(self).datacenters = at.own.enrollment.datacenters.clone();
-        for row in Datacenters::of(at.backup).all().filter(|_| is_rebuilt(at)) {
+        for row in at.backup.enrollment().datacenters().all().filter(|_| is_rebuilt(at)) {
             if self.enrollment.datacenters.get(row.datacenter.name.as_bytes()).is_none() {
                 self.set_datacenter(DatacenterRow { issued: Vec::new(), ..row.clone() });
             }
@@ -324,7 +279,7 @@ impl State {
     }
 }
 
-stored!(DatacenterRow, "other datacenter", version SHARES_VERSION);
+stored!(DatacenterRow, "other datacenter", version ROLL_VERSION);
 
 impl Row for DatacenterRow {
     const TABLE: u8 = table::id::DATACENTERS;

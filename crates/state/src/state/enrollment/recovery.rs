@@ -1,14 +1,14 @@
 //! The roll after a recovery from a lost majority, whose last changes the survivor may have missed.
 //!
 //! Any lost server may have been revoked, so the recovery revokes them all. The other hosts still know which client agents
-//! were revoked, and tell the recovered cluster when they enroll ([`Revocations`]). Start with [`RecoveryExt`].
+//! were revoked, and tell the recovered cluster when they enroll ([`Revocations`]). Start with [`recover_roll`].
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::roll::{Revoked, Roll, RollChange, RollExt};
+use super::roll::{Revoked, Roll, RollChange};
 use super::tables;
 use crate::state::refusal::Result;
 use crate::state::{State, Step};
@@ -22,7 +22,7 @@ pub struct LostRoll {
     /// The survivor's roll, with the [`Revocations`] that have arrived since.
     pub roll: Arc<Roll>,
     /// The newest version that a host has shown.
-    version: u64,
+    pub(super) version: u64,
     /// Whether the lost servers had a newer roll than the survivor, in this recovery or in an earlier one.
     pub was_newer: bool,
 }
@@ -51,56 +51,42 @@ impl Revocations {
     }
 }
 
-pub trait RecoveryExt {
-    /// Revokes the servers that do not continue. `time` is in milliseconds since 1970, so that a later recovery from the same
-    /// data has a newer roll. It is safe to do this again.
-    ///
-    /// # Errors
-    /// If the state refuses a revocation, which is a bug.
-    fn recover_roll(&mut self, kept: &[Uuid], time: u64) -> crate::error::Result<()>;
-
-    /// The roll of the lost servers, if they have changed it to this version and the recovered cluster does not know that.
-    fn lost_roll_before(&self, version: u64) -> Option<&Roll>;
-}
-
-impl RecoveryExt for State {
-    fn recover_roll(&mut self, kept: &[Uuid], time: u64) -> crate::error::Result<()> {
-        let Some(row) = self.roll().cloned() else { return Ok(()) };
-        let mut touched = Vec::new();
-        let mut step = Step::new(self.revision, 0, self.log_time, &mut touched);
-        for id in row.roll.servers.keys().filter(|id| !kept.contains(id)) {
-            let revoked =
-                self.revoke_by_id(*id, &mut step).and_then(|()| self.change_roll(&RollChange::Dismiss(*id), &mut step));
-            revoked.map_err(|refusal| crate::error::Error::Bug(refusal.to_string()))?;
-        }
-        // Nobody knows how many uses they have left.
-        for token in Vec::from_iter(self.join_tokens().filter(|it| it.uses_left.is_some()).map(|it| it.hash.id())) {
-            tables(self).tokens.remove(token.as_bytes());
-        }
-        // The lost servers have the secrets of a rotation that is under way.
-        self.note_revocation();
-        let is_repeated = row.roll.version == row.roll.recovered_at;
-        self.edit_roll(|new, roll| {
-            if !is_repeated {
-                let was_newer = row.lost.is_some_and(|earlier| earlier.was_newer);
-                new.lost = Some(LostRoll { version: row.roll.version, roll: row.roll, was_newer });
-            }
-            roll.version += time.max(JUMP);
-            roll.recovered_at = roll.version;
-        });
-        Ok(())
+/// Revokes the servers that do not continue. `time` is in milliseconds since 1970, so that a later recovery from the same
+/// data has a newer roll. It is safe to do this again.
+///
+/// # Errors
+/// If the state refuses a revocation, which is a bug.
+pub fn recover_roll(state: &mut State, kept: &[Uuid], time: u64) -> crate::error::Result<()> {
+    let Some(row) = state.enrollment().roll().cloned() else { return Ok(()) };
+    let mut touched = Vec::new();
+    let mut step = Step::new(state.revision, 0, state.log_time, &mut touched);
+    for id in row.roll.servers.keys().filter(|id| !kept.contains(id)) {
+        let revoked =
+            state.revoke_by_id(*id, &mut step).and_then(|()| state.change_roll(&RollChange::Dismiss(*id), &mut step));
+        revoked.map_err(|refusal| crate::error::Error::Bug(refusal.to_string()))?;
     }
-
-    fn lost_roll_before(&self, version: u64) -> Option<&Roll> {
-        let row = self.roll()?;
-        row.lost.as_ref().filter(|lost| lost.version < version && version < row.roll.recovered_at).map(|it| &*it.roll)
+    // Nobody knows how many uses they have left.
+    for token in Vec::from_iter(state.join_tokens().filter(|it| it.uses_left.is_some()).map(|it| it.hash.id())) {
+        tables(state).tokens.remove(token.as_bytes());
     }
+    // The lost servers have the secrets of a rotation that is under way.
+    state.note_revocation();
+    let is_repeated = row.roll.version == row.roll.recovered_at;
+    state.edit_roll(|new, roll| {
+        if !is_repeated {
+            let was_newer = row.lost.is_some_and(|earlier| earlier.was_newer);
+            new.lost = Some(LostRoll { version: row.roll.version, roll: row.roll, was_newer });
+        }
+        roll.version += time.max(JUMP);
+        roll.recovered_at = roll.version;
+    });
+    Ok(())
 }
 
 impl State {
     /// Also if the survivor has never heard of the host, which may still have a join token.
     fn revoke_by_id(&mut self, id: Uuid, step: &mut Step<'_>) -> Result<()> {
-        match self.host_key(id).map(|row| row.name.clone()) {
+        match self.enrollment().host_key(id).map(|row| row.name.clone()) {
             Some(name) => self.remove_host(&name, true, step).map(drop),
             None => {
                 self.edit_roll(|_, roll| roll.revoke(Revoked { id, by_operator: true }));
@@ -121,9 +107,9 @@ impl State {
 
     /// Each revocation counts once, so a host that was off for long undoes no readmission. The operator has chosen the servers.
     pub(super) fn repeat_revocations(&mut self, news: &Revocations, step: &mut Step<'_>) -> Result<bool> {
-        let Some(lost) = self.lost_roll_before(news.version).cloned() else { return Ok(false) };
+        let Some(lost) = self.enrollment().lost_roll_before(news.version).cloned() else { return Ok(false) };
         for &id in news.ids.iter().filter(|id| !lost.revocation(**id).is_some_and(|known| known.by_operator)) {
-            if self.roll().is_some_and(|row| !row.roll.servers.contains_key(&id)) {
+            if self.enrollment().roll().is_some_and(|row| !row.roll.servers.contains_key(&id)) {
                 self.revoke_by_id(id, step)?;
             }
         }

@@ -16,7 +16,7 @@ use crate::codec::stored;
 use crate::limits::{MAX_ADMIN_TOKENS, MAX_REVOKED_HOSTS};
 use crate::secret::Secret;
 use crate::state::catalog::node_key;
-use crate::state::cluster::SHARES_VERSION;
+use crate::state::cluster::ROLL_VERSION;
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{Restore, Restoring};
 use crate::state::refusal::{Refusal, Result};
@@ -108,7 +108,7 @@ pub struct HostKeyRow {
 
 /// The key rows of one state.
 #[derive(Debug, Clone, Default)]
-pub struct HostKeys(Table<HostKeyRow>);
+pub struct HostKeys(pub(super) Table<HostKeyRow>);
 
 impl HostKeys {
     pub fn get(&self, id: Uuid) -> Option<&HostKeyRow> {
@@ -178,53 +178,14 @@ impl From<RollChange> for Command {
     }
 }
 
-/// The methods of [`State`] about the roll.
-pub trait RollExt {
-    /// `None` until all servers have registered their keys.
-    fn roll(&self) -> Option<&RollRow>;
-    fn host_key(&self, id: Uuid) -> Option<&HostKeyRow>;
-    fn host_keys(&self) -> HostKeys;
-    /// The row with this name, also if the host has lost its ACL token.
-    fn host_row(&self, name: &str) -> Option<&HostRow>;
-    /// The key of the host with this row.
-    fn key_of(&self, host: &HostRow) -> Option<&PublicKey>;
-}
-
-impl RollExt for State {
-    fn roll(&self) -> Option<&RollRow> {
-        self.enrollment.roll.get(b"").map(|row| &**row)
-    }
-
-    fn host_key(&self, id: Uuid) -> Option<&HostKeyRow> {
-        self.enrollment.keys.get(id.as_bytes()).map(|row| &**row)
-    }
-
-    fn host_keys(&self) -> HostKeys {
-        HostKeys(self.enrollment.keys.clone())
-    }
-
-    fn host_row(&self, name: &str) -> Option<&HostRow> {
-        self.enrollment.hosts.get(node_key(name).as_bytes()).map(|row| &**row)
-    }
-
-    fn key_of(&self, host: &HostRow) -> Option<&PublicKey> {
-        self.key_row_of(host)?.key.as_ref()
-    }
-}
-
 fn key(id: Uuid) -> Key {
     Key::from(&id.as_bytes()[..])
 }
 
 impl State {
-    /// Copies of one host from before the roll can share an id. The row belongs to one of them.
-    pub(super) fn key_row_of(&self, host: &HostRow) -> Option<&HostKeyRow> {
-        self.host_key(host.id).filter(|row| row.name.eq_ignore_ascii_case(&host.name))
-    }
-
     /// Does nothing if there is no roll.
     pub(super) fn edit_roll(&mut self, edit: impl FnOnce(&mut RollRow, &mut Roll)) {
-        let Some(mut row) = self.roll().cloned() else { return };
+        let Some(mut row) = self.enrollment().roll().cloned() else { return };
         let mut roll = Roll::clone(&row.roll);
         edit(&mut row, &mut roll);
         tables(self).roll.insert(Key::from(""), RollRow { roll: roll.into(), ..row });
@@ -237,7 +198,7 @@ impl State {
 
     pub(super) fn change_roll(&mut self, change: &RollChange, step: &mut Step<'_>) -> Result<bool> {
         match change {
-            RollChange::Start(_) if self.roll().is_some() => return Ok(false),
+            RollChange::Start(_) if self.enrollment().roll().is_some() => return Ok(false),
             RollChange::Start(rebuild) => self.start_roll(rebuild),
             RollChange::BeginInPlace { certificate, key } => return Ok(self.begin_in_place(certificate, key)),
             RollChange::Join { token, host, replaces, key } => {
@@ -248,11 +209,13 @@ impl State {
             RollChange::Datacenter(change) => return self.change_datacenters(change),
             RollChange::Repeat(revocations) => return self.repeat_revocations(revocations, step),
             RollChange::RevokeServer { name, staying } => {
-                let is_current = self.roll().is_some_and(|row| row.staying() == *staying);
+                let is_current = self.enrollment().roll().is_some_and(|row| row.staying() == *staying);
                 return Ok(is_current && self.remove_host(name, true, step)?);
             }
             RollChange::Dismiss(id) => {
-                let Some(&by_operator) = self.roll().and_then(|row| row.leaving.get(id)) else { return Ok(false) };
+                let Some(&by_operator) = self.enrollment().roll().and_then(|row| row.leaving.get(id)) else {
+                    return Ok(false);
+                };
                 self.edit_roll(|row, roll| {
                     row.leaving.remove(id);
                     roll.servers.remove(id);
@@ -268,7 +231,9 @@ impl State {
                 let revoked = strangers.into_iter().map(|id| Revoked { id: *id, by_operator: false });
                 self.edit_roll(|_, roll| revoked.for_each(|revoked| roll.revoke(revoked)));
             }
-            RollChange::SetRebuildKey(_) if self.roll().is_none_or(|row| !row.leaving.is_empty()) => return Ok(false),
+            RollChange::SetRebuildKey(_) if self.enrollment().roll().is_none_or(|row| !row.leaving.is_empty()) => {
+                return Ok(false);
+            }
             RollChange::SetRebuildKey(RebuildKey { public, private }) => self.edit_roll(|row, roll| {
                 (row.rebuild_secret, roll.rebuild_key) = (Some(private.clone()), Some(public.clone()));
                 roll.version += 1;
@@ -279,16 +244,16 @@ impl State {
 
     fn is_stranger(&self, id: Uuid) -> bool {
         let is_unlisted = |row: &RollRow| !row.roll.servers.contains_key(&id) && row.roll.revocation(id).is_none();
-        self.host_key(id).is_none() && self.roll().is_some_and(is_unlisted)
+        self.enrollment().host_key(id).is_none() && self.enrollment().roll().is_some_and(is_unlisted)
     }
 
     fn start_roll(&mut self, rebuild: &RebuildKey) {
         let mut roll = Roll { version: 1, rebuild_key: Some(rebuild.public.clone()), ..Roll::default() };
         for (_, host) in self.enrollment.hosts.clone().prefix(b"", None) {
-            match self.key_of(host) {
+            match self.enrollment().key_of(host) {
                 Some(key) if host.server => drop(roll.servers.insert(host.id, key.clone())),
                 // Earlier releases took a host without its ACL token for revoked.
-                _ if host.server || self.host_key(host.id).is_some() || !self.is_valid(host) => {}
+                _ if host.server || self.enrollment().host_key(host.id).is_some() || !self.is_valid(host) => {}
                 _ => self.insert_key(host, None, 0),
             }
         }
@@ -299,22 +264,22 @@ impl State {
     }
 
     fn insert_key(&mut self, host: &HostRow, public: Option<&PublicKey>, since: u64) {
-        let former_token = self.key_row_of(host).and_then(|row| row.former_token);
+        let former_token = self.enrollment().key_row_of(host).and_then(|row| row.former_token);
         let row = HostKeyRow { name: host.name.clone(), key: public.cloned(), since, former_token };
         tables(self).keys.insert(key(host.id), row);
     }
 
     /// Enters a host whose row has just been written.
     pub(super) fn add_key(&mut self, host: &HostRow, public: Option<&PublicKey>) -> Result<()> {
-        let Some(row) = self.roll() else {
+        let Some(row) = self.enrollment().roll() else {
             if public.is_some() {
                 self.insert_key(host, public, 0);
             }
             return Ok(());
         };
         let is_leaving = row.leaving.contains_key(&host.id);
-        match self.host_key(host.id) {
-            Some(owner) if self.key_row_of(host).is_none() => {
+        match self.enrollment().host_key(host.id) {
+            Some(owner) if self.enrollment().key_row_of(host).is_none() => {
                 return Err(Refusal::HostNameTaken { name: owner.name.clone() });
             }
             _ if is_leaving && !host.server => return Err(Refusal::JoinTokenForClients),
@@ -342,9 +307,9 @@ impl State {
 
     /// Takes out a host whose row is gone, or has another id now. Returns its former ACL token.
     pub(super) fn remove_key(&mut self, host: &HostRow, by_operator: bool) -> Option<Uuid> {
-        let is_shared = self.host_key(host.id).is_some() && self.key_row_of(host).is_none();
+        let is_shared = self.enrollment().host_key(host.id).is_some() && self.enrollment().key_row_of(host).is_none();
         let row = if is_shared { return None } else { tables(self).keys.remove(host.id.as_bytes()) };
-        if self.roll().is_some_and(|row| row.roll.servers.contains_key(&host.id)) {
+        if self.enrollment().roll().is_some_and(|row| row.roll.servers.contains_key(&host.id)) {
             self.edit_roll(|row, _| _ = row.leaving.insert(host.id, by_operator));
         } else if by_operator {
             self.edit_roll(|_, roll| roll.revoke(Revoked { id: host.id, by_operator }));
@@ -353,8 +318,10 @@ impl State {
     }
 
     fn identify_host(&mut self, name: &str, hash: &SecretHash, id: Uuid, public: Option<&PublicKey>) -> Result<bool> {
-        let Some(old) = self.host_row(name).filter(|row| row.hash == *hash).cloned() else { return Ok(false) };
-        if self.key_of(&old).is_some_and(|own| Some(own) != public) {
+        let Some(old) = self.enrollment().host_row(name).filter(|row| row.hash == *hash).cloned() else {
+            return Ok(false);
+        };
+        if self.enrollment().key_of(&old).is_some_and(|own| Some(own) != public) {
             return Ok(false);
         }
         let host = HostRow { id, ..old.clone() };
@@ -368,8 +335,9 @@ impl State {
     }
 
     fn replace_agent_token(&mut self, new: &NewHost, replaces: Uuid, step: &mut Step<'_>) -> Result<bool> {
-        let old = self.host_row(&new.row.name).filter(|row| row.accessor == replaces);
-        let Some((old, row)) = old.and_then(|old| Some((old.clone(), self.key_row_of(old)?.clone()))) else {
+        let old = self.enrollment().host_row(&new.row.name).filter(|row| row.accessor == replaces);
+        let Some((old, row)) = old.and_then(|old| Some((old.clone(), self.enrollment().key_row_of(old)?.clone())))
+        else {
             return Ok(false);
         };
         if let Some(former) = row.former_token {
@@ -393,9 +361,9 @@ impl State {
     fn merge_keys(&mut self, at: &Restoring<'_>) {
         tables(self).keys = at.own.enrollment.keys.clone();
         for (name, host) in self.enrollment.hosts.clone().prefix(b"", None) {
-            if at.own.enrollment.hosts.get(name.as_bytes()).is_none() && self.host_key(host.id).is_none() {
-                let public = at.backup.key_of(host);
-                if public.is_some() || at.own.roll().is_some() {
+            if at.own.enrollment.hosts.get(name.as_bytes()).is_none() && self.enrollment().host_key(host.id).is_none() {
+                let public = at.backup.enrollment().key_of(host);
+                if public.is_some() || at.own.enrollment().roll().is_some() {
                     self.insert_key(host, public, 0);
                 }
             }
@@ -410,15 +378,17 @@ impl State {
     /// The tokens of `admin.env` stay as they are. Those of another cluster come with its backup, and join the list.
     fn keep_roll(&mut self, at: &Restoring<'_>) {
         tables(self).roll = at.own.enrollment.roll.clone();
-        let Some(own) = at.own.roll() else { return };
+        let Some(own) = at.own.enrollment().roll() else { return };
         // A rebuilt cluster keeps out the hosts that the backup has revoked.
-        let revoked = at.backup.roll().filter(|_| is_rebuilt(at)).into_iter().flat_map(|row| &row.roll.revoked);
+        let revoked =
+            at.backup.enrollment().roll().filter(|_| is_rebuilt(at)).into_iter().flat_map(|row| &row.roll.revoked);
         let is_news = |it: &&Revoked| it.by_operator && self.is_stranger(it.id);
         let revoked = Vec::from_iter(revoked.filter(is_news).copied());
         self.edit_roll(|_, roll| revoked.into_iter().for_each(|revoked| roll.revoke(revoked)));
         let founder = |state: &State| state.cluster_ca().map(|ca| ca.admin);
-        let saved =
-            founder(at.backup).into_iter().chain(at.backup.roll().into_iter().flat_map(|row| row.admins.clone()));
+        let saved = founder(at.backup)
+            .into_iter()
+            .chain(at.backup.enrollment().roll().into_iter().flat_map(|row| row.admins.clone()));
         let (known, foreign): (Vec<_>, Vec<_>) =
             saved.partition(|it| founder(at.own) == founder(at.backup) || own.admins.contains(it));
         for accessor in known.iter().chain(&own.admins) {
@@ -433,8 +403,8 @@ impl State {
     }
 }
 
-stored!(RollRow, "roll row", version SHARES_VERSION);
-stored!(HostKeyRow, "host key", version SHARES_VERSION);
+stored!(RollRow, "roll row", version ROLL_VERSION);
+stored!(HostKeyRow, "host key", version ROLL_VERSION);
 
 impl Row for RollRow {
     const TABLE: u8 = table::id::ROLL;

@@ -1,7 +1,7 @@
-//! The rotation of a managed cluster's secrets: the one under way or the last one, and the CAs that it has replaced.
+//! The rotation of the secrets of a cluster with join tokens: the one under way or the last one, and the CAs that it has replaced.
 //!
 //! The leader moves the row from step to step once the running hosts have followed, so any later leader can continue. The
-//! state makes no keys and reads no certificates: both come with the command. Start with [`Action`].
+//! state makes no keys and reads no certificates: both come with the command. Start with [`RotationAction`].
 
 #[cfg(test)]
 pub(in crate::state) mod tests;
@@ -9,14 +9,14 @@ pub(in crate::state) mod tests;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::roll::{HostKeyRow, RollExt};
+use super::roll::HostKeyRow;
 use super::{CaRow, Change, HostRow, is_rebuilt, saved, tables};
 use crate::api::rotation::{RotatedSecret, RotationStep};
 use crate::codec::stored;
 use crate::limits::{MAX_FORMER_CAS, ROTATION_NAMES};
 use crate::secret::Secret;
 use crate::state::acl::{self, Token};
-use crate::state::cluster::SHARES_VERSION;
+use crate::state::cluster::ROLL_VERSION;
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{Restore, Restoring};
 use crate::state::refusal::Result;
@@ -25,9 +25,9 @@ use crate::state::{AuthorityChange, Command, Key, State, Step};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RotationRow {
-    pub plan: Plan,
+    pub plan: RotationPlan,
     pub step: RotationStep,
-    pub progress: Progress,
+    pub progress: RotationProgress,
     /// The first names of the hosts that it has revoked.
     pub locked_out: Vec<String>,
     /// The newest first. They outlast the rotation.
@@ -42,7 +42,7 @@ pub struct RotationRow {
 
 /// What a rotation does.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Plan {
+pub struct RotationPlan {
     pub id: Uuid,
     pub secrets: Vec<RotatedSecret>,
     pub compromised: bool,
@@ -78,7 +78,7 @@ pub struct FormerCa {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Progress {
+pub struct RotationProgress {
     pub hosts: u64,
     pub done: u64,
     /// At most `ROTATION_NAMES`.
@@ -111,22 +111,22 @@ impl OtherCas {
 
 /// The reply is `false` if the row has changed since the proposer read it. Add new actions at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Action {
+pub enum RotationAction {
     Begin {
         /// The id and the step of the last rotation.
         seen: (Uuid, RotationStep),
-        plan: Plan,
+        plan: RotationPlan,
         /// Proxies follow a new root by themselves, so the mesh needs no steps.
         mesh: Option<AuthorityChange>,
     },
     Report {
         seen: (Uuid, RotationStep),
-        progress: Progress,
+        progress: RotationProgress,
     },
     /// Ends a step, at this time in milliseconds since 1970.
     Advance {
         seen: (Uuid, RotationStep),
-        progress: Progress,
+        progress: RotationProgress,
         now: u64,
     },
     /// Forgets the former CAs whose overlap is over.
@@ -142,12 +142,12 @@ pub enum Action {
     KeepAdmin(Uuid),
 }
 
-/// Keeps [`Action`] out of the public interface.
+/// Keeps [`RotationAction`] out of the public interface.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RotationChange(Box<Action>);
+pub struct RotationChange(Box<RotationAction>);
 
-impl From<Action> for Command {
-    fn from(action: Action) -> Command {
+impl From<RotationAction> for Command {
+    fn from(action: RotationAction) -> Command {
         Command::Enrollment(Change::Rotate(RotationChange(action.into())).into())
     }
 }
@@ -155,16 +155,11 @@ impl From<Action> for Command {
 impl Change {
     /// Whether it can delete a token and rewrite a row of each host.
     pub(in crate::state) fn may_change_all_hosts(&self) -> bool {
-        matches!(self, Change::Rotate(change) if matches!(*change.0, Action::Begin { .. } | Action::Advance { .. }))
+        matches!(self, Change::Rotate(change) if matches!(*change.0, RotationAction::Begin { .. } | RotationAction::Advance { .. }))
     }
 }
 
 impl RotationRow {
-    /// Before the first rotation, it is one that is done.
-    pub fn of(state: &State) -> RotationRow {
-        state.enrollment.rotation.get(b"").map(|row| RotationRow::clone(row)).unwrap_or_default()
-    }
-
     pub fn position(&self) -> (Uuid, RotationStep) {
         (self.plan.id, self.step)
     }
@@ -174,17 +169,12 @@ impl RotationRow {
         OtherCas { next, former: self.former.clone() }
     }
 
-    /// The names of the hosts that have no host key, and so can follow no rotation.
-    pub fn keyless_hosts(state: &State) -> impl Iterator<Item = &str> {
-        state.enrolled_hosts().filter(|host| state.key_of(host).is_none()).map(|host| &*host.name)
-    }
-
     /// Whether a host that enrolls now must get a new ACL token.
     pub fn is_token_due(&self, state: &State, host: &HostRow) -> bool {
         let is_replaceable = |key: &HostKeyRow| key.key.is_some() && key.former_token.is_none();
         self.step < RotationStep::Retire
             && self.replaces(RotatedSecret::Hosts)
-            && state.key_row_of(host).is_some_and(is_replaceable)
+            && state.enrollment().key_row_of(host).is_some_and(is_replaceable)
     }
 
     /// What a stolen CA has signed helps no thief, and keeps clients working until they have the new CA.
@@ -201,43 +191,46 @@ impl RotationRow {
 
 impl State {
     pub(super) fn rotate(&mut self, RotationChange(action): &RotationChange, step: &mut Step<'_>) -> Result<bool> {
-        let mut row = RotationRow::of(self);
+        let mut row = self.enrollment().rotation();
         match &**action {
-            Action::Begin { seen, .. } | Action::Report { seen, .. } | Action::Advance { seen, .. }
+            RotationAction::Begin { seen, .. }
+            | RotationAction::Report { seen, .. }
+            | RotationAction::Advance { seen, .. }
                 if *seen != row.position() =>
             {
                 return Ok(false);
             }
-            Action::Begin { plan, mesh, .. } => {
+            RotationAction::Begin { plan, mesh, .. } => {
                 if let Some(change) = mesh
                     && !self.authority.change(change, step)?
                 {
                     return Ok(false);
                 }
                 row = RotationRow { plan: plan.clone(), step: RotationStep::Trust, locked_out: Vec::new(), ..row };
-                row.progress = Progress { hosts: self.enrolled_hosts().count() as u64, ..Progress::default() };
+                row.progress =
+                    RotationProgress { hosts: self.enrolled_hosts().count() as u64, ..RotationProgress::default() };
                 (row.has_replaced_intermediate, row.has_leaked) = (false, false);
                 row.has_rotated_mesh |= row.replaces(RotatedSecret::Mesh);
                 self.begin_rotation(&mut row, step)?;
             }
-            Action::AddAdmin { accessor, token } => return self.add_admin_token(*accessor, token, step),
-            Action::KeepAdmin(accessor) => return self.keep_admin_token(*accessor, step),
-            Action::Report { progress, .. } => row.progress = progress.clone(),
-            Action::Advance { progress, now, .. } => {
-                row.progress = Progress { hosts: progress.hosts, ..Progress::default() };
+            RotationAction::AddAdmin { accessor, token } => return self.add_admin_token(*accessor, token, step),
+            RotationAction::KeepAdmin(accessor) => return self.keep_admin_token(*accessor, step),
+            RotationAction::Report { progress, .. } => row.progress = progress.clone(),
+            RotationAction::Advance { progress, now, .. } => {
+                row.progress = RotationProgress { hosts: progress.hosts, ..RotationProgress::default() };
                 match row.step {
                     RotationStep::Trust => self.use_next_secrets(&mut row, *now),
                     RotationStep::Use => self.retire_former_secrets(&mut row, step)?,
                     _ => (row.step, row.progress, row.plan.gossip_key) = (RotationStep::Done, progress.clone(), None),
                 }
             }
-            Action::EndOverlap { now } => {
+            RotationAction::EndOverlap { now } => {
                 // Each CA vouches only for the next, so the path from an older one ends too.
                 let valid = row.former.iter().take_while(|former| *now < former.until).count();
                 row.former.truncate(valid);
             }
         }
-        if !matches!(**action, Action::Report { .. }) {
+        if !matches!(**action, RotationAction::Report { .. }) {
             self.announce_change();
         }
         tables(self).rotation.insert(Key::from(""), row);
@@ -246,7 +239,7 @@ impl State {
 
     /// Tells a running rotation of a revocation.
     pub(super) fn note_revocation(&mut self) {
-        let row = RotationRow::of(self);
+        let row = self.enrollment().rotation();
         if row.step != RotationStep::Done {
             tables(self).rotation.insert(Key::from(""), RotationRow { has_leaked: true, ..row });
         }
@@ -255,7 +248,7 @@ impl State {
     fn begin_rotation(&mut self, row: &mut RotationRow, step: &mut Step<'_>) -> Result<()> {
         if row.plan.compromised {
             self.drop_join_tokens();
-            let keyless = Vec::from_iter(RotationRow::keyless_hosts(self).map(String::from));
+            let keyless = Vec::from_iter(self.enrollment().keyless_hosts().map(String::from));
             for name in &keyless {
                 self.remove_host(name, true, step)?;
             }
@@ -276,7 +269,7 @@ impl State {
     ) -> Result<()> {
         for (_, host) in self.enrollment.hosts.clone().prefix(b"", None) {
             // Of the copies of one host, only one has a key row.
-            let Some(key) = self.key_row_of(host).cloned() else {
+            let Some(key) = self.enrollment().key_row_of(host).cloned() else {
                 self.change_acl(&acl::Change::DropToken(host.accessor), step)?;
                 continue;
             };
@@ -296,7 +289,7 @@ impl State {
     }
 
     fn keep_admin_token(&mut self, kept: Uuid, step: &mut Step<'_>) -> Result<bool> {
-        let admins = self.roll().map(|row| row.admins.clone()).unwrap_or_default();
+        let admins = self.enrollment().roll().map(|row| row.admins.clone()).unwrap_or_default();
         if !admins.contains(&kept) || self.acl.token(kept).is_none() {
             return Ok(false);
         }
@@ -344,7 +337,7 @@ impl State {
 
     /// A backup has no gossip key, and no CA that does not sign yet.
     pub(in crate::state) fn forget_next_secrets(&mut self) {
-        let mut row = RotationRow::of(self);
+        let mut row = self.enrollment().rotation();
         if (row.plan.gossip_key.take(), row.plan.ca.take()) != (None, None) {
             tables(self).rotation.insert(Key::from(""), row);
         }
@@ -353,7 +346,7 @@ impl State {
     /// A rebuilt cluster continues the overlap of the backup's CAs, because clients may still trust only a former one.
     fn keep_rotation(&mut self, at: &Restoring<'_>) {
         tables(self).rotation = at.own.enrollment.rotation.clone();
-        let (own, mut saved) = (RotationRow::of(at.own), RotationRow::of(at.backup));
+        let (own, mut saved) = (at.own.enrollment().rotation(), at.backup.enrollment().rotation());
         if at.own.cluster_ca().is_none() || !is_rebuilt(at) || !own.former.is_empty() || saved.former.is_empty() {
             return;
         }
@@ -370,7 +363,7 @@ pub(in crate::state) fn would_undo_mesh(at: &Restoring<'_>) -> bool {
     has_rotated && trust_domain(at.own) == trust_domain(at.backup)
 }
 
-stored!(RotationRow, "rotation of secrets", version SHARES_VERSION);
+stored!(RotationRow, "rotation of secrets", version ROLL_VERSION);
 
 impl Row for RotationRow {
     const TABLE: u8 = table::id::ROTATION;

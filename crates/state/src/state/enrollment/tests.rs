@@ -1,6 +1,6 @@
 //! Tests the entries that race with each other, which no single server's check can decide, and pins the formats.
 
-use super::recovery::{RecoveryExt, Revocations};
+use super::recovery::{Revocations, recover_roll};
 use super::roll::{RebuildKey, RollChange};
 use super::*;
 use crate::state::ext::StateExt;
@@ -104,7 +104,7 @@ fn commands_rows_and_refusals_keep_their_bytes() {
 #[test]
 fn a_recovered_cluster_repeats_each_missed_revocation_once() {
     let state = &mut State::default();
-    state.upgrade(crate::state::cluster::SHARES_VERSION, true);
+    state.upgrade(crate::state::cluster::ROLL_VERSION, true);
     let run = |state: &mut State, command: Command| {
         let entry = Entry { time: LogTime(0), request: None, command, rights: None };
         state.apply_entry(1, &entry, None, &mut Vec::new()).reply.unwrap() == Reply::Done(true)
@@ -114,13 +114,16 @@ fn a_recovered_cluster_repeats_each_missed_revocation_once() {
     apply(state, create("token", 9, None)).unwrap();
     apply(state, join("token", client.clone())).unwrap();
     // A crash can repeat the recovery.
-    (0..2).for_each(|_| state.recover_roll(&[server], 0).unwrap());
+    (0..2).for_each(|_| recover_roll(state, &[server], 0).unwrap());
     let repeat =
         |version| RollChange::Repeat(Revocations { version, ids: vec![client.row.id, server, Uuid::max()] }).into();
-    let recovered = state.roll().unwrap().roll.version;
+    let recovered = state.enrollment().roll().unwrap().roll.version;
     assert!(!run(state, repeat(1)) && !run(state, repeat(recovered)), "the survivor has these versions");
     assert!(run(state, repeat(2)) && state.enrolled_host("a").is_none() && state.enrolled_host("first").is_some());
-    assert!(state.roll().unwrap().roll.revocation(Uuid::max()).is_some(), "the survivor has missed its join too");
+    assert!(
+        state.enrollment().roll().unwrap().roll.revocation(Uuid::max()).is_some(),
+        "the survivor has missed its join too"
+    );
     apply(state, join("token", client.clone())).unwrap();
     assert!(run(state, repeat(3)) && state.enrolled_host("a").is_some(), "the readmission stays");
 }

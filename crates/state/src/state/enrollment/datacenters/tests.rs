@@ -1,6 +1,7 @@
 //! Tests reports that come late or twice, which a test with nodes meets only by chance.
 
 use super::*;
+use crate::secret::Secret;
 use crate::state::ext::StateExt;
 use crate::state::{Entry, LogTime, Reply};
 
@@ -16,7 +17,7 @@ pub(in crate::state) fn command(mark: &str) -> (u8, Command) {
 }
 
 fn hear(state: &mut State, seen: Option<u64>, others: &[Datacenter], tickets: &[JoinTokenRow]) -> bool {
-    state.upgrade(SHARES_VERSION, true);
+    state.upgrade(ROLL_VERSION, true);
     let directory = Some(Directory { others: others.into(), tickets: tickets.into(), admins: Vec::new() });
     let command =
         DatacenterChange::Hear { report: Report { sender: datacenter("dc1", 1, 1), directory }, seen, now: 0 };
@@ -38,7 +39,7 @@ fn a_repeated_report_revives_no_ticket() {
 #[test]
 fn a_directory_brings_back_no_server_and_revokes_what_it_omits() {
     let state = &mut State::default();
-    let third = |state: &State| Datacenters::of(state).all().last().unwrap().clone();
+    let third = |state: &State| state.enrollment().datacenters().all().last().unwrap().clone();
     hear(state, None, &[datacenter("dc3", 5, 2)], &[]);
     hear(state, Some(1), &[datacenter("dc3", 4, 3)], &[]);
     assert_eq!(third(state).datacenter, datacenter("dc3", 5, 2));

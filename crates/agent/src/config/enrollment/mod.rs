@@ -1,0 +1,304 @@
+//! `init` and `join_token`: the settings of a *managed* host, whose keys, certificates and token come from its cluster.
+//!
+//! They expand to ordinary keys, so the rest of the node needs no second mode. Start with [`expand`].
+
+pub(crate) mod in_place;
+pub(crate) mod init_file;
+pub(crate) mod join_token;
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use self::in_place::Stage;
+use self::init_file::InitFile;
+pub use self::join_token::JoinToken;
+use self::join_token::primary_of;
+use super::{AutoEncrypt, address, certificates};
+use crate::config::merge::Merged;
+use crate::config::rules::Read;
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::storage::small;
+use crate::tls::cluster_ca::Fingerprint;
+use crate::world::World;
+
+/// The source of the expanded keys, in messages.
+pub(super) const SOURCE: &str = "the defaults of init and join_token";
+const INIT_FILE: &str = "init_file";
+
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Managed {
+    pub dir: PathBuf,
+    /// Whether an empty directory gets a new cluster.
+    pub init: bool,
+    /// The backup with the CA for that cluster.
+    pub init_from: Option<PathBuf>,
+    /// The file with the identity that decrypts that backup.
+    pub init_identity: Option<PathBuf>,
+    pub join_token: Option<JoinToken>,
+    /// Further names in the certificate of a server.
+    pub extra_names: AutoEncrypt,
+    /// How long a client agent stays enrolled while the catalog lacks it. `None` is forever.
+    pub absent_host_ttl: Option<Duration>,
+    /// Until the host has joined. `join_token` is then this file's token for servers.
+    init_file: Option<InitFile>,
+    in_place: bool,
+    has_implied_deny: bool,
+    has_token_file: bool,
+}
+
+impl Managed {
+    /// The paths of a managed host below its data directory.
+    pub const CREDENTIALS: &str = "credentials";
+    pub const CA: &str = "tls/ca.pem";
+    /// The certificate, the CA and the key are in one file, so that one rename replaces them.
+    pub const CERTIFICATE: &str = "tls/node.pem";
+    pub const BACKUPS: &str = "backups";
+}
+
+/// What a host has joined as. It never changes afterwards.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostIdentity {
+    pub name: String,
+    pub datacenter: String,
+    pub server: bool,
+    pub fingerprint: Fingerprint,
+}
+
+/// The part of the credentials that decides settings. They have no CA until the host has joined.
+#[derive(Deserialize)]
+struct Stored {
+    identity: HostIdentity,
+    ca: Option<String>,
+    /// Those of the cluster's later CAs.
+    #[serde(default)]
+    fingerprints: Vec<Fingerprint>,
+}
+
+type Settings = Vec<(&'static str, Value)>;
+
+/// Adds the keys of a managed host. `None` for any other host.
+pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Result<Option<Managed>> {
+    let read = Read { merged, net: &*world.net };
+    let path = |key| read.text(key).filter(|text| !text.is_empty()).map(PathBuf::from);
+    let init_from = path("init_from");
+    if init_from.is_some() && path(INIT_FILE).is_some() {
+        return Err(read.wrong(INIT_FILE, "cannot be set together with init_from"));
+    }
+    let init_identity = path("init_identity");
+    if init_identity.is_some() && init_from.is_none() {
+        return Err(read.wrong("init_identity", "needs init_from, the backup that it decrypts"));
+    }
+    let init = read.flag("init", false) || init_from.is_some() || path(INIT_FILE).is_some();
+    let token_keys = ["join_token", "join_token_file"].into_iter().filter(|key| path(key).is_some());
+    let modes = Vec::from_iter(init.then_some("init").into_iter().chain(token_keys));
+    match modes[..] {
+        [first, second, ..] => return Err(read.wrong(second, format!("cannot be set together with {first}"))),
+        [key] if dev => return Err(read.wrong(key, "-dev stores nothing: use -data-dir DIR instead")),
+        _ => {}
+    }
+    let absent_host_ttl = read.optional_duration("absent_host_ttl")?;
+    let unmanaged = match absent_host_ttl {
+        Some(_) => Err(read.wrong("absent_host_ttl", "needs init or a join token, and data_dir")),
+        None => Ok(()),
+    };
+    let Some(dir) = path("data_dir").filter(|_| !dev) else { return unmanaged.map(|()| None) };
+    // `validate` may lack the permission to read the file. The start of the node reports every error.
+    let stored = small::read(world, &dir.join(Managed::CREDENTIALS)).await.ok().flatten();
+    let stage = Stage::of(world, &dir, stored.as_deref(), !init && !modes.is_empty()).await;
+    if modes.is_empty() && (stored.is_none() || stage == Stage::Abandoned) {
+        return unmanaged.map(|()| None);
+    }
+    let stored = stored.and_then(|bytes| serde_json::from_slice::<Stored>(&bytes).ok());
+    let joined = stored.filter(|stored| stored.ca.is_some());
+    let init_file: Option<InitFile> = match joined {
+        Some(_) => None,
+        None => secret_file(world, &read, INIT_FILE, false).await?,
+    };
+    let join_token = secret_file(world, &read, "join_token_file", joined.is_some()).await?;
+    let join_token = join_token.or(read.parsed("join_token", |text| text.parse().map_err(String::from))?);
+    let join_token = join_token.or_else(|| init_file.as_ref().map(|file| file.for_servers.clone()));
+    let extra_names = certificates::extra_names(&read)?;
+    let (in_place, has_joined) = (stage.is_in_place(), joined.is_some());
+    let has_implied_deny = !in_place && read.text("acl.default_policy").is_none_or(str::is_empty);
+    let managed = Managed {
+        dir,
+        init,
+        init_from,
+        init_identity,
+        join_token,
+        extra_names,
+        absent_host_ttl,
+        init_file,
+        in_place,
+        has_implied_deny,
+        has_token_file: path("join_token_file").is_some(),
+    };
+
+    let founds = managed.init && joined.is_none();
+    let identity = identity(&read, &managed, joined)?;
+    let required = match in_place {
+        true => in_place::required(world, &read, (&managed.dir, stage), &identity, has_joined).await?,
+        false => required(&managed.dir, &identity),
+    };
+    for (key, value) in &required {
+        if read.value(key).is_some_and(|own| own != "" && !own.to_string().eq_ignore_ascii_case(&value.to_string())) {
+            // Under the stored name, a copy of a host would collide with its original.
+            let cure = match *key {
+                "node_name" => {
+                    "for a new or copied host, start with an empty directory and a join token, or else remove"
+                }
+                _ => "remove",
+            };
+            return Err(read.wrong(key, format!("init or the join token makes this {value}: {cure} the setting")));
+        }
+    }
+    let defaults = match in_place {
+        true => Settings::new(),
+        false => {
+            check_unsupported(&read, &identity, founds).and_then(|()| defaults(&read, &managed.dir, identity.server))?
+        }
+    };
+    // An empty variable in a template must not turn a protection off. Only backups are turned off in that way.
+    let is_unset = |key: &str| read.value(key).is_none_or(|value| value == "" && key != "backup.dir");
+    let defaults = Vec::from_iter(defaults.into_iter().filter(|(key, _)| is_unset(key)));
+    required.into_iter().chain(defaults).for_each(|(key, value)| merged.set(SOURCE, key, value));
+    Ok(Some(managed))
+}
+
+/// Reads the file that a key names. An optional one may have been deleted or emptied.
+async fn secret_file<T: FromStr<Err = &'static str>>(
+    world: &World,
+    read: &Read<'_>,
+    key: &str,
+    is_optional: bool,
+) -> Result<Option<T>> {
+    let Some(path) = read.text(key).filter(|path| !path.is_empty()) else { return Ok(None) };
+    let bytes = match world.disk.read_all(Path::new(path), limits::MIB).await {
+        Err(error) if is_optional && error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        bytes => bytes.map_err(|error| read.wrong(key, format!("cannot read {path}: {error}")))?,
+    };
+    let parse = |text: String| match text.trim() {
+        "" if is_optional => Ok(None),
+        "" => Err("is empty, and this host has not joined a cluster yet: write the secret into it"),
+        text => text.parse().map(Some),
+    };
+    quorate_api::text::decode(&bytes).and_then(parse).map_err(|why| read.wrong(key, format!("{path}: {why}")))
+}
+
+/// The fingerprint is zero before `init` has created the CA.
+fn identity(read: &Read, managed: &Managed, joined: Option<Stored>) -> Result<HostIdentity> {
+    let token = managed.join_token.as_ref();
+    let server = token.map(|token| token.server).or(managed.init.then_some(true));
+    let Some(Stored { identity: joined, fingerprints, .. }) = joined else {
+        let text = |key| read.text(key).filter(|text| !text.is_empty());
+        return Ok(HostIdentity {
+            name: text("node_name").map_or_else(|| read.net.host_name(), String::from),
+            datacenter: token.map(|token| &*token.datacenter).or(text("datacenter")).unwrap_or("dc1").into(),
+            server: server.unwrap_or(read.flag("server", false)),
+            fingerprint: token.map(|token| token.fingerprint).unwrap_or_default(),
+        });
+    };
+    let is_known = |ca: &Fingerprint| *ca == joined.fingerprint || fingerprints.contains(ca);
+    // Such a token names a CA of the primary datacenter, and a host that has joined never uses it.
+    let is_unused = |token: &JoinToken| primary_of(token).is_some() && token.datacenter == joined.datacenter;
+    let owner = match server {
+        _ if token.is_some_and(|token| !is_known(&token.fingerprint) && !is_unused(token)) => {
+            "another cluster than the join token, or has missed a rotation of the CA"
+        }
+        Some(true) if !joined.server => "a client agent, which cannot become a server",
+        Some(false) if joined.server => "a server, but the join token is for client agents",
+        _ => return Ok(joined),
+    };
+    Err(Error::Operator(format!(
+        "{} belongs to {owner}: start without init and join_token, or with an empty directory",
+        managed.dir.display()
+    )))
+}
+
+fn file(dir: &Path, name: &str) -> Value {
+    dir.join(name).to_string_lossy().into()
+}
+
+/// The keys on which the cluster's security relies.
+fn required(dir: &Path, identity: &HostIdentity) -> Settings {
+    vec![
+        ("server", json!(identity.server)),
+        ("node_name", json!(identity.name)),
+        ("datacenter", json!(identity.datacenter)),
+        ("bootstrap", json!(false)),
+        ("bootstrap_expect", json!(0)),
+        ("acl.enabled", json!(true)),
+        ("encrypt_verify_incoming", json!(true)),
+        ("encrypt_verify_outgoing", json!(true)),
+        ("disable_keyring_file", json!(false)),
+        ("auto_encrypt.tls", json!(false)),
+        ("auto_encrypt.allow_tls", json!(identity.server)),
+        ("tls.internal_rpc.ca_file", file(dir, Managed::CA)),
+        ("tls.internal_rpc.cert_file", file(dir, Managed::CERTIFICATE)),
+        ("tls.internal_rpc.key_file", file(dir, Managed::CERTIFICATE)),
+        ("tls.internal_rpc.verify_incoming", json!(true)),
+        ("tls.internal_rpc.verify_outgoing", json!(true)),
+        ("tls.internal_rpc.verify_server_hostname", json!(true)),
+    ]
+}
+
+fn check_unsupported(read: &Read, identity: &HostIdentity, founds: bool) -> Result<()> {
+    let is_set = |key| read.value(key).is_some_and(|value| value != "" && *value != json!([]));
+    let is_off = |key| read.value(key).is_some_and(|port| port == -1);
+    let is_secondary = crate::config::acl::other_primary(read, &identity.datacenter.to_ascii_lowercase()).is_some();
+    let refuse = |keys: &[&'static str], holds: &dyn Fn(&'static str) -> bool, why: &str| {
+        let key = keys.iter().find(|key| holds(key));
+        key.map_or(Ok(()), |key| Err(read.wrong(key, format!("with init or a join token, {why}: remove the setting"))))
+    };
+    refuse(&["encrypt"], &is_set, "the cluster provides the gossip key")?;
+    refuse(&["tls.defaults.ca_path", "tls.internal_rpc.ca_path"], &is_set, "nodes trust only the cluster's CA")?;
+    refuse(&["ports.serf_lan", "ports.server"], &is_off, "hosts need this port")?;
+    let further = "a further datacenter begins with a join token of the primary one";
+    refuse(&["retry_join_wan", "start_join_wan"], &|key| founds && is_set(key), further)?;
+    refuse(&["primary_datacenter"], &|_| founds && is_secondary, further)?;
+    let names = ["auto_encrypt.dns_san", "auto_encrypt.ip_san"];
+    refuse(&names, &|key| !identity.server && is_set(key), "only servers choose the names in their certificates")
+}
+
+/// The keys that the operator can override.
+fn defaults(read: &Read, dir: &Path, server: bool) -> Result<Settings> {
+    let localhost = IpAddr::from(Ipv4Addr::LOCALHOST);
+    let clients = read.addrs("client_addr")?;
+    let encrypted = match read.parsed("bind_addr", |text| address::one(text, read.net))? {
+        _ if !clients.is_empty() => clients.clone(),
+        None => vec![Ipv4Addr::UNSPECIFIED.into()],
+        Some(bind) if bind.is_unspecified() || bind.is_loopback() => vec![bind],
+        Some(bind) => vec![localhost, bind],
+    };
+    let list = |addresses: &[IpAddr]| json!(Vec::from_iter(addresses.iter().map(IpAddr::to_string)).join(" "));
+    let loopback = Vec::from_iter(clients.into_iter().filter(IpAddr::is_loopback));
+    let mut defaults = vec![
+        ("acl.default_policy", json!("deny")),
+        ("acl.enable_token_persistence", json!(true)),
+        ("require_auth", json!(true)),
+        ("ui_config.enabled", json!(true)),
+        ("addresses.http", if loopback.is_empty() { list(&[localhost]) } else { list(&loopback) }),
+        ("addresses.https", list(&encrypted)),
+        ("ports.https", json!(8501)),
+        ("tls.defaults.cert_file", file(dir, Managed::CERTIFICATE)),
+        ("tls.defaults.key_file", file(dir, Managed::CERTIFICATE)),
+    ];
+    if server {
+        defaults.extend([("backup.dir", file(dir, Managed::BACKUPS)), ("autopilot.min_quorum", json!(3))]);
+        for (key, port, addresses) in
+            [("ports.etcd", 2379, "addresses.etcd"), ("ports.zookeeper", 2181, "addresses.zookeeper")]
+        {
+            if read.port(key, Some(port))?.is_some() {
+                defaults.extend([(key, json!(port)), (addresses, list(&encrypted))]);
+            }
+        }
+    }
+    Ok(defaults)
+}

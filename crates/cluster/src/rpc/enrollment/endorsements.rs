@@ -1,0 +1,103 @@
+//! How a node with an old roll recognizes a newer server: by a chain of signatures that begins at a key which it trusts.
+//!
+//! The server that enrolls another one signs its key. Start with [`server_in`].
+
+use quorate_state::internal::enrollment::{PublicKey, Roll};
+use quorate_world::internal::enrollment::{HostKey, Proof, is_signed_by};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::limits;
+
+/// How a server has come into the roll: each endorsement is signed by the key before it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Endorsements {
+    /// The key that has signed the first link.
+    pub(super) root: PublicKey,
+    links: Vec<Endorsement>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Endorsement {
+    id: Uuid,
+    key: PublicKey,
+    /// The first version of the roll with this server.
+    since: u64,
+    signature: Vec<u8>,
+}
+
+impl Endorsement {
+    fn message(&self) -> Vec<u8> {
+        [b"quorate server\0", &self.id.as_bytes()[..], &self.since.to_be_bytes(), &self.key].concat()
+    }
+}
+
+impl Endorsements {
+    /// The endorsements of another server. `signer` is the key that these ones end with, or else it begins a new chain.
+    pub fn extended(&self, signer: &HostKey, id: Uuid, key: PublicKey, since: u64) -> Endorsements {
+        let root = signer.public();
+        let mut chain = if self.are_for(&root) { self.clone() } else { Endorsements { root, links: Vec::new() } };
+        let link = Endorsement { id, key, since, signature: Vec::new() };
+        chain.links.push(Endorsement { signature: signer.sign(&link.message()), ..link });
+        if chain.links.len() > limits::ENDORSEMENTS {
+            chain.root = chain.links.remove(0).key;
+        }
+        chain
+    }
+
+    pub fn are_for(&self, key: &[u8]) -> bool {
+        self.links.last().is_some_and(|link| link.key == key)
+    }
+
+    /// The node id that they end with.
+    pub fn subject(&self) -> Option<Uuid> {
+        self.links.last().map(|link| link.id)
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        postcard::to_allocvec(self).expect("numbers and bytes can be written")
+    }
+
+    /// Bytes that are invalid endorse nobody.
+    pub fn decode(bytes: &[u8]) -> Endorsements {
+        let chain = postcard::take_from_bytes::<Endorsements>(bytes).ok().map(|(chain, _)| chain);
+        chain.filter(|chain| chain.links.len() <= limits::ENDORSEMENTS).unwrap_or_default()
+    }
+
+    /// The node id of the server with this key, if the signatures lead to it from an endorsement that `is_trusted` with its
+    /// signer.
+    fn verify(&self, key: &[u8], is_trusted: impl Fn(&PublicKey, &Endorsement) -> bool) -> Option<Uuid> {
+        // Anybody can copy a chain, so it counts only for the key that the peer has proven.
+        if !self.are_for(key) {
+            return None;
+        }
+        // Find the newest endorsement by a trusted key. Without one, a stranger costs no verification of a signature.
+        let signers = [&self.root].into_iter().chain(self.links.iter().map(|link| &link.key));
+        let signed = Vec::from_iter(signers.zip(&self.links));
+        let first = signed.iter().rposition(|(signer, link)| is_trusted(signer, link))?;
+        // Every signature from there to the peer's key must be valid.
+        for (signer, link) in &signed[first..] {
+            if !is_signed_by(signer, &link.message(), &link.signature) {
+                return None;
+            }
+        }
+        self.subject()
+    }
+}
+
+/// The node id of the server of this roll that has proven its key.
+pub fn server_in(roll: &Roll, proof: &Proof) -> Option<Uuid> {
+    if let Some((id, _)) = roll.servers.iter().find(|(_, key)| **key == proof.key) {
+        return Some(*id);
+    }
+    // Or it has joined since, and a server of this roll has endorsed it. A roll that is as new as the endorsement would list
+    // the server itself, so an endorsement readmits no revoked server.
+    let chain = Endorsements::decode(proof.attachment.as_ref()?);
+    chain.verify(&proof.key, |signer, link| link.since > roll.version && roll.servers.values().any(|key| key == signer))
+}
+
+/// Whether a server belongs to a cluster that was rebuilt from a backup with the rebuild key of this roll.
+pub fn is_rebuilt_from(roll: &Roll, proof: &Proof) -> bool {
+    let (Some(rebuild_key), Some(attachment)) = (&roll.rebuild_key, &proof.attachment) else { return false };
+    Endorsements::decode(attachment).verify(&proof.key, |signer, _| signer == rebuild_key).is_some()
+}

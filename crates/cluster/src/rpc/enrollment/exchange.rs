@@ -1,0 +1,117 @@
+//! The one request that an agent can send before it has a certificate. It has its own connection, which carries nothing
+//! else: a length and the request, then a length and the response.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use quorate_world::internal::enrollment::{HostCertificate, Proof, host};
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio_rustls::TlsConnector;
+
+use crate::limits;
+use crate::rpc::guard::{ENROLLMENT, Unjudged};
+use crate::rpc::{Guard, Service};
+use crate::tls::cluster_ca::{self, Fingerprint};
+use crate::tls::explain;
+use crate::world::{BoxStream, World};
+
+/// Accepts a server by what it has proven, or says why not.
+pub type ServerCheck<'a> = dyn Fn(&Proof) -> Result<(), String> + Sync + 'a;
+
+/// Sends the request to the port for servers, and returns the response of [`Service::enroll`].
+///
+/// # Errors
+/// Why there is none.
+pub async fn enroll(world: &World, guard: &Guard, server: SocketAddr, request: &[u8]) -> Result<Vec<u8>, String> {
+    let connect = async { guard.connect_to_enroll(world.net.connect(server).await?).await };
+    exchange(world, Box::pin(connect), request).await
+}
+
+/// [`enroll`] at a server whose certificate has this name, from the CA with this fingerprint. No other gets the request.
+///
+/// # Errors
+/// The same.
+pub async fn enroll_pinned(
+    world: &World,
+    pin: (Fingerprint, &str),
+    server: SocketAddr,
+    request: &[u8],
+) -> Result<Vec<u8>, String> {
+    let connect = async { cluster_ca::connect(world, world.net.connect(server).await?, pin, ENROLLMENT).await };
+    exchange(world, Box::pin(connect), request).await
+}
+
+/// [`enroll_pinned`] for a host that proves its key. Only a server whose proof passes `check` gets the request.
+///
+/// # Errors
+/// The same.
+pub async fn enroll_host(
+    world: &World,
+    (own, pin): (&HostCertificate, (Fingerprint, &str)),
+    (server, check): (SocketAddr, &ServerCheck<'_>),
+    request: &[u8],
+) -> Result<Vec<u8>, String> {
+    let (mut config, verifier) = host::enrolling(world, own, pin).map_err(|error| error.to_string())?;
+    config.alpn_protocols.push(ENROLLMENT.into());
+    let connect = async {
+        let name = ServerName::try_from("quorate").map_err(io::Error::other)?;
+        let stream = TlsConnector::from(Arc::new(config)).connect(name, world.net.connect(server).await?).await?;
+        check(&verifier.proof(stream.get_ref().1.peer_certificates())).map_err(io::Error::other)?;
+        Ok(Box::new(stream) as BoxStream)
+    };
+    exchange(world, Box::pin(connect), request).await
+}
+
+async fn exchange(
+    world: &World,
+    connect: BoxFuture<'_, io::Result<BoxStream>>,
+    request: &[u8],
+) -> Result<Vec<u8>, String> {
+    let exchange = async {
+        let mut stream = connect.await?;
+        send(&mut stream, request).await?;
+        receive(&mut stream).await
+    };
+    world.timeout(limits::RPC_CONNECT, exchange).await.ok_or("it does not answer")?.map_err(|error| explain(&error))
+}
+
+/// The caller limits the time.
+pub(in crate::rpc) async fn serve(
+    service: &dyn Service,
+    source: SocketAddr,
+    unjudged: Unjudged,
+    mut stream: BoxStream,
+) -> io::Result<()> {
+    let request = receive(&mut stream).await?;
+    let of_host = unjudged.filter(|(_, proof)| proof.attachment.is_some());
+    let federation =
+        of_host.as_ref().and_then(|(hosts, proof)| Some((hosts.shared().federation.get()?.upgrade()?, proof)));
+    let answered = match federation {
+        Some((federation, proof)) => federation.answer(proof, &request).await,
+        None => None,
+    };
+    let of_host = of_host.filter(|(hosts, _)| !hosts.is_for_wan());
+    let registrar = of_host.and_then(|(hosts, proof)| Some((hosts.shared().registrar.get()?.upgrade()?, proof.key)));
+    let response = match (answered, registrar) {
+        (Some(response), _) => response,
+        (None, Some((registrar, key))) => registrar.enroll(source.ip(), key, &request).await,
+        (None, None) => service.enroll_from(source, &request).await,
+    };
+    send(&mut stream, &response).await?;
+    stream.shutdown().await
+}
+
+async fn send(stream: &mut BoxStream, message: &[u8]) -> io::Result<()> {
+    let len = u16::try_from(message.len()).map_err(io::Error::other)?;
+    stream.write_all(&[&len.to_be_bytes(), message].concat()).await?;
+    stream.flush().await
+}
+
+async fn receive(stream: &mut BoxStream) -> io::Result<Vec<u8>> {
+    let mut message = vec![0; stream.read_u16().await?.into()];
+    stream.read_exact(&mut message).await?;
+    Ok(message)
+}

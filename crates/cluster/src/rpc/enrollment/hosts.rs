@@ -1,0 +1,167 @@
+//! What one node knows of the hosts of its cluster, shared between its guards, its gossip and its enrollment.
+//!
+//! Start with [`Hosts`].
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, OnceLock, Weak};
+
+use async_trait::async_trait;
+use quorate_state::internal::enrollment::{EnrollmentView, HostKeys, PublicKey, Roll};
+use quorate_world::internal::enrollment::Proof;
+use tokio::sync::watch;
+use uuid::Uuid;
+
+use super::trust::{Exclusion, KnownHosts, Port, Role};
+use crate::state::State;
+
+/// Answers the enrollments of hosts that have proven their keys.
+#[async_trait]
+pub trait Registrar: Send + Sync {
+    async fn enroll(&self, source: IpAddr, key: PublicKey, request: &[u8]) -> Vec<u8>;
+}
+
+/// Answers the servers of other datacenters, on the connections for enrollments.
+#[async_trait]
+pub trait Federation: Send + Sync {
+    /// `None` for another kind of request. Nobody has judged the proof yet.
+    async fn answer(&self, proof: &Proof, request: &[u8]) -> Option<Vec<u8>>;
+}
+
+/// A server's call to fetch a version of the roll, and all else that the cluster issues.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Notice {
+    pub version: u64,
+    pub sender: IpAddr,
+}
+
+/// Clones share what they know.
+#[derive(Clone, Default)]
+pub struct Hosts(Arc<Shared>, Port);
+
+#[derive(Default)]
+pub(crate) struct Shared {
+    /// Wakes its receivers only if a roll changes, so a new client agent costs the other connections nothing.
+    known: watch::Sender<KnownHosts>,
+    pub(crate) notice: watch::Sender<Option<Notice>>,
+    /// The version of the roll with which this host has last enrolled.
+    pub(crate) enrolled: watch::Sender<u64>,
+    pub(crate) registrar: OnceLock<Weak<dyn Registrar>>,
+    pub(crate) federation: OnceLock<Weak<dyn Federation>>,
+}
+
+impl Hosts {
+    /// Those of a server, which admits no client agent until it has its state.
+    pub fn of_server() -> Hosts {
+        let hosts = Hosts::default();
+        hosts.change(|known| known.keys = Some(HostKeys::default()));
+        hosts
+    }
+
+    /// The same knowledge, for the guard of the WAN port.
+    pub fn for_wan(&self) -> Hosts {
+        Hosts(self.0.clone(), Port::Wan)
+    }
+
+    pub(in crate::rpc) fn is_for_wan(&self) -> bool {
+        self.1 == Port::Wan
+    }
+
+    pub fn roll(&self) -> Option<Arc<Roll>> {
+        self.0.known.borrow().roll().cloned()
+    }
+
+    /// Waits until the roll differs from this one, and returns it.
+    pub async fn next_roll(&self, last: Option<&Arc<Roll>>) -> Option<Arc<Roll>> {
+        let _ = self.0.known.subscribe().wait_for(|known| known.roll() != last).await;
+        self.roll()
+    }
+
+    /// Takes the roll that a server has read after the leader's confirmation.
+    pub fn set_issued(&self, roll: Arc<Roll>) {
+        self.change(|known| known.issued = Some(roll));
+    }
+
+    /// The cluster that has issued the roll. The gossip of a client agent enters no other.
+    pub fn cluster(&self) -> Option<Uuid> {
+        self.0.known.borrow().cluster
+    }
+
+    pub fn set_cluster(&self, cluster: Option<Uuid>) {
+        self.change(|known| known.cluster = cluster);
+    }
+
+    /// Where this host has seen the servers of a recovered cluster. They have proven nothing yet.
+    pub fn successors(&self) -> Vec<SocketAddr> {
+        self.0.known.borrow().successors.clone()
+    }
+
+    pub fn set_successors(&self, servers: Vec<SocketAddr>) {
+        self.change(|known| known.successors = servers);
+    }
+
+    /// [`Roll::recovered_at`] in the state of this server.
+    pub(crate) fn recovered_at(&self) -> Option<u64> {
+        self.0.known.borrow().applied.as_ref().map(|roll| roll.recovered_at)
+    }
+
+    /// The same of another datacenter, by the last report that this one has accepted.
+    pub(crate) fn recovered_at_of(&self, datacenter: &str) -> Option<u64> {
+        self.0.known.borrow().datacenters.get(datacenter).map(|row| row.datacenter.roll.recovered_at)
+    }
+
+    /// Takes the newest state of this server.
+    pub fn set_state(&self, state: &State) {
+        self.change(|known| {
+            (known.applied, known.keys) = (
+                EnrollmentView::of(state).roll().map(|row| row.roll.clone()),
+                Some(EnrollmentView::of(state).host_keys()),
+            );
+            known.datacenters = EnrollmentView::of(state).datacenters();
+        });
+    }
+
+    fn change(&self, change: impl FnOnce(&mut KnownHosts)) {
+        self.0.known.send_if_modified(|known| {
+            let before = (known.roll().cloned(), known.datacenters.clone());
+            change(known);
+            known.roll() != before.0.as_ref() || known.datacenters != before.1
+        });
+    }
+
+    /// Lets the port for servers answer enrollments, for as long as the registrar exists.
+    pub fn set_registrar(&self, registrar: Weak<dyn Registrar>) {
+        let _ = self.0.registrar.set(registrar);
+    }
+
+    /// The same for the requests of other datacenters.
+    pub fn set_federation(&self, federation: Weak<dyn Federation>) {
+        let _ = self.0.federation.set(federation);
+    }
+
+    /// The last notice, and each later one.
+    pub fn notices(&self) -> watch::Receiver<Option<Notice>> {
+        self.0.notice.subscribe()
+    }
+
+    /// Tells the senders of notices that this host uses all that was issued with this version of the roll.
+    pub fn acknowledge(&self, version: u64) {
+        self.0.enrolled.send_replace(version);
+    }
+
+    pub(crate) fn shared(&self) -> &Shared {
+        &self.0
+    }
+
+    pub(in crate::rpc) fn judge(&self, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
+        self.0.known.borrow().judge_at(self.1, id, proof)
+    }
+
+    /// Waits until a peer is refused, or has lost the role of a server.
+    pub(in crate::rpc) async fn demoted(&self, id: Uuid, proof: &Proof, is_server: bool) {
+        let is_demoted = |known: &KnownHosts| match known.judge_at(self.1, id, proof) {
+            Ok(role) => is_server && role == Role::Client,
+            Err(_) => true,
+        };
+        let _ = self.0.known.subscribe().wait_for(is_demoted).await;
+    }
+}

@@ -1,0 +1,191 @@
+//! Decides who may connect to an enrolled host: by the roll, and never by a signature of the CA alone.
+//!
+//! Every server has the CA's key, and keeps it after its revocation. So a peer must prove a key that the cluster still lists.
+//! That is why a revoked server cannot vote: its connections end, and no new one is admitted. Start with
+//! [`KnownHosts::judge_at`].
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use quorate_state::internal::enrollment::{Datacenters, HostKeys, Roll};
+use quorate_world::internal::enrollment::Proof;
+use uuid::Uuid;
+
+use super::endorsements::server_in;
+
+/// The pool of nodes to which a connection belongs.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Port {
+    #[default]
+    Lan,
+    Wan,
+}
+
+#[derive(Default)]
+pub(super) struct KnownHosts {
+    /// The roll from this host's last enrollment. After a rebuild, it can have a lower version than the one before.
+    pub issued: Option<Arc<Roll>>,
+    /// The cluster that has issued it.
+    pub cluster: Option<Uuid>,
+    /// The servers of the other cluster that this host has last refused to follow.
+    pub successors: Vec<SocketAddr>,
+    /// The roll in the state of this server.
+    pub applied: Option<Arc<Roll>>,
+    /// `None` on a client agent.
+    pub keys: Option<HostKeys>,
+    pub datacenters: Datacenters,
+}
+
+/// Why a peer is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(in crate::rpc) enum Exclusion {
+    #[error("it was revoked: stop it, or restart it with a new join token")]
+    Revoked,
+    #[error("it is no enrolled host of this cluster, as far as this node knows")]
+    Unknown,
+    #[error("{0}")]
+    Uncertified(String),
+}
+
+/// What a peer may do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::rpc) enum Role {
+    Server,
+    Client,
+    /// There is no roll, so its certificate says what it is.
+    Certified,
+}
+
+impl KnownHosts {
+    /// The newer of the two rolls.
+    pub fn roll(&self) -> Option<&Arc<Roll>> {
+        self.issued.iter().chain(&self.applied).max_by_key(|roll| roll.version)
+    }
+
+    /// The role of a peer that claims this node id, and has shown this proof in its TLS handshake.
+    pub fn judge_at(&self, port: Port, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
+        let at_home = self.judge_in_datacenter(id, proof);
+        if port == Port::Lan {
+            return at_home;
+        }
+        // The WAN port admits only servers: those of this datacenter, and those in the rolls of the others.
+        if matches!(at_home, Ok(Role::Server | Role::Certified)) {
+            return at_home;
+        }
+        if self.datacenters.admitted().any(|row| server_in(&row.datacenter.roll, proof) == Some(id)) {
+            return Ok(Role::Server);
+        }
+        Err(at_home.err().unwrap_or(Exclusion::Unknown))
+    }
+
+    fn judge_in_datacenter(&self, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
+        // Until this node has a roll, only the CA can decide.
+        let Some(roll) = self.roll() else { return if_certified(proof, Role::Certified) };
+        if server_in(roll, proof) == Some(id) {
+            return Ok(Role::Server);
+        }
+        if roll.revocation(id).is_some() {
+            return Err(Exclusion::Revoked);
+        }
+        if roll.servers.contains_key(&id) {
+            return Err(Exclusion::Unknown); // A server's id, without that server's key.
+        }
+        // Only servers know the keys of client agents. Client agents admit each other by the gossip key.
+        let Some(keys) = &self.keys else { return if_certified(proof, Role::Client) };
+        let Some(row) = keys.get(id) else { return Err(Exclusion::Unknown) };
+        match &row.key {
+            Some(key) if *key == proof.key => Ok(Role::Client),
+            Some(_) => Err(Exclusion::Unknown),
+            None => if_certified(proof, Role::Client), // Its release has no host keys.
+        }
+    }
+}
+
+/// This role, if the CA or the gossip key vouches for the peer.
+fn if_certified(proof: &Proof, role: Role) -> Result<Role, Exclusion> {
+    match &proof.objection {
+        Some(why) => Err(Exclusion::Uncertified(why.clone())),
+        None => Ok(role),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_state::internal::enrollment::Revoked;
+
+    use quorate_world::internal::enrollment::HostKey;
+
+    use super::*;
+    use crate::limits;
+    use crate::rpc::enrollment::endorsements::Endorsements;
+    use crate::rpc::enrollment::hosts::Hosts;
+
+    struct Server(Uuid, HostKey, Endorsements);
+
+    impl Server {
+        fn first(number: u8) -> Server {
+            Server(Uuid::from_u128(number.into()), HostKey::derive(&[number]), Endorsements::default())
+        }
+
+        fn enroll(&self, number: u8, since: u64) -> Server {
+            let Server(id, key, _) = Server::first(number);
+            let chain = self.2.extended(&self.1, id, key.public(), since);
+            Server(id, key, chain)
+        }
+
+        /// With a valid certificate of the CA.
+        fn proof(&self) -> Proof {
+            Proof { key: self.1.public(), attachment: Some(self.2.encode()), objection: None }
+        }
+    }
+
+    fn knowing(version: u64, servers: &[&Server], revoked: &[&Server]) -> Hosts {
+        let hosts = Hosts::of_server();
+        hosts.set_issued(Arc::new(Roll {
+            version,
+            servers: servers.iter().map(|server| (server.0, server.1.public())).collect(),
+            revoked: revoked.iter().map(|server| Revoked { id: server.0, by_operator: true }).collect(),
+            ..Roll::default()
+        }));
+        hosts
+    }
+
+    #[test]
+    fn a_node_that_is_behind_follows_the_endorsements_of_newer_servers() {
+        let first = Server::first(1);
+        let second = first.enroll(2, 2);
+        let third = second.enroll(3, 3);
+        let behind = knowing(1, &[&first], &[]);
+        assert_eq!(behind.judge(third.0, &third.proof()), Ok(Role::Server));
+        assert_eq!(behind.judge(second.0, &third.proof()), Err(Exclusion::Unknown), "it claims another id");
+        let thief = Proof { key: Server::first(4).1.public(), ..third.proof() };
+        assert_eq!(behind.judge(third.0, &thief), Err(Exclusion::Unknown), "it has copied the endorsements");
+        let mut forged = Server::first(4).enroll(5, 9);
+        forged.2.root = first.1.public();
+        assert_eq!(behind.judge(forged.0, &forged.proof()), Err(Exclusion::Unknown));
+    }
+
+    #[test]
+    fn a_revoked_server_returns_neither_as_itself_nor_as_a_new_one() {
+        let first = Server::first(1);
+        let revoked = first.enroll(2, 2);
+        let invented = revoked.enroll(3, u64::MAX);
+        for listed in [&[&revoked][..], &[]] {
+            let current = knowing(3, &[&first], listed);
+            assert!(current.judge(revoked.0, &revoked.proof()).is_err());
+            assert!(current.judge(invented.0, &invented.proof()).is_err());
+            assert!(current.judge(first.0, &revoked.proof()).is_err());
+        }
+    }
+
+    #[test]
+    fn endorsements_keep_the_newest_links() {
+        let mut servers = vec![Server::first(0)];
+        for number in 1..=limits::ENDORSEMENTS as u8 + 1 {
+            servers.push(servers[usize::from(number) - 1].enroll(number, number.into()));
+        }
+        let last = servers.last().unwrap();
+        let verdicts = [0, 1].map(|at| knowing(at as u64, &[&servers[at]], &[]).judge(last.0, &last.proof()));
+        assert_eq!(verdicts, [Err(Exclusion::Unknown), Ok(Role::Server)]);
+    }
+}

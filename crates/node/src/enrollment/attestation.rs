@@ -1,0 +1,69 @@
+//! A server signs the revocations in each roll that it issues. So any host can bring them to a recovered cluster that has
+//! missed them, and no client agent can invent one.
+
+use quorate_cluster::internal::enrollment::server_in;
+use quorate_state::internal::enrollment::{EnrollmentView, PublicKey, Revocations, Roll};
+use quorate_world::internal::enrollment::{Proof, is_signed_by};
+use serde::{Deserialize, Serialize};
+
+use super::guards::PresentedIdentity;
+use crate::state::State;
+
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Attestation {
+    key: PublicKey,
+    /// The signer can be newer than the survivor's roll.
+    endorsements: Vec<u8>,
+    signature: Vec<u8>,
+}
+
+fn message(Revocations { version, ids }: &Revocations) -> Vec<u8> {
+    let mut message = [&b"quorate revocations\0"[..], &version.to_be_bytes()].concat();
+    ids.iter().for_each(|id| message.extend(id.as_bytes()));
+    message
+}
+
+impl Attestation {
+    pub fn new(signer: &PresentedIdentity, roll: &Roll) -> Attestation {
+        let signature = signer.key.sign(&message(&Revocations::of(roll)));
+        Attestation { key: signer.key.public(), endorsements: signer.endorsements.encode(), signature }
+    }
+
+    /// Whether a server has signed these revocations, and this state has missed them in a recovery.
+    pub fn is_news(&self, revocations: &Revocations, state: &State) -> bool {
+        let Some(lost) = EnrollmentView::of(state).lost_roll_before(revocations.version) else { return false };
+        // The signer must be a server of the lost cluster that is not known to be revoked.
+        let proof = Proof { key: self.key.clone(), attachment: Some(self.endorsements.clone()), objection: None };
+        let Some(signer) = server_in(lost, &proof) else { return false };
+        lost.revocation(signer).is_none() && is_signed_by(&self.key, &message(revocations), &self.signature)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_cluster::internal::enrollment::Endorsements;
+    use quorate_state::internal::enrollment::Revoked;
+    use quorate_world::internal::enrollment::HostKey;
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::enrollment::messages::Base64Encoded;
+    use crate::limits;
+
+    /// A message of an enrollment has at most 64 KiB.
+    #[test]
+    fn the_largest_roll_leaves_room_for_the_certificates() {
+        let (key, ids) = (HostKey::derive(b""), || (0..limits::ENROLLED_SERVERS as u128).map(Uuid::from_u128));
+        let roll = Roll {
+            servers: ids().map(|id| (id, key.public())).collect(),
+            revoked: ids().map(|id| Revoked { id, by_operator: true }).collect(),
+            ..Roll::default()
+        };
+        let extend = |chain: Endorsements, id| chain.extended(&key, id, key.public(), u64::MAX);
+        let chain = ids().take(40).fold(Endorsements::default(), extend);
+        let attestation = Attestation { key: key.public(), endorsements: chain.encode(), signature: key.sign(b"") };
+        let size =
+            serde_json::to_vec(&(Base64Encoded(roll), Base64Encoded(chain), Base64Encoded(attestation))).unwrap().len();
+        assert!(size < 52 * 1024, "{size}");
+    }
+}

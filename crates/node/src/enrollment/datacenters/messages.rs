@@ -1,0 +1,44 @@
+//! What the servers of different datacenters send each other, in JSON.
+
+use quorate_state::internal::enrollment::Report;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::enrollment::messages::{Base64Encoded, EnrollError};
+use crate::secret::Secret;
+use crate::state::enrollment::SecretHash;
+
+#[derive(Serialize, Deserialize)]
+pub(in crate::enrollment) enum Request {
+    /// To the port for servers of the primary datacenter.
+    Apply(Application),
+    /// To a WAN port. The keys are as [`Keyring::export`](crate::gossip::Keyring::export) makes them.
+    Report(Base64Encoded<(Report, Vec<u8>)>),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(in crate::enrollment) struct Application {
+    pub datacenter: String,
+    pub id: Uuid,
+    pub join_secret: Secret,
+    /// The hash of the join token that this server will use in its datacenter, unless it is the first.
+    pub ticket: SecretHash,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(in crate::enrollment) enum Response {
+    /// The applicant is the first server. It gets its first report, with the gossip keys.
+    Found(Base64Encoded<(Report, Vec<u8>)>),
+    Referred {
+        servers: Vec<String>,
+        ca: [u8; 32],
+    },
+    Stored,
+    /// The receiver of a report has this newer version of the sender's roll.
+    Outdated(u64),
+}
+
+pub(in crate::enrollment) fn decode(response: Result<Vec<u8>, String>) -> Result<Response, EnrollError> {
+    let decode = |bytes: Vec<u8>| serde_json::from_slice(&bytes).map_err(|_| "it is not ready".to_owned());
+    response.and_then(decode).map_err(EnrollError::Unavailable)?
+}

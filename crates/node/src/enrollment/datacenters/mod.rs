@@ -1,0 +1,189 @@
+//! Several datacenters by join token. Each is a cluster of its own, with its own roll and CA.
+//!
+//! A server with the token of a new datacenter applies at the primary one (`host/founding.rs`, answered by `admission.rs`). The
+//! first such server creates the datacenter, and the others are referred to it. From then on, each leader reports its roll
+//! and the gossip keys to all other datacenters (`reports.rs`). Both exchanges are enrollments: they need only host keys, so
+//! they also work after any time apart. Start with [`OtherDatacenters`].
+
+mod admission;
+pub(super) mod messages;
+mod reports;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use quorate_cluster::internal::enrollment::{Federation, GossipExt};
+use quorate_state::internal::enrollment::{DatacenterRow, Datacenters, EnrollmentView};
+use quorate_world::internal::Retry;
+use quorate_world::internal::enrollment::Proof;
+
+use self::messages::Request;
+use self::reports::Reporter;
+use super::guards::Guards;
+use super::leader::while_leading;
+use super::messages::{Base64Encoded, EnrollError};
+use crate::gossip::{Gossip, Keyring, Life};
+use crate::limits;
+use crate::state::State;
+use crate::store::{ReadOptions, Store};
+use crate::sync::Mutex;
+use crate::wan::Wan;
+use crate::wan::keyring::PoolKeys;
+use crate::world::Instant;
+
+/// A server's part in the exchanges between datacenters.
+pub(super) struct OtherDatacenters {
+    store: Store,
+    wan: Wan,
+    keyring: Keyring,
+    guards: Arc<Guards>,
+    /// `None` in the primary datacenter.
+    primary: Option<String>,
+    /// When each datacenter has last reported, as the cluster that this server knows.
+    heard: Mutex<BTreeMap<String, Instant>>,
+    started: Instant,
+}
+
+#[async_trait]
+impl Federation for OtherDatacenters {
+    async fn answer(&self, proof: &Proof, request: &[u8]) -> Option<Vec<u8>> {
+        let response = match serde_json::from_slice(request).ok()? {
+            Request::Apply(application) => self.admit(proof, application).await,
+            Request::Report(Base64Encoded((report, keys))) => self.hear(proof, report, &keys).await,
+        };
+        serde_json::to_vec(&response).ok()
+    }
+}
+
+impl OtherDatacenters {
+    /// Answers other datacenters for as long as it exists.
+    pub(super) fn start(
+        store: &Store,
+        wan: &Wan,
+        keyring: &Keyring,
+        guards: &Arc<Guards>,
+        primary: Option<String>,
+    ) -> Arc<OtherDatacenters> {
+        let datacenters = Arc::new(OtherDatacenters {
+            store: store.clone(),
+            wan: wan.clone(),
+            keyring: keyring.clone(),
+            guards: guards.clone(),
+            primary,
+            heard: Mutex::default(),
+            started: store.world().clock.now(),
+        });
+        guards.hosts.set_federation(Arc::downgrade(&(datacenters.clone() as Arc<dyn Federation>)));
+        datacenters
+    }
+
+    /// Runs until it is dropped.
+    pub(super) async fn run(&self, lan: &Gossip) {
+        let reports = while_leading(&self.store, Reporter::new(self));
+        tokio::join!(reports, self.join_pool(), self.exclude_revoked(), self.spread_keys(lan));
+    }
+
+    fn datacenters(&self) -> Datacenters {
+        self.store.here(|state| EnrollmentView::of(state).datacenters())
+    }
+
+    /// A state that the leader has confirmed, because an older one may still have a revoked server.
+    async fn newest_state(&self) -> Result<State, EnrollError> {
+        let state = self.store.glance(&ReadOptions::default(), State::clone).await?.value;
+        state.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))
+    }
+
+    fn now(&self) -> u64 {
+        self.store.raft().world_with_cluster_time().clock.wall().0
+    }
+
+    async fn wait_until_federated(&self) {
+        loop {
+            self.store.world().sleep(limits::FEDERATION_POLL).await;
+            if self.store.here(|state| EnrollmentView::of(state).is_federated()) {
+                return;
+            }
+        }
+    }
+
+    /// Opens the WAN port, and joins each datacenter of which no server is alive there.
+    async fn join_pool(&self) {
+        let mut retry =
+            Retry::new(self.store.world(), "opening of the port for other datacenters", limits::REPORT_RETRY);
+        loop {
+            self.wait_until_federated().await;
+            let pool = match self.wan.open().await {
+                Ok(pool) => pool,
+                Err(error) => {
+                    retry.fail(error).await;
+                    continue;
+                }
+            };
+            retry.succeed();
+            let (members, datacenters) = (pool.members(), self.datacenters());
+            let is_missing = |row: &&DatacenterRow| {
+                !members.iter().any(|it| it.life == Life::Alive && row.datacenter.roll.servers.contains_key(&it.id))
+            };
+            let joins =
+                Vec::from_iter(datacenters.admitted().filter(is_missing).map(|it| pool.join(&it.datacenter.wan)));
+            for error in join_all(joins).await.into_iter().filter_map(Result::err) {
+                tracing::debug!(%error, "cannot join another datacenter");
+            }
+            self.store.world().sleep(limits::REPORT_RETRY).await;
+        }
+    }
+
+    async fn exclude_revoked(&self) {
+        let mut excluded = None;
+        loop {
+            self.store.world().sleep(limits::FEDERATION_POLL).await;
+            let Some(pool) = self.wan.pool() else { continue };
+            let known = (self.guards.hosts.roll(), self.datacenters());
+            if excluded.as_ref() != Some(&known) {
+                let mut ids = BTreeSet::from_iter(known.0.iter().flat_map(|roll| &roll.revoked).map(|it| it.id));
+                ids.extend(known.1.all().flat_map(|row| &row.former));
+                pool.exclude(ids).await;
+                excluded = Some(known);
+            }
+        }
+    }
+
+    /// The leader passes on the gossip keys that a report has brought.
+    async fn spread_keys(&self, lan: &Gossip) {
+        let mut spread = None;
+        loop {
+            self.wait_until_federated().await;
+            let keys = self.keyring.export().ok();
+            if self.store.raft().is_leader() && keys != spread {
+                lan.keys().await;
+                spread = keys;
+            }
+        }
+    }
+
+    /// Sends this server's gossip keys to all datacenters. Returns those that have not answered, or in which a live member's
+    /// keys are not complete.
+    pub(super) async fn without_keys(&self, is_complete: impl Fn(&Vec<Vec<u8>>) -> bool) -> Vec<String> {
+        let mut names = Vec::from_iter(self.datacenters().admitted().map(|row| row.datacenter.name.clone()));
+        if names.is_empty() {
+            return names;
+        }
+        let links = self.wan.status();
+        let is_down = |name: &&String| !links.iter().any(|link| link.datacenter == **name && link.reachable);
+        let down = Vec::from_iter(names.iter().filter(is_down).cloned());
+        if !down.is_empty() {
+            return down;
+        }
+        let is_done = |pool: &PoolKeys| pool.0.iter().all(&is_complete);
+        match self.store.world().timeout(limits::COMPROMISED_STEP_WAIT, Box::pin(self.wan.keys())).await {
+            Some(Ok(Some((servers, others)))) if is_done(&servers) => {
+                names.retain(|name| !others.iter().any(|(other, pool)| other == name && is_done(pool)));
+            }
+            Some(Err(error)) => tracing::debug!(%error, "not all datacenters have the gossip keys yet"),
+            _ => {}
+        }
+        names
+    }
+}

@@ -1,0 +1,209 @@
+//! The leader reports to every server of every other datacenter, at once after a change and else from time to time.
+//!
+//! A report goes only to a server of the receiver's roll, and counts only from a server of the sender's. Either may be
+//! newer than the copy of its roll, if it has endorsements.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use quorate_cluster::internal::StoreExt;
+use quorate_cluster::internal::enrollment::{enroll_host, is_rebuilt_from, server_in};
+use quorate_state::internal::enrollment::{
+    Datacenter, DatacenterChange, Datacenters, Directory, EnrollmentView, Report, Roll,
+};
+use quorate_world::internal::enrollment::Proof;
+use uuid::Uuid;
+
+use super::OtherDatacenters;
+use super::messages::{Request, Response, decode};
+use crate::enrollment::leader::Duty;
+use crate::enrollment::messages::{Base64Encoded, EnrollError};
+use crate::enrollment::server_name;
+use crate::error::{Error, Result};
+use crate::gossip::Life;
+use crate::limits;
+use crate::state::{Command, Reply, State};
+use crate::sync::MutexExt;
+use crate::tls::cluster_ca;
+use crate::world::{Instant, ProblemKind};
+
+/// The last report to a datacenter.
+struct SentReport {
+    /// With what was known of its receiver.
+    content: (Datacenter, Vec<u8>),
+    repeat_at: Instant,
+}
+
+pub(super) struct Reporter<'a> {
+    datacenters: &'a OtherDatacenters,
+    /// By the name of the receiver.
+    sent: BTreeMap<String, SentReport>,
+}
+
+impl<'a> Reporter<'a> {
+    pub fn new(datacenters: &'a OtherDatacenters) -> Self {
+        Reporter { datacenters, sent: BTreeMap::new() }
+    }
+
+    /// Forgets the reports to all other datacenters, with their failures.
+    fn keep_only(&mut self, known: &Datacenters) {
+        for (name, _) in self.sent.extract_if(.., |name, _| known.get(name).is_none()) {
+            self.datacenters.store.world().problems().resolve(ProblemKind::JoinFailed, subject(&name));
+        }
+    }
+}
+
+#[async_trait]
+impl Duty for Reporter<'_> {
+    const NAME: &'static str = "reports to other datacenters";
+    const PERIOD: Duration = limits::FEDERATION_POLL;
+
+    async fn step(&mut self, term: u64) -> Result<()> {
+        let known = self.datacenters.datacenters();
+        self.keep_only(&known);
+        if known.admitted().next().is_none() {
+            return Ok(());
+        }
+        self.datacenters.report_where_due(term, &mut self.sent).await
+    }
+
+    fn resign(&mut self) {
+        self.keep_only(&Datacenters::default());
+    }
+}
+
+impl OtherDatacenters {
+    async fn report_where_due(&self, term: u64, sent: &mut BTreeMap<String, SentReport>) -> Result<()> {
+        // In this order, a server that was revoked before a change of the keys does not get them.
+        let keys = self.keyring.export()?;
+        let (world, state) = (self.store.world(), self.store.here(State::clone));
+        let (own, mut due) = (self.describe(&state).await?, Vec::new());
+        for row in EnrollmentView::of(&state).datacenters().admitted() {
+            let (name, now) = (&row.datacenter.name, world.clock.now());
+            let request = Request::Report(Base64Encoded((self.report_to(&state, name, own.clone()), keys.clone())));
+            let request = serde_json::to_vec(&request).map_err(|error| Error::Bug(error.to_string()))?;
+            let content = (row.datacenter.clone(), request);
+            if sent.get(name).is_none_or(|sent| sent.content != content || sent.repeat_at <= now) {
+                due.push(content);
+            }
+        }
+        let sends = Vec::from_iter(due.iter().map(|(to, request)| self.send(to, request)));
+        let outcomes = join_all(sends).await;
+        for (content, outcome) in due.into_iter().zip(outcomes) {
+            let (name, is_stored) = (content.0.name.clone(), matches!(outcome, Ok(None)));
+            world.problems().observe(ProblemKind::JoinFailed, subject(&name), &outcome);
+            let repeat_at = world.clock.now() + if is_stored { limits::REPORT_PERIOD } else { limits::REPORT_RETRY };
+            sent.insert(name, SentReport { content, repeat_at });
+            if let Some(version) = outcome.ok().flatten().filter(|version| *version < u64::MAX / 2) {
+                self.store.raft().propose_in(term, DatacenterChange::Overtake(version).into()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// This datacenter, as the others are to know it.
+    pub(super) async fn describe(&self, state: &State) -> Result<Datacenter> {
+        let no_roll = || Error::Retry("not all its servers are upgraded".into());
+        let (row, ca) = EnrollmentView::of(state).roll().zip(state.cluster_ca()).ok_or_else(no_roll)?;
+        let servers = self.store.servers(true).await?.into_iter().map(|server| server.member.address);
+        Ok(Datacenter {
+            name: self.store.identity().datacenter.clone(),
+            founder: Uuid::nil(),
+            wan: self.addresses_in_pool(&row.roll).iter().map(ToString::to_string).collect(),
+            roll: Roll { revoked: Vec::new(), ..Roll::clone(&row.roll) }.into(),
+            servers: servers.collect(),
+            ca: cluster_ca::fingerprint(&ca.certificate)?,
+        })
+    }
+
+    fn addresses_in_pool(&self, roll: &Roll) -> BTreeSet<SocketAddr> {
+        let members = self.wan.pool().map(|pool| pool.members()).unwrap_or_default();
+        let servers = members.iter().filter(|it| it.life != Life::Left && roll.servers.contains_key(&it.id));
+        servers.take(limits::MAX_SERVERS).map(|it| it.address).collect()
+    }
+
+    pub(super) fn report_to(&self, state: &State, receiver: &str, sender: Datacenter) -> Report {
+        let known = EnrollmentView::of(state).datacenters();
+        let directory = self.primary.is_none().then(|| Directory {
+            others: known.admitted().map(|row| row.datacenter.clone()).filter(|it| it.name != receiver).collect(),
+            tickets: known.get(receiver).map(|row| row.issued.clone()).unwrap_or_default(),
+            admins: EnrollmentView::of(state).roll().map(|row| row.admins.clone()).unwrap_or_default(),
+        });
+        Report { sender, directory }
+    }
+
+    /// Returns the version of this datacenter's roll there, if that is newer.
+    async fn send(&self, to: &Datacenter, request: &[u8]) -> Result<Option<u64>, String> {
+        let mut addresses = self.addresses_in_pool(&to.roll);
+        addresses.extend(to.wan.iter().take(limits::MAX_SERVERS).filter_map(|text| text.parse::<SocketAddr>().ok()));
+        let (own, name) = (self.guards.presented(), server_name(&to.name));
+        let check = |proof: &Proof| match server_in(&to.roll, proof) {
+            Some(_) => Ok(()),
+            None => Err(format!("it is no server of {}", to.name)),
+        };
+        let host = (&own.certificate, (to.ca, &*name));
+        let calls =
+            Vec::from_iter(addresses.iter().map(|at| enroll_host(self.store.world(), host, (*at, &check), request)));
+        let (mut outcome, mut failures) = (None::<Option<u64>>, Vec::new());
+        for (address, response) in addresses.iter().zip(join_all(calls).await) {
+            match decode(response) {
+                Ok(Response::Outdated(version)) => outcome = outcome.max(Some(Some(version))),
+                Ok(_) => outcome = outcome.max(Some(None)),
+                Err(error) => failures.push(format!("{address}: {error}")),
+            }
+        }
+        outcome.ok_or_else(|| match failures.is_empty() {
+            true => "its first server has not reported yet".into(),
+            false => failures.join("; "),
+        })
+    }
+
+    pub(super) async fn hear(&self, proof: &Proof, mut report: Report, keys: &[u8]) -> Result<Response, EnrollError> {
+        let is_primary = self.primary.as_ref() == Some(&report.sender.name);
+        report.directory.take_if(|_| !is_primary);
+        let state = self.newest_state().await?;
+        let known = EnrollmentView::of(&state).datacenters();
+        let refusal = || {
+            let why = "it does not know this server: the server or its datacenter was revoked, or is very new";
+            EnrollError::Rejected(why.into())
+        };
+        let roll = &known.get(&report.sender.name).ok_or_else(refusal)?.datacenter.roll;
+        let now = self.store.world().clock.now();
+        let is_known = server_in(roll, proof).is_some();
+        if !(is_known || (is_primary && is_rebuilt_from(roll, proof))) {
+            return Err(refusal());
+        }
+        // A stolen backup can be rebuilt too, and a stolen disk recovered. So both count only once the original is gone.
+        let is_original = is_known && report.sender.roll.recovered_at == roll.recovered_at;
+        let heard = self.heard.locked().get(&report.sender.name).copied().unwrap_or(self.started);
+        if !is_original && now.since(heard) < limits::ORIGINAL_SILENCE {
+            return Err(EnrollError::Unavailable(format!(
+                "it follows a recovered or rebuilt cluster only after the original has been silent for {:?}",
+                limits::ORIGINAL_SILENCE
+            )));
+        }
+        if is_known && report.sender.roll.version < roll.version {
+            return Ok(Response::Outdated(roll.version));
+        }
+        if is_original {
+            let mut heard = self.heard.locked();
+            heard.retain(|name, _| known.get(name).is_some());
+            heard.insert(report.sender.name.clone(), now);
+        }
+        if report.is_news(&state) {
+            let change = DatacenterChange::Hear { report, seen: Some(roll.version), now: self.now() };
+            if self.store.submit(None, Command::from(change)).await?.reply? != Reply::Done(true) {
+                return Err(EnrollError::Unavailable("another report came in between".into()));
+            }
+        }
+        self.keyring.merge(keys).await?;
+        Ok(Response::Stored)
+    }
+}
+
+fn subject(datacenter: &str) -> String {
+    format!("datacenter {datacenter}")
+}

@@ -1,0 +1,110 @@
+//! Tells the guards of a host's ports what it shows to other hosts, and who those are.
+
+use std::sync::Arc;
+
+use quorate_cluster::internal::enrollment::{Endorsements, GossipExt, GuardExt, Hosts, InPlace};
+use quorate_world::internal::enrollment::{HostCertificate, HostKey};
+
+use crate::error::Result;
+use crate::gossip::Gossip;
+use crate::raft::{Observer, View};
+use crate::rpc::Guard;
+use crate::state::Touched;
+use crate::sync::{Mutex, MutexExt};
+use crate::world::World;
+
+/// How a host proves who it is.
+pub(super) struct PresentedIdentity {
+    pub key: HostKey,
+    pub endorsements: Endorsements,
+    pub certificate: HostCertificate,
+    pub in_place: Option<InPlace>,
+}
+
+pub(super) struct Guards {
+    world: World,
+    pub hosts: Hosts,
+    inner: Mutex<Inner>,
+}
+
+struct Inner {
+    presented: Arc<PresentedIdentity>,
+    /// Those of the port for servers and of gossip. `None` until the node has made them.
+    ports: Option<[Guard; 2]>,
+    wan: Option<Guard>,
+}
+
+impl Guards {
+    pub fn new(world: &World, hosts: Hosts, presented: PresentedIdentity) -> Guards {
+        Guards {
+            world: world.clone(),
+            hosts,
+            inner: Mutex::new(Inner { presented: presented.into(), ports: None, wan: None }),
+        }
+    }
+
+    pub fn presented(&self) -> Arc<PresentedIdentity> {
+        self.inner.locked().presented.clone()
+    }
+
+    pub fn set_presented(&self, presented: PresentedIdentity) -> Result<()> {
+        self.change(|inner| inner.presented = presented.into())
+    }
+
+    pub fn set_ports(&self, server: Guard, gossip: Guard) -> Result<()> {
+        self.change(|inner| inner.ports = Some([server, gossip]))
+    }
+
+    pub fn set_wan_port(&self, guard: Guard) -> Result<()> {
+        self.change(|inner| inner.wan = Some(guard))
+    }
+
+    /// Gossip trusts no CA, so without a roll it could verify no host's certificate.
+    fn change(&self, change: impl FnOnce(&mut Inner)) -> Result<()> {
+        let mut inner = self.inner.locked();
+        change(&mut inner);
+        if let Some(in_place) = &inner.presented.in_place {
+            return self.apply_in_place(&inner, in_place);
+        }
+        if let Some(guard) = &inner.wan {
+            guard.set_host(&self.world, &self.hosts.for_wan(), &inner.presented.certificate)?;
+        }
+        let mut guards = inner.ports.iter().flatten().take(if self.hosts.roll().is_some() { 2 } else { 1 });
+        guards.try_for_each(|guard| guard.set_host(&self.world, &self.hosts, &inner.presented.certificate))
+    }
+
+    /// All ports use the host's key from its enrollment on, so that the start of the roll ends no connection of a host.
+    fn apply_in_place(&self, inner: &Inner, in_place: &InPlace) -> Result<()> {
+        let has_roll = self.hosts.roll().is_some();
+        if !has_roll && in_place.ca.is_none() {
+            return Ok(());
+        }
+        let (lan, wan) = (&self.hosts, &self.hosts.for_wan());
+        let ports = inner.ports.iter().flat_map(|[server, gossip]| [(server, lan, true), (gossip, lan, false)]);
+        for (guard, hosts, expects_servers) in ports.chain(inner.wan.iter().map(|guard| (guard, wan, true))) {
+            let ca = in_place.ca.clone().filter(|_| !has_roll);
+            guard.set_in_place(&self.world, InPlace { ca, expects_servers, ..in_place.clone() })?;
+            guard.set_host(&self.world, hosts, &inner.presented.certificate)?;
+        }
+        Ok(())
+    }
+
+    /// Applies each roll to gossip. Runs until it is dropped.
+    pub async fn follow(&self, gossip: &Gossip) {
+        let mut roll = None;
+        loop {
+            roll = self.hosts.next_roll(roll.as_ref()).await;
+            if let Err(error) = self.change(|_| {}) {
+                tracing::error!(%error, "gossip cannot use the keys of the hosts");
+            }
+            gossip.exclude(roll.iter().flat_map(|roll| &roll.revoked).map(|revoked| revoked.id).collect()).await;
+        }
+    }
+}
+
+/// A server refuses a host as soon as it has applied the revocation, before it answers any client.
+impl Observer for Guards {
+    fn published(&self, view: &Arc<View>, _: Option<&[Touched]>) {
+        self.hosts.set_state(&view.state);
+    }
+}

@@ -1,0 +1,40 @@
+//! The CAs that an enrolled host has: the one that signs, and the next and former ones of a rotation.
+
+use quorate_state::internal::enrollment::OtherCas;
+use quorate_world::internal::enrollment::succession;
+
+use super::credentials::Credentials;
+use super::{Host, certificate};
+use crate::config::Managed;
+use crate::limits;
+use crate::storage::small;
+use crate::tls::cluster_ca::{self, Fingerprint};
+
+impl Credentials {
+    /// `in_use` is the fingerprint in the host's join token, which must stay known for the next start.
+    pub(super) fn set_cas(&mut self, ca: String, others: OtherCas, in_use: Fingerprint) {
+        let is_new = |new: &Fingerprint| *new != self.identity.fingerprint && !self.fingerprints.contains(new);
+        let new = cluster_ca::fingerprint(&ca).ok().filter(is_new);
+        self.fingerprints.extend(new);
+        if self.fingerprints.len() > limits::KNOWN_CAS {
+            let oldest = self.fingerprints.iter().position(|known| *known != in_use);
+            self.fingerprints.remove(oldest.unwrap_or(0));
+        }
+        (self.ca, self.other_cas) = (Some(ca), others);
+    }
+}
+
+impl Host {
+    /// The CA by which this host recognizes a server that is not in its roll.
+    pub(super) fn pinned_ca(&self) -> Fingerprint {
+        self.settings.join_token.as_ref().map_or(self.credentials.identity.fingerprint, |token| token.fingerprint)
+    }
+
+    /// Whether the host's files were written for these CAs.
+    pub(super) async fn has_files_for(&self, ca: &str, others: &OtherCas) -> bool {
+        let trusted = small::read(&self.world, &self.path(Managed::CA)).await.ok().flatten();
+        let served = succession::certificates(&certificate::read(&self.world, &self.settings.dir).await);
+        trusted.is_some_and(|file| *file == *others.trusted(ca).as_bytes())
+            && served.get(1..) == Some(&succession::certificates(&others.chain(ca))[..])
+    }
+}

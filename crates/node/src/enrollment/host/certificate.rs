@@ -1,0 +1,92 @@
+//! The certificate of an enrolled host: its names, its files, and when it is due.
+
+use std::ops::Range;
+use std::path::Path;
+
+use quorate_state::internal::enrollment::OtherCas;
+use quorate_world::internal::enrollment::{HostCertificate, succession};
+
+use super::credentials::Credentials;
+use super::{Host, in_place, write};
+use crate::config::Managed;
+use crate::enrollment::guards::PresentedIdentity;
+use crate::enrollment::names::{common_names, server_name};
+use crate::error::Result;
+use crate::limits;
+use crate::storage::small;
+use crate::tls::ca::Description;
+use crate::tls::cluster_ca;
+use crate::world::World;
+
+/// The file with the certificate and its key. Empty if it cannot be read.
+pub(super) async fn read(world: &World, dir: &Path) -> String {
+    let bytes = small::read(world, &dir.join(Managed::CERTIFICATE)).await.ok().flatten();
+    bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default()
+}
+
+pub(super) fn presented(credentials: &Credentials, chain: &str) -> Result<PresentedIdentity> {
+    let key = credentials.host_key()?;
+    let endorsements = credentials.endorsements.clone().map(|it| it.0).unwrap_or_default();
+    let certificate = HostCertificate::new(&key, chain, &endorsements.encode(), credentials.identity.server)?;
+    let in_place = in_place::for_guards(credentials, key.fits(chain))?;
+    Ok(PresentedIdentity { key, endorsements, certificate, in_place })
+}
+
+impl Host {
+    /// Does nothing on a client agent.
+    pub(super) async fn sign_own_certificate(&self) -> Result<()> {
+        let Some(signer) = self.credentials.signer() else { return Ok(()) };
+        let identity = &self.credentials.identity;
+        let net = &self.world.net;
+        let mut wanted = common_names(identity, &self.domain, Some(self.advertise));
+        let aliases = [format!("consul.service.{}", self.domain), net.host_name()];
+        wanted.names.push(server_name(&identity.datacenter));
+        // With its old settings, a peer expects the name in the configured domain.
+        let former = format!("server.{}.{}", identity.datacenter, self.domain);
+        let is_missing = self.is_in_place() && cluster_ca::is_dns_name(&former) && !wanted.names.contains(&former);
+        wanted.names.extend(is_missing.then_some(former));
+        wanted.names.extend(aliases.into_iter().filter(|name| cluster_ca::is_dns_name(name)));
+        wanted.names.extend(self.settings.extra_names.names.iter().cloned());
+        let interfaces = net.interfaces().unwrap_or_default();
+        wanted.addresses.extend(interfaces.iter().take(limits::CERTIFIED_INTERFACES).map(|interface| interface.addr));
+        wanted.addresses.extend(&self.settings.extra_names.addresses);
+        wanted.addresses.sort_unstable();
+        wanted.addresses.dedup();
+        let key = self.credentials.host_key()?;
+        let certificate = succession::sign_permitted(&self.world, signer, &wanted, key.public())?;
+        self.save_certificate(&certificate, (signer.0, &self.credentials.other_cas), &key.pem()).await
+    }
+
+    /// Makes new connections show the stored key, certificate and endorsements.
+    pub(super) async fn renew_presented(&self) -> Result<()> {
+        self.guards.set_presented(presented(&self.credentials, &read(&self.world, &self.settings.dir).await)?)
+    }
+
+    pub(super) async fn save_certificate(
+        &self,
+        certificate: &str,
+        (ca, others): (&str, &OtherCas),
+        key: &str,
+    ) -> Result<()> {
+        self.create_dir("tls").await?;
+        write(&self.world, &self.path(Managed::CA), others.trusted(ca)).await?;
+        write(&self.world, &self.path(Managed::CERTIFICATE), [certificate, &others.chain(ca), key].concat()).await
+    }
+
+    /// In seconds since 1970. `None` if there is no readable certificate for the host key.
+    pub(super) async fn validity(&self) -> Option<Range<u64>> {
+        let pem = read(&self.world, &self.settings.dir).await;
+        let description = Description::of(&pem).ok().filter(|_| self.guards.presented().key.fits(&pem))?;
+        Some(description.not_before..description.not_after)
+    }
+
+    pub(super) async fn is_certificate_due(&self) -> bool {
+        let now = self.world.clock.wall().0 / 1000;
+        let has_moved = !self.credentials.identity.server && self.credentials.address != Some(self.advertise);
+        let is_fresh = |valid: Range<u64>| valid.start <= now && now + limits::HOST_RENEWAL.as_secs() < valid.end;
+        let Credentials { ca, other_cas, .. } = &self.credentials;
+        has_moved
+            || !self.validity().await.is_some_and(is_fresh)
+            || !self.has_files_for(ca.as_deref().unwrap_or_default(), other_cas).await
+    }
+}

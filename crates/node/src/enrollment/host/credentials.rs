@@ -1,0 +1,135 @@
+//! The file with what an enrolled host needs to get all else again, however long it was off.
+
+use std::fmt::Display;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+use std::sync::Arc;
+
+use quorate_cluster::internal::enrollment::Endorsements;
+use quorate_state::internal::enrollment::{OtherCas, Report, Roll};
+use quorate_world::internal::enrollment::HostKey;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::config::{HostIdentity, Managed};
+use crate::enrollment::attestation::Attestation;
+use crate::enrollment::messages::Base64Encoded;
+use crate::error::{Error, Result};
+use crate::secret::Secret;
+use crate::state::enrollment::{JoinTokenRow, SecretHash};
+use crate::storage::small;
+use crate::tls::cluster_ca::Fingerprint;
+use crate::world::World;
+
+/// Stored as JSON. The configuration reads `identity`, `in_place`, `ca` and `fingerprints` too.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Credentials {
+    pub identity: HostIdentity,
+    /// Whether the host had its data before its join token.
+    #[serde(default)]
+    pub in_place: bool,
+    /// Authenticates this host until the servers have its key. It never expires, and they store only its hash.
+    pub secret: Secret,
+    /// Replaces `secret` when a revoked host has joined again. Until then, a restore can make `secret` valid.
+    pub next_secret: Option<Secret>,
+    /// The CA's certificate. `None` until the host has joined.
+    pub ca: Option<String>,
+    #[serde(default)]
+    pub other_cas: OtherCas,
+    /// Those of the CAs that have followed the one of `identity`, the newest last.
+    #[serde(default)]
+    pub fingerprints: Vec<Fingerprint>,
+    /// Only servers have it. They sign their own certificates, so they need no quorum to form one.
+    pub ca_key: Option<Secret>,
+    /// The accessor id and the secret of the first ACL token, until `-init` has finished.
+    pub admin: Option<(Uuid, Secret)>,
+    /// The primary datacenter, if it is another one.
+    pub primary: Option<String>,
+    /// What that has told the first server of this datacenter, until it is in the log.
+    pub first_report: Option<Base64Encoded<Report>>,
+    /// The other servers, as last seen.
+    pub servers: Vec<SocketAddr>,
+    /// The address for which a client agent has requested its certificate.
+    pub address: Option<IpAddr>,
+    /// The host key in PEM. It is also the key of the host's certificate. Earlier releases had none.
+    pub key: Option<Secret>,
+    /// Replaces `key` together with `next_secret`.
+    pub next_key: Option<Secret>,
+    /// From the last enrollment.
+    pub roll: Option<Base64Encoded<Arc<Roll>>>,
+    /// The cluster that has issued `roll`.
+    pub cluster: Option<Uuid>,
+    pub attestation: Option<Base64Encoded<Attestation>>,
+    pub endorsements: Option<Base64Encoded<Endorsements>>,
+    /// `None` while it is the one that follows from `secret`.
+    pub agent_token: Option<Secret>,
+    /// The join token that this host had at its last enrollment.
+    pub used_join_token: Option<SecretHash>,
+    /// The rebuild key in PEM, until `-init` has finished.
+    pub rebuild_secret: Option<Secret>,
+    /// Those of an init file, until `-init` has finished.
+    #[serde(default)]
+    pub first_join_tokens: Vec<JoinTokenRow>,
+    /// The addresses in the last join token. A name among them can outlive all servers, and the token.
+    #[serde(default)]
+    pub token_addresses: Vec<String>,
+}
+
+impl Credentials {
+    pub fn new(world: &World, identity: HostIdentity) -> Credentials {
+        let secret = Secret(world.entropy.uuid().to_string());
+        Credentials {
+            identity,
+            in_place: false,
+            secret,
+            next_secret: None,
+            ca: None,
+            other_cas: OtherCas::default(),
+            fingerprints: Vec::new(),
+            ca_key: None,
+            admin: None,
+            primary: None,
+            first_report: None,
+            servers: Vec::new(),
+            address: None,
+            key: Some(Secret(HostKey::generate(world).pem())),
+            next_key: None,
+            roll: None,
+            cluster: None,
+            attestation: None,
+            endorsements: None,
+            agent_token: None,
+            used_join_token: None,
+            rebuild_secret: None,
+            first_join_tokens: Vec::new(),
+            token_addresses: Vec::new(),
+        }
+    }
+
+    pub async fn load(world: &World, dir: &Path) -> Result<Option<Credentials>> {
+        let path = dir.join(Managed::CREDENTIALS);
+        let unreadable = |why: &dyn Display| {
+            let cure = "Repair the file, or join again with an empty directory";
+            Error::Operator(format!("cannot read {}: {why}. {cure}", path.display()))
+        };
+        let bytes = small::read(world, &path).await.map_err(|error| unreadable(&error))?;
+        // The parser's message could quote a secret.
+        bytes.map(|bytes| serde_json::from_slice(&bytes).map_err(|_| unreadable(&"it is damaged"))).transpose()
+    }
+
+    pub async fn save(&self, world: &World, dir: &Path) -> Result<()> {
+        let text = serde_json::to_string(self).map_err(|error| Error::Bug(error.to_string()))?;
+        super::write(world, &dir.join(Managed::CREDENTIALS), text).await
+    }
+
+    pub fn host_key(&self) -> Result<HostKey> {
+        self.key.as_ref().and_then(|key| HostKey::from_pem(&key.0)).ok_or_else(|| {
+            Error::Operator("the key in the file credentials is damaged: join again with an empty directory".into())
+        })
+    }
+
+    /// The CA with its key. `None` on a client agent.
+    pub fn signer(&self) -> Option<(&str, &str)> {
+        Some((self.ca.as_ref()?, &self.ca_key.as_ref()?.0))
+    }
+}

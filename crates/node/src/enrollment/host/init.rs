@@ -1,0 +1,203 @@
+//! `-init`: creates the CA, the gossip key and the first ACL token of a cluster, and writes `admin.env`.
+//!
+//! Each start repeats these steps until the last one has removed the admin token from the credentials. No later start
+//! bootstraps raft.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+
+use quorate_agent::internal::{BackupReader, Identity, InitFile, has_implied_deny};
+use quorate_base::internal::probe;
+use quorate_cluster::internal::KEYRING_FILE;
+use quorate_cluster::internal::StoreExt;
+use quorate_cluster::internal::enrollment::Endorsements;
+use quorate_state::internal::ROLL_VERSION;
+use quorate_state::internal::enrollment::{EnrollmentView, RollChange};
+use quorate_world::internal::Retry;
+use quorate_world::internal::enrollment::HostKey;
+
+use super::credentials::Credentials;
+use super::{Host, write};
+use crate::archive::Purpose;
+use crate::backup::Decoder;
+use crate::config::{Config, HostIdentity, Managed};
+use crate::enrollment::messages::Base64Encoded;
+use crate::enrollment::{leader, messages};
+use crate::error::{Error, Result};
+use crate::gossip::Keyring;
+use crate::secret::Secret;
+use crate::state::enrollment::{CaRow, Change};
+use crate::state::{Command, State};
+use crate::store::Store;
+use crate::tls::cluster_ca::{self, Fingerprint};
+use crate::tls::issue::Issued;
+use crate::world::World;
+use crate::{acl, limits};
+
+pub(crate) const ADMIN_ENV: &str = "admin.env";
+
+/// `init` stays in a configuration, which is copied to other servers and outlives a disk. So an empty directory does not
+/// prove that the operator wants an empty cluster. A cluster that waits for a restore misleads no client.
+pub(super) async fn check_no_cluster(world: &World, config: &Config) -> Result<()> {
+    const CURE: &str = "To add this server to a running cluster, replace init with a join token for servers";
+    if config.await_restore {
+        return Ok(());
+    }
+    // With an init file, no server has responded at those addresses.
+    let has_asked = config.managed.as_deref().and_then(InitFile::of).is_some();
+    if !has_asked && (!config.join.retry_join.is_empty() || !config.join.start_join.is_empty()) {
+        return Err(Error::Operator(format!(
+            "init would create a separate cluster, which cannot join other nodes. {CURE}. On the first server, remove \
+             retry_join and start_join"
+        )));
+    }
+    let Some(backup) = &config.backup else { return Ok(()) };
+    // The scheduled backups report a directory that cannot be read.
+    let names = world.disk.list(&backup.dir).await.unwrap_or_default();
+    let prefix = format!("{}-", config.datacenter);
+    if names.iter().any(|name| name.starts_with(&prefix) && (name.ends_with(".snap") || name.ends_with(".snap.age"))) {
+        return Err(Error::Operator(format!(
+            "init would create an empty cluster, but {} has the backups of an earlier one. {CURE}. To restore a backup, \
+             set init_from, or await_restore for a new CA. To begin empty, move the backups away",
+            backup.dir.display()
+        )));
+    }
+    Ok(())
+}
+
+pub(super) async fn create_credentials(
+    world: &World,
+    settings: &Managed,
+    identity: impl Fn(Fingerprint) -> HostIdentity,
+) -> Result<Credentials> {
+    let file = InitFile::of(settings);
+    let (Issued { certificate, key }, rebuild_key) = match &settings.init_from {
+        None if let Some(file) = file => (Issued { certificate: file.ca.clone(), key: file.ca_key.0.clone() }, None),
+        None => (cluster_ca::create(world)?, None),
+        Some(backup) => Box::pin(read_ca(world, backup, settings))
+            .await
+            .map_err(|error| Error::Operator(format!("init_from: {}: {error}", backup.display())))?,
+    };
+    let identity = identity(cluster_ca::fingerprint(&certificate)?);
+    let admin = file.map_or_else(|| Secret(world.entropy.uuid().to_string()), |file| file.admin.clone());
+    Ok(Credentials {
+        first_join_tokens: file.into_iter().flat_map(InitFile::rows).collect(),
+        ca: Some(certificate),
+        ca_key: Some(Secret(key)),
+        admin: Some((world.entropy.uuid(), admin)),
+        rebuild_secret: Some(Secret(rebuild_key.unwrap_or_else(|| HostKey::generate(world)).pem())),
+        ..Credentials::new(world, identity)
+    })
+}
+
+/// With the key by which the backup's client agents recognize a rebuilt cluster.
+async fn read_ca(world: &World, backup: &Path, settings: &Managed) -> anyhow::Result<(Issued, Option<HostKey>)> {
+    let identity = Identity { file: settings.init_identity.as_deref(), option: "-init-identity" };
+    let mut reader = BackupReader::open(world, backup, identity).await?;
+    let mut decoder = Decoder::new(world, Purpose::Load);
+    while let Some(piece) = reader.next().await? {
+        decoder.feed(piece).await?;
+    }
+    let state = decoder.finish().await?.archive.state;
+    if EnrollmentView::of(&state).has_begun_in_place() && has_implied_deny(settings) {
+        anyhow::bail!(
+            "its cluster has moved to join tokens, and may have allowed by default: set acl.default_policy to \"allow\" or \"deny\""
+        );
+    }
+    let rebuild_key = |ca: &CaRow| match EnrollmentView::of(&state).roll() {
+        Some(row) => HostKey::from_pem(&row.rebuild_secret.as_ref()?.0),
+        None => Some(leader::rebuild_key_of_ca(&ca.key)),
+    };
+    match state.cluster_ca() {
+        Some(ca) => Ok((Issued { certificate: ca.certificate.clone(), key: ca.key.0.clone() }, rebuild_key(ca))),
+        None => anyhow::bail!("its cluster was not created with -init: use -init instead, and then restore it"),
+    }
+}
+
+impl Host {
+    /// No other host can have a gossip key of an earlier attempt, because no client was served.
+    pub(super) async fn prepare_init(&mut self, config: &mut Config) -> Result<()> {
+        config.bootstrap = true;
+        if let Some(signer) = self.rebuild_key().filter(|_| self.settings.init_from.is_some()) {
+            probe!("a server rebuilds a cluster with the CA of a backup");
+            let own = Endorsements::default().extended(&signer, self.id, self.guards.presented().key.public(), 0);
+            self.update(|credentials| credentials.endorsements = Some(Base64Encoded(own))).await?;
+        }
+        let mut key = vec![0; 32];
+        self.world.entropy.fill(&mut key);
+        Keyring::import(&self.world, &[key], &config.encrypt, &self.path(KEYRING_FILE)).await
+    }
+
+    fn rebuild_key(&self) -> Option<HostKey> {
+        HostKey::from_pem(&self.credentials.rebuild_secret.as_ref()?.0)
+    }
+
+    /// Writes the admin token, the CA, this host and the roll to the log. It comes before any client is served, who could
+    /// otherwise take the first token with `acl bootstrap`.
+    pub async fn commit_init(&self, store: &Store) -> Result<()> {
+        let Credentials { identity, secret, ca: Some(ca), ca_key: Some(key), admin: Some(admin), .. } =
+            &self.credentials
+        else {
+            return Ok(());
+        };
+        let world = &self.world;
+        let ca = CaRow { certificate: ca.clone(), key: key.clone(), admin: admin.0 };
+        let host = messages::new_host(world, identity, self.id, secret);
+        // The first write waits for the cluster version. A state with tokens and no version exempts all agents.
+        let (name, hash, key) = (host.row.name.clone(), host.row.hash, Some(self.guards.presented().key.public()));
+        commit(store, Command::Enrollment(Change::Init(ca, host).into())).await?;
+        probe!("a new cluster has its CA, but no roll and no admin token");
+        if let Some(rebuild_key) = self.rebuild_key().filter(|_| store.here(State::cluster_version) >= ROLL_VERSION) {
+            commit(store, RollChange::Identify { name, hash, id: self.id, key }.into()).await?;
+            commit(store, RollChange::Start(leader::rebuild_key(&rebuild_key)).into()).await?;
+        }
+        for token in self.credentials.first_join_tokens.clone() {
+            commit(store, Command::Enrollment(Change::CreateToken { token, now: world.clock.wall().0 }.into())).await?;
+        }
+        commit(store, Command::Acl(acl::founded(Some(admin.clone()), world.clock.wall().0).into())).await
+    }
+
+    /// Writes `admin.env` once the API listens at these addresses, so that a script can wait for the file.
+    pub async fn finish_init(&mut self, config: &Config, http: &[SocketAddr], https: &[SocketAddr]) -> Result<()> {
+        let Some((_, token)) = &self.credentials.admin else { return Ok(()) };
+        let url = |scheme: &str, address: &SocketAddr| match address.ip().is_unspecified() {
+            true => format!("{scheme}://{}:{}", Ipv4Addr::LOCALHOST, address.port()),
+            false => format!("{scheme}://{address}"),
+        };
+        let sockets = config.sockets.http.iter().map(|path| format!("unix://{}", path.display()));
+        let mut urls =
+            http.iter().map(|it| url("http", it)).chain(sockets).chain(https.iter().map(|it| url("https", it)));
+        let url = urls.next().unwrap_or_default();
+        let ca = self.path(Managed::CA);
+        let ca = self.world.disk.canonicalize(&ca).await.unwrap_or(ca).display().to_string();
+        let exports = [("CONSUL_HTTP_ADDR", &url), ("CONSUL_HTTP_TOKEN", &token.0), ("CONSUL_CACERT", &ca)]
+            .map(|(name, value)| format!("export {name}='{}'\n", value.replace('\'', r"'\''")));
+        let path = self.path(ADMIN_ENV);
+        let comment =
+            "# This token has all permissions, and no other host has this file. Keep a copy in a safe place.\n";
+        write(&self.world, &path, comment.to_owned() + &exports.concat()).await?;
+        probe!("the first server has written admin.env, and has not noted that");
+        self.update(|it| (it.admin, it.rebuild_secret, it.first_join_tokens) = Default::default()).await?;
+        tracing::info!("created the cluster. To add hosts, run: . {} && quorate join-token create", path.display());
+        Ok(())
+    }
+}
+
+/// Repeats an idempotent write until this new server leads and has raised the cluster version.
+pub(super) async fn commit(store: &Store, command: Command) -> Result<()> {
+    let attempts = async {
+        let mut retry = Retry::new(store.world(), "creation of the cluster", limits::ENROLLMENT_RETRY);
+        loop {
+            if store.here(State::cluster_version) >= command.first_version() {
+                match store.submit(None, &command).await {
+                    Ok(response) => return response.reply.map(drop).map_err(|why| Error::Bug(why.to_string())),
+                    Err(error) if !error.may_pass() => return Err(error),
+                    Err(error) => retry.fail(error).await,
+                }
+            }
+            store.world().sleep(limits::ENROLLMENT_RETRY).await;
+        }
+    };
+    let late = || Err(Error::Operator("the new cluster accepts no write: check the disk, and start again".into()));
+    store.world().timeout(limits::INIT_TIMEOUT, Box::pin(attempts)).await.unwrap_or_else(late)
+}

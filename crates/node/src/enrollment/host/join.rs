@@ -1,0 +1,200 @@
+//! The host's side of an enrollment: what it claims, and what it stores of the response.
+
+use std::net::IpAddr;
+
+use quorate_agent::internal::{has_implied_deny, has_token_file};
+use quorate_base::internal::probe;
+use quorate_cluster::internal::KEYRING_FILE;
+use quorate_cluster::internal::enrollment::adopt_keys;
+use quorate_state::internal::enrollment::Revocations;
+use quorate_world::internal::enrollment::HostKey;
+
+use super::Host;
+use crate::backoff::Backoff;
+use crate::config::Join;
+use crate::enrollment::messages::{Base64Encoded, EnrollError, EnrollRequest, EnrollResponse, Grant};
+use crate::error::{Error, Result};
+use crate::gossip::{Encrypt, Keyring};
+use crate::limits;
+use crate::secret::Secret;
+use crate::state::enrollment::SecretHash;
+
+/// Whom a host asks.
+#[derive(Clone, Copy)]
+pub(super) enum Via {
+    /// This server itself, which has all but the gossip keys in its state.
+    State,
+    /// Other servers, first the one with this address.
+    Servers(Option<IpAddr>),
+}
+
+/// The secret and the key with which a host enrolls.
+struct Claim {
+    secret: Secret,
+    key: HostKey,
+}
+
+impl Host {
+    /// Enrolls before the node starts, and waits for a server as `retry_max` allows. A recovered cluster that has
+    /// answered is waited for without a limit.
+    pub(super) async fn join(&mut self, join: &Join) -> Result<()> {
+        let world = self.world.clone();
+        let encrypt = Encrypt { key: None, accepts_plain: false, connects_plain: false, keyring_file: true };
+        let keyring = Keyring::open(&world, Vec::new(), &encrypt, Some(self.path(KEYRING_FILE))).await?;
+        let mut backoff = Backoff::new(limits::ENROLLMENT_RETRY, limits::ENROLLMENT_PAUSE);
+        let started = world.clock.now();
+        let timeout = join.retry_interval.saturating_mul(join.retry_max);
+        loop {
+            match Box::pin(self.try_to_join(&keyring)).await {
+                Ok(()) => break,
+                Err(EnrollError::Unavailable(why))
+                    if timeout.is_zero()
+                        || world.clock.now().since(started) < timeout
+                        || !self.guards.hosts.successors().is_empty() =>
+                {
+                    probe!("a joining host finds no server that can enroll it");
+                    tracing::warn!("cannot join the cluster yet: {why}");
+                }
+                Err(error) => return Err(Error::Operator(format!("cannot join the cluster: {error}"))),
+            }
+            world.sleep(backoff.advance()).await;
+        }
+        tracing::info!(server = self.credentials.identity.server, "the cluster has enrolled this host");
+        Ok(())
+    }
+
+    /// Tries each server once, and stores the first response. The credentials come last, and complete a join. Returns the
+    /// version of the roll, or 0.
+    pub(super) async fn enroll(&mut self, keyring: &Keyring, via: Via) -> Result<u64, EnrollError> {
+        let (Claim { secret, key }, response) = Box::pin(self.authenticate(via)).await?;
+        self.heard = self.world.clock.now();
+        let roll = response.roll.clone().map(|roll| roll.0);
+        // Before any write, because a full disk must not keep a revoked server trusted.
+        if let Some(roll) = &roll {
+            self.guards.hosts.set_issued(roll.clone());
+            self.guards.hosts.set_cluster(response.cluster);
+        }
+        match response.grant {
+            Grant::Client { .. } if roll.is_some() => adopt_keys(keyring, &response.keyring).await?,
+            _ => keyring.merge(&response.keyring).await?,
+        }
+        let is_new_key = key.public() != self.guards.presented().key.public();
+        if let Grant::Client { certificate } = &response.grant
+            && (is_new_key
+                || self.is_certificate_due().await
+                || !self.has_files_for(&response.ca, &response.other_cas).await)
+        {
+            self.save_certificate(certificate, (&response.ca, &response.other_cas), &key.pem()).await?;
+        }
+        probe!("an enrolled host has its keys, but has not stored its credentials");
+        let (address, token, pinned) = (self.advertise, self.join_token_hash(), self.pinned_ca());
+        let token_addresses = self.token_addresses().to_vec();
+        let own = &self.guards.presented().endorsements;
+        let is_endorsed = own.are_for(&key.public()) && own.subject() == Some(self.id);
+        let stored = self.update(|credentials| {
+            (credentials.secret, credentials.next_secret) = (secret, None);
+            (credentials.key, credentials.next_key) = (Some(Secret(key.pem())), None);
+            credentials.set_cas(response.ca, response.other_cas, pinned);
+            credentials.agent_token = response.agent_token;
+            credentials.used_join_token = token.or(credentials.used_join_token);
+            credentials.token_addresses = token_addresses;
+            credentials.primary = response.primary.or(credentials.primary.take());
+            credentials.cluster = response.cluster.filter(|_| response.roll.is_some()).or(credentials.cluster);
+            // Each server has another signature, and a new one for the same roll is worth no write.
+            if response.roll.is_some() && (response.roll != credentials.roll || credentials.attestation.is_none()) {
+                (credentials.roll, credentials.attestation) = (response.roll, response.attestation);
+            }
+            // The first ones lead back furthest.
+            if !is_endorsed {
+                credentials.endorsements = response.endorsements;
+            }
+            // A server that has reached itself may know no other yet.
+            if !response.servers.is_empty() {
+                credentials.servers = response.servers;
+            }
+            match response.grant {
+                Grant::Client { .. } => credentials.address = Some(address),
+                Grant::Server { ca_key } => credentials.ca_key = Some(ca_key),
+            }
+        });
+        stored.await?;
+        self.renew_presented().await?;
+        debug_assert!(
+            self.guards.presented().key.public() == key.public(),
+            "a host shows the key that it has enrolled"
+        );
+        Ok(roll.map_or(0, |roll| roll.version))
+    }
+
+    fn join_token_hash(&self) -> Option<SecretHash> {
+        self.settings.join_token.as_ref().map(|token| SecretHash::of(&token.secret))
+    }
+
+    pub(super) fn token_addresses(&self) -> &[String] {
+        self.settings.join_token.as_ref().map_or(&self.credentials.token_addresses, |token| &token.addresses)
+    }
+
+    /// Whether an operator has given this host a join token since its last enrollment.
+    pub(super) fn has_new_join_token(&self) -> bool {
+        self.join_token_hash().is_some_and(|hash| Some(hash) != self.credentials.used_join_token)
+    }
+
+    /// Returns the response with the claim that the servers have accepted. A revoked host joins with a new secret and a new
+    /// key, because the old ones would make its revoked ACL token valid again, and every copy of its disk.
+    async fn authenticate(&mut self, via: Via) -> Result<(Claim, EnrollResponse), EnrollError> {
+        let mut join_secret = self.settings.join_token.as_ref().map(|token| token.secret.clone());
+        let mut claim = Claim { secret: self.credentials.secret.clone(), key: self.guards.presented().key.clone() };
+        if self.credentials.ca.is_some() {
+            let pending = self.credentials.next_secret.clone();
+            let error = match self.request(via, &claim, None).await {
+                Err(error @ (EnrollError::NotEnrolled | EnrollError::Revoked)) => error,
+                outcome => return Ok((claim, outcome?)),
+            };
+            probe!(matches!(error, EnrollError::Revoked), "a host learns that it was revoked");
+            // The token in its command line must not undo an operator's revocation.
+            if matches!(error, EnrollError::Revoked) && !self.has_new_join_token() {
+                join_secret = None;
+            }
+            if join_secret.is_none() && pending.is_none() {
+                return Err(error);
+            }
+            let key = self.credentials.next_key.as_ref().and_then(|key| HostKey::from_pem(&key.0));
+            claim.key = key.unwrap_or_else(|| HostKey::generate(&self.world));
+            claim.secret = pending.unwrap_or_else(|| Secret(self.world.entropy.uuid().to_string()));
+            let next = (Some(claim.secret.clone()), Some(Secret(claim.key.pem())));
+            self.update(|credentials| (credentials.next_secret, credentials.next_key) = next).await?;
+            probe!("a host has stored a new key, with which it joins again");
+        }
+        let response = self.request(via, &claim, join_secret).await?;
+        Ok((claim, response))
+    }
+
+    async fn request(
+        &self,
+        via: Via,
+        claim: &Claim,
+        join_secret: Option<Secret>,
+    ) -> Result<EnrollResponse, EnrollError> {
+        let attested = self.credentials.roll.as_ref().zip(self.credentials.attestation.as_ref());
+        let request = EnrollRequest {
+            identity: self.credentials.identity.clone(),
+            id: self.id,
+            advertise: self.advertise,
+            host_secret: claim.secret.clone(),
+            join_secret,
+            public_key: claim.key.public(),
+            in_place: self.is_in_place(),
+            former_cluster: self.former_cluster().await?,
+            has_implied_deny: has_implied_deny(&self.settings),
+            has_token_file: has_token_file(&self.settings),
+            revocations: attested.map(|(roll, signed)| Base64Encoded((Revocations::of(&roll.0), signed.0.clone()))),
+            cluster: None,
+        };
+        let first = match (via, &self.issuer) {
+            (Via::State, Some(issuer)) => return issuer.issue(self.advertise, Some(claim.key.public()), request).await,
+            (Via::State, None) => None,
+            (Via::Servers(first), _) => first,
+        };
+        Box::pin(self.ask_servers(first, &claim.key, request)).await
+    }
+}

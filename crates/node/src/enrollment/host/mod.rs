@@ -1,0 +1,284 @@
+//! A host's side of enrollment: it creates or joins a cluster, and keeps its credentials current.
+//!
+//! A host stores each secret before it uses it, and every later step can be repeated. So the same command line continues
+//! after a crash or a lost response. The certificate goes into a file, which the node serves like any other.
+//!
+//! Start with [`Host::open`]. `init.rs` creates a cluster, `founding.rs` a further datacenter, and `join.rs` enrolls.
+//! `renewal.rs` repeats that while the host runs. `following.rs` decides which servers, and which cluster, may enroll it.
+
+mod cas;
+mod certificate;
+mod credentials;
+mod following;
+mod founding;
+mod in_place;
+mod init;
+mod join;
+mod prepared;
+mod renewal;
+mod servers;
+
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use quorate_agent::internal::{InitFile, has_met_others, is_in_place};
+use quorate_base::internal::probe;
+use quorate_cluster::internal::NODE_ID_FILE;
+use quorate_cluster::internal::enrollment::Hosts;
+use quorate_world::internal::enrollment::HostKey;
+use uuid::Uuid;
+
+use self::credentials::Credentials;
+pub(crate) use self::init::ADMIN_ENV;
+use super::datacenters::OtherDatacenters;
+use super::guards::Guards;
+use super::issuer::Issuer;
+use super::{leader, messages};
+use crate::config::{Config, HostIdentity, Managed};
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::gossip::{Gossip, Keyring};
+use crate::raft::{self, Observer};
+use crate::rpc::Guard;
+use crate::secret::Secret;
+use crate::storage::small;
+use crate::store::Store;
+use crate::wan::Wan;
+use crate::world::{Instant, World};
+
+/// This node as an enrolled host, or as one that is about to enroll.
+pub(crate) struct Host {
+    world: World,
+    settings: Managed,
+    credentials: Credentials,
+    id: Uuid,
+    advertise: IpAddr,
+    /// That of DNS.
+    domain: String,
+    /// The addresses in the configuration, where servers may be.
+    retry_join: Vec<String>,
+    guards: Arc<Guards>,
+    /// When this process has started, or has last known of a live server of its cluster.
+    heard: Instant,
+    /// That of this server, once it runs.
+    issuer: Option<Arc<Issuer>>,
+    datacenters: Option<Arc<OtherDatacenters>>,
+}
+
+impl Host {
+    /// Creates or obtains what is missing in a locked data directory, and tells the configuration where the servers are.
+    /// Only a host without a certificate waits for a server. A host that begins to join gets a new id.
+    /// `None` if the host has no join token, and is no host of `-init`.
+    ///
+    /// # Errors
+    /// [`Error::Operator`] if the directory is another cluster's, or the servers reject this host.
+    pub fn open<'a>(
+        world: &'a World,
+        config: &'a mut Config,
+        id: &'a mut Uuid,
+        advertise: IpAddr,
+    ) -> BoxFuture<'a, Result<Option<Box<Host>>>> {
+        Box::pin(async move {
+            let Some(mut settings) = config.managed.as_deref().cloned() else { return Ok(None) };
+            let mut credentials = open_credentials(world, config, &settings, id).await?;
+            // The first server has no use for the join token of its init file.
+            settings.join_token.take_if(|_| credentials.admin.is_some());
+            let chain = certificate::read(world, &settings.dir).await;
+            if credentials.key.is_none() {
+                // With the key of its certificate, a host of an earlier release keeps its connections when the roll begins.
+                let key = HostKey::from_pem(&chain).unwrap_or_else(|| HostKey::generate(world));
+                credentials.key = Some(Secret(key.pem()));
+                // On a full disk, the next start finds the same key in the certificate.
+                if let Err(error) = credentials.save(world, &settings.dir).await {
+                    HostKey::from_pem(&chain).ok_or(error)?;
+                }
+            }
+            let hosts = if config.server { Hosts::of_server() } else { Hosts::default() };
+            credentials.roll.iter().for_each(|roll| hosts.set_issued(roll.0.clone()));
+            if credentials.roll.is_some() && !config.server {
+                // Gossip reports a file that cannot be read.
+                let last = raft::read_id(world, &settings.dir, "last-cluster-id").await.unwrap_or_default();
+                // An agent that named no cluster would enroll with a recovered copy at once.
+                hosts.set_cluster(last.or(credentials.cluster));
+            }
+            let mut host = Box::new(Host {
+                world: world.clone(),
+                guards: Guards::new(world, hosts, certificate::presented(&credentials, &chain)?).into(),
+                heard: world.clock.now(),
+                issuer: None,
+                datacenters: None,
+                credentials,
+                settings,
+                id: *id,
+                advertise,
+                domain: config.dns.domain.trim_end_matches('.').into(),
+                retry_join: [&config.join.retry_join[..], &config.join.start_join].concat(),
+            });
+            if host.credentials.admin.is_some() {
+                host.prepare_init(config).await?;
+            } else if !host.is_in_place()
+                && (host.credentials.ca.is_none() || (!config.server && host.validity().await.is_none()))
+            {
+                host.join(&config.join).await?;
+            }
+            host.configure_datacenter(config);
+            // Its addresses may have changed. A full disk does not stop a server that has a certificate.
+            if let Err(error) = host.sign_own_certificate().await {
+                host.validity().await.ok_or_else(|| error.clone())?;
+                tracing::warn!(%error, "this server keeps its last certificate");
+            }
+            host.renew_presented().await?;
+            // Any other directory may be a missing mount, which the operator must see.
+            if config.backup.as_ref().is_some_and(|backup| backup.dir == host.path(Managed::BACKUPS)) {
+                host.create_dir(Managed::BACKUPS).await?;
+            }
+            config.join.retry_join.extend(host.credentials.servers.iter().map(ToString::to_string));
+            Ok(Some(host))
+        })
+    }
+
+    /// Makes the guards of the port for servers and of gossip admit only hosts. It comes before the ports open.
+    pub fn guard(&self, server: &Guard, keyring: &Keyring) -> Result<()> {
+        self.guards.set_ports(server.clone(), keyring.guard())
+    }
+
+    /// The same for the WAN port of a server.
+    pub fn guard_wan(&self, guard: &Guard) -> Result<()> {
+        self.guards.set_wan_port(guard.clone())
+    }
+
+    /// Lets the guards of a server follow its state.
+    pub fn observer(&self) -> Arc<dyn Observer> {
+        self.guards.clone()
+    }
+
+    /// Lets this server enroll hosts, and answer other datacenters. There is no issuer unless the server has the CA's key, or
+    /// finds that in its state.
+    pub fn start_server(
+        &mut self,
+        config: &Config,
+        store: &Store,
+        (gossip, wan, keyring): (&Gossip, &Wan, &Keyring),
+    ) -> Option<Arc<Issuer>> {
+        self.datacenters =
+            Some(OtherDatacenters::start(store, wan, keyring, &self.guards, config.other_primary.clone()));
+        if self.credentials.signer().is_some() || self.is_in_place() {
+            let place = (self.domain.clone(), self.credentials.primary.clone());
+            self.issuer = Some(Issuer::start(store, gossip, keyring, &self.guards, place));
+        }
+        self.issuer.clone()
+    }
+
+    /// The background work of a running host. Runs until it is dropped.
+    pub async fn run(self: Box<Self>, gossip: Gossip, keyring: Keyring, context: Arc<Context>) {
+        let (guards, datacenters, ttl) = (self.guards.clone(), self.datacenters.clone(), self.settings.absent_host_ttl);
+        let as_server = async {
+            if let Some((store, datacenters)) = context.backend.store().zip(datacenters.as_deref()) {
+                tokio::join!(
+                    Box::pin(leader::run(store, &gossip, datacenters, ttl)),
+                    Box::pin(datacenters.run(&gossip))
+                );
+            }
+        };
+        tokio::join!(
+            Box::pin(self.renew(gossip.clone(), keyring, context.tokens.clone())),
+            Box::pin(guards.follow(&gossip)),
+            as_server,
+        );
+    }
+
+    /// Empty until the host has enrolled.
+    pub fn agent_token(&self) -> Secret {
+        if self.credentials.ca.is_none() {
+            return Secret::default();
+        }
+        self.credentials.agent_token.clone().unwrap_or_else(|| messages::agent_token(&self.credentials.secret))
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.settings.dir.join(name)
+    }
+
+    async fn create_dir(&self, name: &str) -> Result<()> {
+        let dir = self.path(name);
+        let failed = |error| Error::io(format!("cannot create {}", dir.display()), &error);
+        self.world.disk.create_dir_all(&dir).await.map_err(failed)?;
+        self.world.disk.sync_dir(&self.settings.dir).await.map_err(failed)
+    }
+
+    /// Changes the credentials, first on disk.
+    async fn update(&mut self, change: impl FnOnce(&mut Credentials)) -> Result<()> {
+        let mut changed = self.credentials.clone();
+        change(&mut changed);
+        if changed != self.credentials {
+            changed.save(&self.world, &self.settings.dir).await?;
+            self.credentials = changed;
+        }
+        Ok(())
+    }
+}
+
+async fn open_credentials(world: &World, config: &Config, settings: &Managed, id: &mut Uuid) -> Result<Credentials> {
+    let dir = &settings.dir;
+    let identity = |fingerprint| HostIdentity {
+        name: config.node_name.clone(),
+        datacenter: config.datacenter.clone(),
+        server: config.server,
+        fingerprint,
+    };
+    let joining = settings.join_token.as_ref().map(|token| identity(token.fingerprint));
+    let stored = Credentials::load(world, dir).await?;
+    // An unfinished join keeps its secret, which the servers may have recorded. Another cluster never sees that secret.
+    if let Some(stored) = stored.filter(|it| it.ca.is_some() || Some(&it.identity) == joining.as_ref()) {
+        probe!(stored.ca.is_none(), "a restarted host resumes its join");
+        return Ok(stored);
+    }
+    if is_in_place(settings)
+        && let Some(identity) = joining.clone()
+    {
+        let credentials = Credentials { in_place: true, ..Credentials::new(world, identity) };
+        return credentials.save(world, dir).await.map(|()| credentials);
+    }
+    if has_met_others(world, dir).await {
+        return Err(Error::Operator(format!(
+            "{} has the data of a cluster, which init and join_token never replace: start without them, or with an empty \
+             directory",
+            dir.display()
+        )));
+    }
+    let creates_cluster = match InitFile::of(settings) {
+        Some(file) if !config.read_replica => Box::pin(prepared::creates_cluster(world, config, file)).await?,
+        _ => false,
+    };
+    let credentials = match joining {
+        Some(identity) if !creates_cluster => {
+            renew_id(world, dir, config, id).await?;
+            Credentials::new(world, identity)
+        }
+        _ if settings.init && !config.read_replica => {
+            init::check_no_cluster(world, config).await?;
+            init::create_credentials(world, settings, identity).await?
+        }
+        _ => return Err(Error::Operator("this host has not joined a cluster yet: give it -join-token".into())),
+    };
+    credentials.save(world, dir).await?;
+    Ok(credentials)
+}
+
+/// Replaces an id that no other node has seen, unless it is configured. Machines from an image would share it.
+async fn renew_id(world: &World, dir: &Path, config: &Config, id: &mut Uuid) -> Result<()> {
+    if config.node_id.is_none() {
+        *id = world.entropy.uuid();
+        let written = raft::write_id(world, dir, NODE_ID_FILE, *id).await;
+        written.map_err(|e| Error::io(format!("cannot write the node's id in {}", dir.display()), &e))?;
+    }
+    Ok(())
+}
+
+/// Replaces a file that only this user can read.
+async fn write(world: &World, path: &Path, content: String) -> Result<()> {
+    let written = small::replace(world, path, |_| content.into_bytes()).await;
+    written.map_err(|error| Error::io(format!("cannot write {}", path.display()), &error))
+}

@@ -1,0 +1,140 @@
+//! Asks the servers for an enrollment, until one that this host trusts has decided. `following.rs` says which those are.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::OnceLock;
+
+use quorate_base::internal::probe;
+use quorate_cluster::internal::enrollment::{Endorsements, enroll_host};
+use quorate_world::internal::enrollment::{HostCertificate, HostKey, Proof};
+use uuid::Uuid;
+
+use super::Host;
+use super::following::{Round, Step, Voucher, Wanted, next_step, voucher};
+use crate::enrollment::messages::{EnrollError, EnrollRequest, EnrollResponse};
+use crate::enrollment::names::server_name;
+use crate::error::Error;
+use crate::{limits, rpc};
+
+type Outcome = Result<EnrollResponse, EnrollError>;
+
+impl Host {
+    /// Asks the servers until one decides, first the one with this address.
+    pub(super) async fn ask_servers(
+        &self,
+        first: Option<IpAddr>,
+        key: &HostKey,
+        mut request: EnrollRequest,
+    ) -> Outcome {
+        let own = HostCertificate::new(key, "", &Endorsements::default().encode(), true)?;
+        let (mut failures, mut round) = (Vec::new(), Round::default());
+        let mut servers = self.candidates(&mut failures).await;
+        servers.sort_by_key(|server| Some(server.ip()) != first);
+        let mut step = Step::Ask(Wanted::Original);
+        for finished_rounds in 1.. {
+            let Step::Ask(wanted) = step else { break };
+            request.cluster = self.cluster();
+            if wanted == Wanted::Successor {
+                probe!("a client agent enrolls with the successor of its cluster");
+                (request.cluster, servers) = (None, round.successors().to_vec());
+            }
+            round = Round::default();
+            for server in &servers {
+                if let Some(response) = self.ask(*server, (&own, &request), wanted, &mut round).await? {
+                    return Ok(response);
+                }
+            }
+            let silence = self.world.clock.now().since(self.heard);
+            step = next_step(&round, finished_rounds, self.credentials.identity.server, silence);
+        }
+        if !round.recovered.is_empty() && !self.credentials.identity.server {
+            probe!("a client agent waits until its lost servers are silent");
+            if self.guards.hosts.successors().is_empty() {
+                self.guards.hosts.set_successors(round.recovered.clone());
+            }
+            tracing::warn!(
+                servers = ?round.recovered,
+                "this agent follows a recovered cluster only after the original has been silent for {:?}",
+                limits::ORIGINAL_SILENCE
+            );
+        }
+        let failures = [failures, round.failures].concat().join("; ");
+        Err(EnrollError::Unavailable(format!("{failures}. Check that a server runs there, and that its port is open")))
+    }
+
+    /// The cluster of a host that has a roll.
+    fn cluster(&self) -> Option<Uuid> {
+        self.guards.hosts.roll()?;
+        self.issuer.as_ref().and_then(|issuer| issuer.cluster()).or(self.guards.hosts.cluster())
+    }
+
+    /// `None` if this server does not decide. The round then has the reason.
+    async fn ask(
+        &self,
+        server: SocketAddr,
+        (own, request): (&HostCertificate, &EnrollRequest),
+        wanted: Wanted,
+        round: &mut Round,
+    ) -> Result<Option<EnrollResponse>, EnrollError> {
+        let request = serde_json::to_vec(request).map_err(|error| Error::Bug(error.to_string()))?;
+        let pin = (self.pinned_ca(), &*server_name(&self.credentials.identity.datacenter));
+        let vouched = OnceLock::new();
+        let check = |proof: &Proof| {
+            let found = voucher(
+                self.guards.hosts.roll().as_deref(),
+                proof,
+                self.credentials.identity.server,
+                self.has_new_join_token(),
+            )?;
+            match (vouched.get_or_init(|| found), wanted) {
+                (Voucher::RebuildKey, Wanted::Original) => Err("it belongs to a rebuilt cluster".to_owned()),
+                _ => Ok(()),
+            }
+        };
+        let response = enroll_host(&self.world, (own, pin), (server, &check), &request).await;
+        // A server that is starting responds in the format of `auto_encrypt`.
+        let decode =
+            |bytes: Vec<u8>| serde_json::from_slice::<Outcome>(&bytes).map_err(|_| "it is not ready".to_owned());
+        let error = match response.and_then(decode) {
+            Ok(Ok(response)) if self.is_from_lost_cluster(&response) => EnrollError::OtherCluster,
+            Ok(Err(error @ (EnrollError::Unavailable(_) | EnrollError::OtherCluster))) => error,
+            Ok(decided) => return decided.map(Some),
+            Err(why) => EnrollError::Unavailable(why),
+        };
+        match (vouched.get(), &error) {
+            (Some(Voucher::Roll), EnrollError::OtherCluster) => round.recovered.push(server),
+            (Some(Voucher::Roll), _) => round.has_original = true,
+            (Some(Voucher::RebuildKey), _) | (Some(Voucher::Ca), EnrollError::OtherCluster) => {
+                round.rebuilt.push(server)
+            }
+            (Some(Voucher::Ca) | None, _) => {}
+        }
+        round.failures.push(format!("{server}: {error}"));
+        Ok(None)
+    }
+
+    /// Two recoveries from the same data get their ids in a random order, so their rolls tell which is the later one.
+    fn is_from_lost_cluster(&self, response: &EnrollResponse) -> bool {
+        let rolls = self.guards.hosts.roll().zip(response.roll.as_ref());
+        let is_current = rolls.is_some_and(|(ours, theirs)| theirs.0.recovered_at >= ours.recovered_at.max(1));
+        !is_current && self.cluster().zip(response.cluster).is_some_and(|(ours, theirs)| rpc::supersedes(ours, theirs))
+    }
+
+    /// The last known servers from a random one on, and then the addresses from the join token, the configuration and gossip.
+    async fn candidates(&self, failures: &mut Vec<String>) -> Vec<SocketAddr> {
+        let mut servers = self.credentials.servers.clone();
+        let first = self.world.entropy.below(servers.len().max(1) as u64);
+        servers.rotate_left(first as usize);
+        let configured = self.retry_join.iter().filter(|text| !text.starts_with("exec="));
+        for text in self.token_addresses().iter().chain(configured) {
+            match self.world.addresses(text, limits::SERVER_PORT).await {
+                Ok(addresses) => servers.extend(addresses),
+                Err(error) => failures.push(format!("{text}: {error}")),
+            }
+        }
+        servers.extend(self.guards.hosts.successors());
+        let mut seen = BTreeSet::new();
+        servers.retain(|server| seen.insert(*server));
+        servers
+    }
+}

@@ -1,0 +1,191 @@
+//! A server's side of an enrollment: authenticates the host, or admits it by a join token, and issues its credentials.
+//!
+//! Anybody can send a request. Without a valid secret it writes nothing to the log, and learns nothing of the cluster.
+//! Once the cluster has a host's key, that host must also have proven the key in the handshake. This file gathers and acts,
+//! and `decision.rs` decides.
+
+mod decision;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use quorate_base::internal::probe;
+use quorate_cluster::internal::StoreExt;
+use quorate_cluster::internal::enrollment::Registrar;
+use quorate_state::internal::ROLL_VERSION;
+use quorate_state::internal::enrollment::{EnrollmentView, OtherCas, PublicKey, RollChange};
+use quorate_world::internal::enrollment::succession;
+use tokio::sync::watch;
+use uuid::Uuid;
+
+use self::decision::{Applicant, Decision, HostRecord, decide, missed_revocations};
+use super::attestation::Attestation;
+use super::guards::Guards;
+use super::messages::{self, Base64Encoded, EnrollError, EnrollRequest, EnrollResponse, Grant};
+use super::names::{common_names, other_servers};
+use crate::gossip::{Gossip, Keyring, Member, Members};
+use crate::secret::Secret;
+use crate::state::enrollment::{CaRow, HostRow, NewHost};
+use crate::state::refusal::Refusal;
+use crate::state::{Command, State};
+use crate::store::{ReadOptions, Store};
+
+pub(crate) struct Issuer {
+    store: Store,
+    members: watch::Receiver<Members>,
+    keyring: Keyring,
+    domain: String,
+    primary: Option<String>,
+    guards: Arc<Guards>,
+}
+
+#[async_trait]
+impl Registrar for Issuer {
+    async fn enroll(&self, source: IpAddr, key: PublicKey, request: &[u8]) -> Vec<u8> {
+        self.respond(source, Some(key), request).await.unwrap_or_default()
+    }
+}
+
+impl From<Refusal> for EnrollError {
+    fn from(refusal: Refusal) -> EnrollError {
+        EnrollError::Rejected(refusal.to_string())
+    }
+}
+
+impl Issuer {
+    /// Answers enrollments for as long as it exists. `domain` is that of DNS, and `primary` the primary datacenter, if it is
+    /// another one.
+    pub(super) fn start(
+        store: &Store,
+        gossip: &Gossip,
+        keyring: &Keyring,
+        guards: &Arc<Guards>,
+        (domain, primary): (String, Option<String>),
+    ) -> Arc<Issuer> {
+        let (store, members, keyring) = (store.clone(), gossip.follow(), keyring.clone());
+        let issuer = Arc::new(Issuer { store, members, keyring, domain, primary, guards: guards.clone() });
+        guards.hosts.set_registrar(Arc::downgrade(&(issuer.clone() as Arc<dyn Registrar>)));
+        issuer
+    }
+
+    /// `None` for another kind of request, such as that of `auto_encrypt`. `key` is the one that the host has proven.
+    pub async fn respond(&self, source: IpAddr, key: Option<PublicKey>, request: &[u8]) -> Option<Vec<u8>> {
+        let request = serde_json::from_slice(request).ok()?;
+        serde_json::to_vec(&self.issue(source.to_canonical(), key, request).await).ok()
+    }
+
+    pub(super) fn cluster(&self) -> Option<Uuid> {
+        self.store.cluster_id()
+    }
+
+    /// Whether the state lacks the key or the ACL token of this server.
+    pub(super) fn is_incomplete(&self, id: Uuid) -> bool {
+        self.store.here(|state| {
+            let view = EnrollmentView::of(state);
+            let row = view.host_key(id).filter(|row| row.key.is_some()).and_then(|row| view.host_row(&row.name));
+            let is_complete = row.is_some_and(|row| state.acl().token(row.accessor).is_some());
+            state.cluster_version() >= ROLL_VERSION && !is_complete
+        })
+    }
+
+    pub(super) async fn issue(
+        &self,
+        source: IpAddr,
+        key: Option<PublicKey>,
+        request: EnrollRequest,
+    ) -> Result<EnrollResponse, EnrollError> {
+        if request.cluster.is_some() && request.cluster != self.store.cluster_id() {
+            // The revocations that a recovery has missed must not wait until the host follows.
+            if self.store.here(|state| missed_revocations(state, &request).is_some()) {
+                let request = EnrollRequest { join_secret: None, ..request };
+                let _ = Box::pin(self.authenticate(source, key.as_ref(), &request)).await;
+            }
+            return Err(EnrollError::OtherCluster);
+        }
+        let (HostRecord { roll, agent_token, since }, ca, other_cas) =
+            Box::pin(self.authenticate(source, key.as_ref(), &request)).await?;
+        let own = self.guards.presented();
+        // A server that has joined after the first roll needs this one's word for the hosts that have an older roll.
+        let endorsements = match key {
+            Some(key) if since > 0 && key != own.key.public() => {
+                Some(Base64Encoded(own.endorsements.extended(&own.key, request.id, key, since)))
+            }
+            _ => None,
+        };
+        let servers = other_servers(&self.members.borrow(), request.id);
+        let grant = if request.identity.server {
+            Grant::Server { ca_key: ca.key }
+        } else {
+            // With an address of its choice, a client agent could pose as a server to the clients of HTTPS.
+            let is_server = |member: &Member| member.server().is_some_and(|at| at.ip() == source);
+            let is_own = source == request.advertise && !self.members.borrow().iter().any(is_server);
+            let wanted = common_names(&request.identity, &self.domain, is_own.then_some(source));
+            let world = self.store.raft().world_with_cluster_time();
+            let certificate =
+                succession::sign_permitted(&world, (&ca.certificate, &ca.key.0), &wanted, request.public_key)?;
+            Grant::Client { certificate }
+        };
+        let attestation = roll.as_ref().map(|roll| Base64Encoded(Attestation::new(&own, roll)));
+        let (ca, keyring, roll) = (ca.certificate, self.keyring.export()?, roll.map(Base64Encoded));
+        Ok(EnrollResponse {
+            ca,
+            other_cas,
+            grant,
+            primary: self.primary.clone(),
+            keyring,
+            servers,
+            cluster: self.store.cluster_id(),
+            roll,
+            attestation,
+            agent_token,
+            endorsements,
+        })
+    }
+
+    /// Succeeds if the host is enrolled in the role that it claims, or has been enrolled now.
+    async fn authenticate(
+        &self,
+        source: IpAddr,
+        key: Option<&PublicKey>,
+        request: &EnrollRequest,
+    ) -> Result<(HostRecord, CaRow, OtherCas), EnrollError> {
+        if request.identity.datacenter != self.store.identity().datacenter {
+            return Err(EnrollError::Rejected("the servers are in another datacenter".into()));
+        }
+        if request.identity.name.contains(char::is_control) {
+            return Err(EnrollError::Rejected("a node name has no control characters".into()));
+        }
+        let world = self.store.raft().world_with_cluster_time();
+        let host = messages::new_host(&world, &request.identity, request.id, &request.host_secret);
+        // A host can need a join, then its key, then a token. It can bring revocations, and the last look finds all done.
+        for _ in 0..5 {
+            let state = self.store.glance(&ReadOptions::default(), State::clone).await?.value;
+            let state = state.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))?;
+            let members = self.members.borrow().clone();
+            let applicant = Applicant { host: &host, proven_key: key, source, request };
+            match decide(&state, (self.store.cluster_id(), &members), &applicant)? {
+                // From the state of the roll, so that the host's acknowledgement covers the CAs.
+                Decision::Issue(record) => {
+                    let ca = state.cluster_ca().ok_or_else(|| EnrollError::Unavailable("it has no CA".into()))?;
+                    return Ok((record, ca.clone(), EnrollmentView::of(&state).rotation().other_cas()));
+                }
+                Decision::Write(command) => drop(self.store.submit(None, command).await?.reply?),
+                Decision::ReplaceToken { replaces } => {
+                    probe!("a host gets a new ACL token");
+                    let (agent_token, accessor) = (Secret(world.entropy.uuid().to_string()), world.entropy.uuid());
+                    let host = NewHost { row: HostRow { accessor, ..host.row.clone() }, agent_token, ..host.clone() };
+                    self.store.submit(None, Command::from(RollChange::ReplaceToken { host, replaces })).await?.reply?;
+                }
+                Decision::Join(command) => {
+                    self.store.submit(None, command).await?.reply?;
+                    probe!("a server has admitted a host, and has not answered it");
+                    tracing::info!(node = %host.row.name, server = host.row.server, %source, "enrolled a host");
+                }
+            }
+        }
+        Err(EnrollError::Unavailable(
+            "the row of this host keeps changing: another host may use its credentials".into(),
+        ))
+    }
+}

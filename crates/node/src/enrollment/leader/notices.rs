@@ -1,0 +1,93 @@
+//! The leader tells each live member when the roll has a new version, until that member has enrolled again.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::{StreamExt, stream};
+use quorate_base::internal::probe;
+use quorate_cluster::internal::enrollment::GossipExt;
+use quorate_state::internal::enrollment::EnrollmentView;
+use uuid::Uuid;
+
+use super::Duty;
+use crate::error::Result;
+use crate::gossip::{Gossip, Life, Member, Members};
+use crate::limits;
+use crate::store::Store;
+use crate::sync::{Mutex, MutexExt};
+
+/// What the members have answered to this server's notices.
+#[derive(Default)]
+pub(super) struct Notices {
+    /// The newest version that each member has acknowledged, or cannot hear of because its release is too old.
+    acknowledged: Mutex<BTreeMap<Uuid, u64>>,
+}
+
+impl Notices {
+    /// The live members that have yet to acknowledge this version of the roll.
+    pub fn waiting_for(&self, members: &Members, version: u64) -> Vec<Member> {
+        let acknowledged = self.acknowledged.locked();
+        let is_waiting = |member: &&Member| acknowledged.get(&member.id).is_none_or(|own| *own < version);
+        members.iter().filter(|member| member.life == Life::Alive).filter(is_waiting).cloned().collect()
+    }
+}
+
+pub(super) struct Announcer<'a> {
+    store: &'a Store,
+    gossip: &'a Gossip,
+    notices: &'a Notices,
+    /// The members that have all acknowledged this version.
+    settled: (Members, u64),
+}
+
+#[async_trait]
+impl Duty for Announcer<'_> {
+    const NAME: &'static str = "announcement of the roll";
+    const PERIOD: Duration = limits::ROLL_POLL;
+
+    async fn step(&mut self, _: u64) -> Result<()> {
+        let (Some(version), members) = (self.version(), self.gossip.members()) else { return Ok(()) };
+        if Arc::ptr_eq(&members, &self.settled.0) && version == self.settled.1 {
+            return Ok(());
+        }
+        let waiting = self.notices.waiting_for(&members, version);
+        if waiting.is_empty() {
+            let mut acknowledged = self.notices.acknowledged.locked();
+            *acknowledged = members.iter().filter_map(|it| Some((it.id, *acknowledged.get(&it.id)?))).collect();
+            self.settled = (members, version);
+            return Ok(());
+        }
+        let notices = Vec::from_iter(waiting.iter().map(|member| self.notify(member, version)));
+        // A member that does not answer must not hold up the news of the next revocation.
+        let superseded = async {
+            while self.version() == Some(version) {
+                self.store.world().sleep(limits::ROLL_POLL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            _ = stream::iter(notices).buffer_unordered(limits::NOTICES_AT_ONCE).count() => {}
+            () = superseded => probe!("the roll changes while the leader announces it"),
+        }
+        Ok(())
+    }
+}
+
+impl<'a> Announcer<'a> {
+    pub fn new(store: &'a Store, gossip: &'a Gossip, notices: &'a Notices) -> Self {
+        Announcer { store, gossip, notices, settled: Default::default() }
+    }
+
+    fn version(&self) -> Option<u64> {
+        self.store.here(|state| EnrollmentView::of(state).roll().map(|row| row.roll.version))
+    }
+
+    async fn notify(&self, member: &Member, version: u64) {
+        match self.gossip.notify(member, version).await {
+            Ok(_) => drop(self.notices.acknowledged.locked().insert(member.id, version)),
+            Err(error) => tracing::debug!(node = %member.name, %error, "a host has not heard of the new roll yet"),
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! The leader's duty that starts the roll, and makes Raft's membership, gossip and the catalog follow it.
+//!
+//! This file gathers and acts. `plan.rs` decides.
+
+mod plan;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use quorate_base::internal::probe;
+use quorate_state::internal::ROLL_VERSION;
+use quorate_state::internal::enrollment::{EnrollmentView, RebuildKey, Roll, RollChange};
+use quorate_world::internal::enrollment::HostKey;
+use uuid::Uuid;
+
+use self::plan::{Observed, RaftMember, Step, next_steps};
+use super::Duty;
+use crate::error::Result;
+use crate::gossip::{Gossip, Life, Member, Members};
+use crate::limits;
+use crate::raft::Server;
+use crate::secret::Secret;
+use crate::state::{Command, State};
+use crate::store::Store;
+
+pub(in crate::enrollment) fn rebuild_key(key: &HostKey) -> RebuildKey {
+    RebuildKey { public: key.public(), private: Secret(key.pem()) }
+}
+
+/// The rebuild key of a cluster that is older than its roll. The backups from before the roll have it too.
+pub(in crate::enrollment) fn rebuild_key_of_ca(ca_key: &Secret) -> HostKey {
+    HostKey::derive(ca_key.0.as_bytes())
+}
+
+pub(super) struct RollKeeper<'a> {
+    store: &'a Store,
+    gossip: &'a Gossip,
+    /// The members and the version of the roll among which no stranger was left. The search is repeated if either changes.
+    searched: (Members, u64),
+}
+
+#[async_trait]
+impl Duty for RollKeeper<'_> {
+    const NAME: &'static str = "revocation and admission of hosts";
+    const PERIOD: Duration = limits::ROLL_POLL;
+
+    async fn step(&mut self, term: u64) -> Result<()> {
+        // In this order, the state is at least as new as the membership.
+        let servers = self.store.raft().servers(true).await?;
+        let (state, members) = (self.store.here(State::clone), self.gossip.members());
+        let row = EnrollmentView::of(&state).roll();
+        let mut seen = self.observe_servers(&state, &servers);
+        if let Some(row) = row {
+            seen.revoked_nodes = revoked_nodes(&state, &row.roll);
+            if !Arc::ptr_eq(&members, &self.searched.0) || self.searched.1 != row.roll.version {
+                seen.strangers = strangers(&state, &row.roll, &members);
+            }
+            if seen.strangers.is_empty() {
+                self.searched = (members, row.roll.version);
+            }
+        }
+        for step in next_steps(row, &seen) {
+            self.take(step, term, &state).await?;
+        }
+        Ok(())
+    }
+}
+
+impl<'a> RollKeeper<'a> {
+    pub fn new(store: &'a Store, gossip: &'a Gossip) -> Self {
+        RollKeeper { store, gossip, searched: Default::default() }
+    }
+
+    fn observe_servers(&self, state: &State, servers: &[Server]) -> Observed {
+        let (view, alive) = (EnrollmentView::of(state), self.store.raft().alive());
+        let servers = servers.iter().map(|server| RaftMember {
+            id: server.id,
+            is_voter: server.voter,
+            is_alive: alive.contains(&server.id),
+            is_enrolled: view.host_row(&server.member.name).is_some_and(|row| row.id == server.id),
+            has_key: view.host_key(server.id).is_some_and(|row| row.key.is_some()),
+        });
+        Observed {
+            leader: self.store.identity().id,
+            servers: servers.collect(),
+            // In a cluster that moves in place, only an operator starts the roll.
+            may_start: state.cluster_ca().is_some() && state.cluster_version() >= ROLL_VERSION && !view.is_moving(),
+            ..Observed::default()
+        }
+    }
+
+    async fn take(&self, step: Step, term: u64, state: &State) -> Result<()> {
+        let raft = self.store.raft();
+        let command = match step {
+            Step::Start => {
+                let Some(ca) = state.cluster_ca() else { return Ok(()) };
+                RollChange::Start(rebuild_key(&rebuild_key_of_ca(&ca.key))).into()
+            }
+            Step::HandOver => {
+                probe!("a revoked leader hands over");
+                return raft.hand_over(None).await;
+            }
+            Step::RemoveFromRaft(id) => {
+                probe!("a revoked server is still a member of Raft");
+                return raft.remove(id).await;
+            }
+            Step::Dismiss(id) => {
+                probe!("a revoked server has left Raft, and is still in the roll");
+                RollChange::Dismiss(id).into()
+            }
+            Step::ReplaceRebuildKey => {
+                probe!("the leader replaces the rebuild key");
+                RollChange::SetRebuildKey(rebuild_key(&HostKey::generate(self.store.world()))).into()
+            }
+            Step::Deregister(node) => Command::Deregister { node, service: None, check: None },
+            Step::Exclude(ids) => {
+                tracing::warn!(?ids, "excluding members that are no enrolled hosts");
+                RollChange::Exclude(ids).into()
+            }
+        };
+        raft.propose_in(term, command).await.map(drop)
+    }
+}
+
+/// The names of the revoked hosts that the catalog still has.
+fn revoked_nodes(state: &State, roll: &Roll) -> Vec<String> {
+    let gone = roll.revoked.iter().filter(|revoked| EnrollmentView::of(state).host_key(revoked.id).is_none());
+    gone.filter_map(|revoked| Some(state.catalog().node_by_id(revoked.id)?.node.name.clone())).collect()
+}
+
+/// The first live members of gossip that are neither enrolled nor revoked.
+fn strangers(state: &State, roll: &Roll, members: &[Member]) -> Vec<Uuid> {
+    let alive = members.iter().filter(|member| member.life == Life::Alive).map(|member| member.id);
+    let unknown =
+        alive.filter(|id| EnrollmentView::of(state).host_key(*id).is_none() && roll.revocation(*id).is_none());
+    unknown.take(limits::STRANGERS_AT_ONCE).collect()
+}

@@ -1,0 +1,25 @@
+//! Enrollment: how the hosts of `-init` and `-join-token` get their gossip key, their certificate and their ACL token, and how
+//! the cluster takes them away again.
+//!
+//! | folder | runs on | job |
+//! |---|---|---|
+//! | `host` | every enrolled host | creates or joins a cluster, stores the credentials, and keeps them current |
+//! | `issuer` | every server | the other side of that exchange: authenticates a host, or admits it by a join token |
+//! | `leader` | the leader | makes Raft, gossip and the catalog follow the roll, and drives a rotation |
+//! | `datacenters` | every server | admits other datacenters, and exchanges rolls with them |
+//!
+//! Each decision is a pure function with a table of tests, and the code around it only gathers and acts. Who may connect is
+//! decided in `rpc/enrollment` of the crate `cluster`. Start with [`Host::open`].
+
+mod attestation;
+mod datacenters;
+mod guards;
+mod host;
+mod issuer;
+mod leader;
+mod messages;
+mod names;
+
+pub(crate) use host::{ADMIN_ENV, Host};
+pub(crate) use issuer::Issuer;
+pub(crate) use names::server_name;

@@ -1,0 +1,293 @@
+//! `/v1/operator/join-token`, `host` and `datacenter`: the tokens that add hosts, and what they have added.
+
+use axum::body::Body;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use quorate_agent::internal::{datacenter_name, with_primary};
+use quorate_cluster::internal::AuthorizedStoreExt;
+use quorate_state::internal::enrollment::{DatacenterChange, EnrollmentView, RollChange, RollRow};
+use uuid::Uuid;
+
+use crate::acl::Authorizer;
+use crate::api::decode::Unknown;
+use crate::api::duration::GoDuration;
+use crate::api::join_token::{CreateJoinTokenRequest, EnrolledHost, JoinTokenInfo};
+use crate::api::json;
+use crate::api::time::date;
+use crate::budget::Account;
+use crate::config::JoinToken;
+use crate::error::Error;
+use crate::http::middleware::datacenter::InSecondary;
+use crate::http::parameters::{FRESH, text};
+use crate::http::routes::{Access, By, Content, Handler, Owner, Right, Route, boxed};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::document::Document;
+use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::{Reuse, seen};
+use crate::http::v1::acl::primary;
+use crate::http::{Outcome, ServerCall, extract};
+use crate::limits;
+use crate::raft::Server;
+use crate::secret::Secret;
+use crate::state::enrollment::{Change, HostRow, JoinTokenRow, SecretHash};
+use crate::state::{Command, Reply, State};
+use crate::store::{ReadOptions, Store};
+use crate::tls::cluster_ca;
+
+/// Says that the host can still connect, because not all servers are upgraded.
+const PENDING: HeaderName = HeaderName::from_static("x-quorate-revocation-pending");
+
+const FOR_DATACENTER: &str = "for-datacenter";
+
+const READ: &[Right] = &[Right::Acl(Access::Read)];
+const WRITE: &[Right] = &[Right::Acl(Access::Write)];
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::PUT,
+        path: "/v1/operator/join-token",
+        docs: "Creates a join token, whose secret appears only in this response.",
+        parameters: &[&[text(
+            FOR_DATACENTER,
+            "The datacenter of the new servers. The first of them creates it if it is new.",
+        )]],
+        body: Content::Json("`Server`, `TTL`, `Uses` and `Addresses`, all optional."),
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Primary(issuing_datacenter, |call, body| boxed(create(call, body))),
+    },
+    Route::summary("/v1/operator/join-tokens", "Lists the valid join tokens.", &[FRESH], READ, |call, _| {
+        boxed(list_tokens(call))
+    }),
+    Route {
+        method: Method::DELETE,
+        path: "/v1/operator/join-token/{*id}",
+        docs: "Revokes a join token, and keeps the hosts that it has added.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(revoke_token(call))),
+    },
+    Route::summary(
+        "/v1/operator/hosts",
+        "Lists the hosts that have enrolled with a join token.",
+        &[FRESH],
+        READ,
+        |call, _| boxed(list_hosts(call)),
+    ),
+    Route {
+        method: Method::DELETE,
+        path: "/v1/operator/host/{*node}",
+        docs: "Revokes an enrolled host: ends its connections, its vote, its membership and its services.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(revoke_host(call))),
+    },
+    Route {
+        method: Method::DELETE,
+        path: "/v1/operator/datacenter/{*name}",
+        docs: "Revokes a datacenter that has joined with a token: the other datacenters refuse all its servers.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Primary(primary::always, |call, _| boxed(revoke_datacenter(call))),
+    },
+];
+
+/// Only the primary datacenter admits others.
+fn issuing_datacenter(request: &InSecondary<'_>) -> Result<Owner, Failure> {
+    let named = request.incoming.query.text(FOR_DATACENTER);
+    let is_other = named.is_some_and(|name| !name.eq_ignore_ascii_case(&request.edge.identity.datacenter));
+    Ok(if is_other { Owner::Primary { awaits_copy: false } } else { Owner::Here })
+}
+
+/// The datacenter that a join token is for, unless it is this one.
+fn other_datacenter(call: &ServerCall, server: bool) -> Result<Option<String>, Failure> {
+    let name = call.query.text(FOR_DATACENTER).map(|name| datacenter_name(&name)).transpose();
+    match name.map_err(Failure::bad_request)?.filter(|name| *name != call.edge.identity.datacenter) {
+        Some(_) if !server => Err(Failure::bad_request("for-datacenter needs Server. For client agents, use dc")),
+        Some(_) if call.store.unchecked().here(|state| EnrollmentView::of(state).roll().is_none()) => {
+            let cure = "upgrade and start all servers, and finish a move to join tokens";
+            Err(Failure::bad_request(format!("A further datacenter needs cluster version 11: {cure}")))
+        }
+        other => Ok(other),
+    }
+}
+
+async fn create(call: ServerCall, body: Body) -> Outcome {
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let body = call.read_body(body, &limit).await?;
+    let CreateJoinTokenRequest { server, ttl, uses, addresses } =
+        if body.is_empty() { Default::default() } else { body::json(&call, &body, Unknown::Refused)? };
+    let longest = limits::MAX_JOIN_TOKEN_TTL;
+    let ttl = ttl.map_or(Some(limits::JOIN_TOKEN_TTL), |ttl| ttl.to_std());
+    let Some(ttl) = ttl.filter(|ttl| !ttl.is_zero() && *ttl <= longest) else {
+        return Err(Failure::bad_request(format!("TTL must be above 0s, and at most {}", GoDuration::from(longest))));
+    };
+    if uses == Some(0) {
+        return Err(Failure::bad_request("Uses must be at least 1. Leave it out for any number"));
+    }
+    if let Some(invalid) = addresses.iter().find(|text| text.parse::<http::uri::Authority>().is_err()) {
+        return Err(Failure::bad_request(format!("The address {invalid:?} is not like HOST or HOST:8300")));
+    }
+    let ca = |state: &State, _: &Authorizer| Ok(state.cluster_ca().map(|ca| ca.certificate.clone()));
+    let Some(ca) = call.glance(&ReadOptions::default(), ca).await?.value.flatten() else {
+        return Err(Failure::bad_request(
+            "Only a cluster that was created with quorate agent -init has join tokens. Add hosts with -retry-join, or \
+             move to join tokens with quorate join-token enable",
+        ));
+    };
+    let store = call.store.unchecked();
+    let advertised = store.servers(true).await?.into_iter().map(|server| server.member.address);
+    let token = JoinToken {
+        server,
+        datacenter: store.identity().datacenter.clone(),
+        fingerprint: cluster_ca::fingerprint(&ca)?,
+        secret: Secret(call.edge.world.entropy.uuid().simple().to_string()),
+        addresses: if addresses.is_empty() { advertised.collect() } else { addresses },
+    };
+    let token = match other_datacenter(&call, server)? {
+        Some(datacenter) => with_primary(token, datacenter),
+        None => token,
+    };
+    let text =
+        token.encode().ok_or_else(|| Failure::bad_request("The join token is too long: name fewer addresses"))?;
+    let now = call.edge.access.time();
+    let hash = SecretHash::of(&token.secret);
+    let row = JoinTokenRow { hash, server, expires: now + ttl.as_millis() as u64, uses_left: uses };
+    let created = JoinTokenInfo { token: Some(text), ..describe(&row) };
+    // Without the request id: no server could repeat the first secret, so a retry creates another join token.
+    let command = Command::Enrollment(Change::CreateToken { token: row, now }.into());
+    let written = call.store.writer(&call.caller).write(command).await;
+    written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&created, call.style())))
+}
+
+fn describe(row: &JoinTokenRow) -> JoinTokenInfo {
+    let expiration_time = date(row.expires / 1000);
+    JoinTokenInfo { id: row.hash.id(), server: row.server, expiration_time, uses_left: row.uses_left, token: None }
+}
+
+async fn list_tokens(call: ServerCall) -> Outcome {
+    let now = call.edge.access.time();
+    list(&call, move |state, account| {
+        Document::built(account, state.join_tokens().filter(|token| now < token.expires).map(describe))
+    })
+    .await
+}
+
+async fn list_hosts(call: ServerCall) -> Outcome {
+    let describe = |row: &HostRow| EnrolledHost {
+        node: row.name.clone(),
+        server: row.server,
+        join_time: date(row.joined / 1000),
+        accessor_id: row.accessor,
+    };
+    list(&call, move |state, account| Document::built(account, state.enrolled_hosts().map(describe))).await
+}
+
+async fn list(
+    call: &ServerCall,
+    rows: impl Fn(&State, &Account) -> Result<Document, Failure> + Send + Sync + 'static,
+) -> Outcome {
+    let answer = call.glance(&call.query.freshness()?, |state, authorizer| Ok(seen(state, authorizer))).await?;
+    let account = call.account.clone();
+    call.show((answer, HeaderMap::new()), true, Reuse::Never, move |state, _| rows(state, &account)).await
+}
+
+async fn revoke_token(call: ServerCall) -> Outcome {
+    let id = extract::rest(&call.head.uri, "/v1/operator/join-token/")?;
+    match call.write(Command::Enrollment(Change::RevokeToken(id).into())).await? {
+        Reply::Done(true) => Ok(reply::done(true)),
+        _ => Err(Failure::new(StatusCode::NOT_FOUND, "There is no such join-token")),
+    }
+}
+
+async fn revoke_datacenter(call: ServerCall) -> Outcome {
+    let name = extract::rest(&call.head.uri, "/v1/operator/datacenter/")?.to_ascii_lowercase();
+    match call.write(DatacenterChange::Revoke(name).into()).await? {
+        Reply::Done(true) => Ok(reply::done(true)),
+        _ => Err(Failure::new(StatusCode::NOT_FOUND, "No such secondary datacenter has joined with a token")),
+    }
+}
+
+/// Responds when the host is out. The leader finishes a revocation also if this request does not wait for it.
+async fn revoke_host(call: ServerCall) -> Outcome {
+    let name = extract::rest(&call.head.uri, "/v1/operator/host/")?;
+    let look = |state: &State, _: &Authorizer| {
+        Ok((
+            EnrollmentView::of(state).host_row(&name).map(|row| row.id),
+            EnrollmentView::of(state).roll().cloned(),
+            EnrollmentView::of(state).is_moving(),
+        ))
+    };
+    let (id, roll, is_moving) = call.glance(&ReadOptions::default(), look).await?.value.unwrap_or_default();
+    if is_moving {
+        let cure = "A revocation locks nobody out before the move is finished: first run quorate join-token enforce";
+        return Err(Failure::new(StatusCode::CONFLICT, cure));
+    }
+    let store = call.store.unchecked();
+    let reply = match id.zip(roll.as_ref()).filter(|(id, roll)| roll.roll.servers.contains_key(id)) {
+        Some((id, roll)) => {
+            check_quorum_without(store, id, roll).await?;
+            let reply = call.write(RollChange::RevokeServer { name, staying: roll.staying() }.into()).await?;
+            if reply != Reply::Done(true) {
+                return Err(Failure::new(
+                    StatusCode::CONFLICT,
+                    "The servers have just changed, so nothing was done: try again",
+                ));
+            }
+            reply
+        }
+        None => call.write(Command::Enrollment(Change::RevokeHost(name).into())).await?,
+    };
+    let Some(id) = id.filter(|_| reply == Reply::Done(true)) else {
+        return Err(Failure::new(StatusCode::NOT_FOUND, "There is no such host"));
+    };
+    let mut response = reply::done(true);
+    if roll.is_none() {
+        response.headers_mut().insert(PENDING, HeaderValue::from_static("true"));
+        return Ok(response);
+    }
+    let is_out = |state: &State| {
+        let has_returned = EnrollmentView::of(state).host_key(id).is_some();
+        let is_listed = EnrollmentView::of(state).roll().is_some_and(|row| row.roll.servers.contains_key(&id));
+        has_returned || (!is_listed && state.catalog().node_by_id(id).is_none())
+    };
+    let finished = async {
+        while !store.glance(&ReadOptions::default(), is_out).await.is_ok_and(|answer| answer.value == Some(true)) {
+            store.world().sleep(limits::ROLL_POLL / 4).await;
+        }
+    };
+    let late = "the revocation is stored, but not finished yet. The leader finishes it as soon as a quorum answers";
+    store.world().timeout(limits::REVOCATION_WAIT, finished).await.ok_or_else(|| Error::Unknown(late.into()))?;
+    Ok(response)
+}
+
+async fn check_quorum_without(store: &Store, id: Uuid, roll: &RollRow) -> Result<(), Failure> {
+    let servers = store.servers(false).await?;
+    let stays = |server: &&Server| server.voter && server.id != id && !roll.leaving.contains_key(&server.id);
+    let staying = Vec::from_iter(servers.iter().filter(stays));
+    if staying.is_empty() {
+        return Err(Failure::bad_request("This is the last voting server: add another one before you revoke it"));
+    }
+    let own = store.identity().id;
+    let others = Vec::from_iter(staying.iter().copied().filter(|server| server.id != own));
+    let answers = store.raft().versions(&others).await;
+    let silent = others.iter().zip(answers).filter(|(_, (_, version))| version.is_none());
+    let silent = Vec::from_iter(silent.map(|(server, _)| &*server.member.name));
+    if silent.len() * 2 >= staying.len() {
+        let names = silent.join(", ");
+        return Err(Failure::bad_request(format!(
+            "Without this server the others would have no quorum: first start or revoke those that do not answer ({names})"
+        )));
+    }
+    match id == own {
+        // It would be cut off before it could see the result. A client agent tries the next server.
+        true => Err(Error::Retry("a server cannot revoke itself: send this request to another host".into()).into()),
+        false => Ok(()),
+    }
+}

@@ -1,0 +1,5 @@
+//! The endpoints with which an operator manages [enrollment](crate::enrollment).
+
+pub(in crate::http) mod in_place;
+pub(in crate::http) mod join_token;
+pub(in crate::http) mod rotation;

@@ -1,0 +1,329 @@
+//! `/v1/operator/rotation`: begins the rotation of the secrets of a cluster with join tokens, and shows its progress.
+//!
+//! All checks and all new secrets come before the one entry that begins it. From there on, the leader drives it.
+
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use axum::body::Body;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::{HeaderMap, Method, StatusCode};
+use quorate_cluster::internal::AuthorizedStoreExt;
+use quorate_state::internal::enrollment::{
+    EnrollmentView, FormerCa, NextCa, ROTATION_NAMES, RotationAction, RotationPlan, RotationRow,
+};
+use quorate_world::internal::enrollment::succession;
+
+use crate::acl::{self, Authorizer};
+use crate::api::decode::Unknown;
+use crate::api::json;
+use crate::api::rotation::{AdminToken, RotatedSecret, RotationRequest, RotationStatus, RotationStep};
+use crate::api::time::date;
+use crate::http::parameters::FRESH;
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::body::{self, Limit};
+use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::no_state;
+use crate::http::v1::acl::primary;
+use crate::http::{Outcome, ServerCall};
+use crate::leader::authority;
+use crate::limits;
+use crate::secret::Secret;
+use crate::state::enrollment::CaRow;
+use crate::state::{AuthorityChange, Command, Reply, State};
+use crate::store::ReadOptions;
+use crate::tls::cluster_ca;
+use crate::tls::issue::Wanted;
+use crate::world::World;
+
+const WRITE: &[Right] = &[Right::Acl(Access::Write)];
+
+const STOLEN_KEY: &str = "The cluster has this key already, so it was stolen too: give a CA with a new key";
+
+pub static ROUTES: &[Route] = &[
+    Route {
+        method: Method::PUT,
+        path: "/v1/operator/rotation",
+        docs: "Begins to replace secrets of a cluster of `-init`, or joins the rotation that is under way.",
+        parameters: &[],
+        body: Content::Json("`Secrets`, and how to replace them."),
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Server(|call, body| boxed(begin(call, body))),
+    },
+    Route::summary(
+        "/v1/operator/rotation",
+        "Returns the progress of the last rotation, and the CAs that clients must trust.",
+        &[FRESH],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(async move { show(&call, &call.query.freshness()?).await }),
+    ),
+    Route {
+        method: Method::PUT,
+        path: "/v1/operator/rotation/admin",
+        docs: "Creates the next token of the administrator, beside the former ones.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Primary(primary::always, |call, _| boxed(create_admin(call))),
+    },
+    Route {
+        method: Method::DELETE,
+        path: "/v1/operator/rotation/admin",
+        docs: "Deletes all tokens of the administrator, except the one that sends this request.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Primary(primary::always, |call, _| boxed(delete_former_admins(call))),
+    },
+];
+
+async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<State, Failure> {
+    call.glance(options, |state: &State, _: &Authorizer| Ok(state.clone())).await?.value.ok_or_else(no_state)
+}
+
+async fn show(call: &ServerCall, options: &ReadOptions) -> Outcome {
+    let mut status = describe(&snapshot(call, options).await?);
+    status.primary = call.edge.config.primary.clone().unwrap_or_default();
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&status, call.style())))
+}
+
+fn describe(state: &State) -> RotationStatus {
+    let (row, mut status) = (EnrollmentView::of(state).rotation(), RotationStatus::default());
+    status.ca = state.cluster_ca().map(|ca| row.other_cas().trusted(&ca.certificate)).unwrap_or_default();
+    status.overlap_end = row.former.first().map(|former| date(former.until / 1000)).unwrap_or_default();
+    if row.plan.compromised && row.step == RotationStep::Done {
+        status.remaining = remaining(state, &row);
+    }
+    (status.id, status.secrets, status.compromised) = (row.plan.id, row.plan.secrets, row.plan.compromised);
+    (status.step, status.hosts, status.hosts_done) = (row.step, row.progress.hosts, row.progress.done);
+    (status.waiting_for, status.locked_out, status.leaked) = (row.progress.waiting_for, row.locked_out, row.has_leaked);
+    status
+}
+
+/// The secrets of the state that no rotation can replace, other than ACL tokens.
+fn remaining(state: &State, row: &RotationRow) -> Vec<String> {
+    let mut secrets = Vec::new();
+    if row.has_replaced_intermediate {
+        secrets.push("the former intermediate CA: have its issuer revoke it".to_owned());
+    }
+    if has_own_mesh_root(state) {
+        secrets.push("the service mesh's root, whose key you have set: set another, and then rotate again".into());
+    }
+    secrets.extend(EnrollmentView::of(state).datacenters().admitted().map(|row| {
+        format!(
+            "the CA and the hosts' tokens of {}: rotate there too, or revoke it if you do not know it",
+            row.datacenter.name
+        )
+    }));
+    let most = limits::REMAINING_SECRETS;
+    let methods = state.acl().all_auth_methods().take(most).filter(|method| method.value.kind != "jwt");
+    secrets.extend(methods.map(|method| format!("the credentials in the auth method {:?}", method.value.name)));
+    let users = state.users();
+    let has_password = |name: &&str| users.user(name).is_some_and(|user| user.password.is_some());
+    let names = users.user_names().take(most).filter(has_password);
+    secrets.extend(names.map(|name| format!("the password of the etcd user {name:?}")));
+    if users.user_names().nth(most).is_some() || state.acl().all_auth_methods().nth(most).is_some() {
+        secrets.push("those of all further auth methods and etcd users".into());
+    }
+    secrets
+}
+
+fn has_own_mesh_root(state: &State) -> bool {
+    let settings = authority::settings(state.authority());
+    settings.root_cert.is_some() || settings.private_key.is_some()
+}
+
+fn conflict(text: impl Into<String>) -> Failure {
+    Failure::new(StatusCode::CONFLICT, text.into())
+}
+
+/// Returns the cluster's CA.
+fn require_roll(state: &State) -> Result<&CaRow, Failure> {
+    let ca = state.cluster_ca().ok_or_else(|| {
+        Failure::bad_request(
+            "This cluster was not created with -init, so you manage its certificates and tokens. Replace the certificate \
+             files, which agents read again by themselves, and replace the ACL tokens with new ones. For the gossip key, \
+             run quorate rotate gossip",
+        )
+    })?;
+    if EnrollmentView::of(state).is_moving() {
+        return Err(conflict("A rotation needs all hosts enrolled: finish the move with quorate join-token enforce"));
+    }
+    let old = || conflict("A rotation needs cluster version 11: upgrade and start all servers, or revoke the others");
+    EnrollmentView::of(state).roll().map(|_| ca).ok_or_else(old)
+}
+
+/// A revoked server receives the log, and so every new secret, until Raft has removed it.
+fn require_no_leaving_server(state: &State) -> Result<(), Failure> {
+    match EnrollmentView::of(state).roll().is_some_and(|row| !row.leaving.is_empty()) {
+        true => Err(Failure::internal("A revoked server is still being removed, so nothing was done: try again")),
+        false => Ok(()),
+    }
+}
+
+async fn create_admin(call: ServerCall) -> Outcome {
+    let state = snapshot(&call, &ReadOptions::default()).await?;
+    require_roll(&state)?;
+    require_no_leaving_server(&state)?;
+    let (entropy, mut created) = (&call.edge.world.entropy, AdminToken::default());
+    (created.accessor_id, created.secret_id) = (entropy.uuid(), entropy.uuid().to_string());
+    let is_admin = |state: &State, authorizer: &Authorizer| {
+        Ok(EnrollmentView::of(state)
+            .roll()
+            .zip(authorizer.accessor())
+            .is_some_and(|(row, own)| row.admins.contains(&own)))
+    };
+    created.replaces_caller = call.glance(&ReadOptions::default(), is_admin).await?.value == Some(true);
+    let token = acl::manager(Secret(created.secret_id.clone()), "Administrator", call.edge.access.time());
+    // Without the request id: no server could repeat the first secret, so a retry creates another token.
+    let command = Command::from(RotationAction::AddAdmin { accessor: created.accessor_id, token });
+    let written = call.store.writer(&call.caller).write(command).await;
+    written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&created, call.style())))
+}
+
+async fn delete_former_admins(call: ServerCall) -> Outcome {
+    let own = |state: &State, authorizer: &Authorizer| require_roll(state).map(|_| authorizer.accessor());
+    let own = call.glance(&ReadOptions::default(), own).await?.value.flatten();
+    if let Some(own) = own
+        && call.write(RotationAction::KeepAdmin(own).into()).await? == Reply::Done(true)
+    {
+        return Ok(reply::done(true));
+    }
+    Err(Failure::bad_request("Send this request with the token that PUT /v1/operator/rotation/admin has returned"))
+}
+
+async fn begin(call: ServerCall, body: Body) -> Outcome {
+    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let mut request: RotationRequest = body::json(&call, &call.read_body(body, &limit).await?, Unknown::Refused)?;
+    request.secrets.sort_unstable();
+    request.secrets.dedup();
+    let is_about_ca = request.self_signed || request.overlap.is_some() || !request.certificate.is_empty();
+    if request.secrets.is_empty() || (is_about_ca && !request.secrets.contains(&RotatedSecret::Ca)) {
+        let cure = "Secrets must have some of gossip, ca, hosts and mesh, and ca for the fields about the CA";
+        return Err(Failure::bad_request(cure));
+    }
+    let state = snapshot(&call, &ReadOptions::default()).await?;
+    let present = require_roll(&state)?;
+    // Two datacenters would remove each other's new key.
+    if let Some(primary) =
+        call.edge.config.primary.as_ref().filter(|_| request.secrets.contains(&RotatedSecret::Gossip))
+    {
+        return Err(Failure::bad_request(format!(
+            "All datacenters share the gossip key, and only the primary one replaces it: ask for that with dc={primary}"
+        )));
+    }
+    let row = EnrollmentView::of(&state).rotation();
+    if !is_under_way(&row, present, &request)? {
+        require_no_leaving_server(&state)?;
+        let keyless = Vec::from_iter(EnrollmentView::of(&state).keyless_hosts().take(ROTATION_NAMES)).join(", ");
+        if !request.compromised && !keyless.is_empty() {
+            return Err(conflict(format!(
+                "These hosts last ran a release that cannot follow a rotation: {keyless}. Upgrade or revoke them"
+            )));
+        }
+        let world = call.store.unchecked().raft().world_with_cluster_time();
+        let replaces = |secret| request.secrets.contains(&secret);
+        let ca = match replaces(RotatedSecret::Ca) {
+            true => Some(next_ca(&world, present, &request, &needed_names(&call).await?)?),
+            false => None,
+        };
+        let mesh = if replaces(RotatedSecret::Mesh) { next_mesh_root(&world, &state)? } else { None };
+        let gossip_key = replaces(RotatedSecret::Gossip).then(|| {
+            let mut key = [0; 32];
+            world.entropy.fill(&mut key);
+            Secret(STANDARD.encode(key))
+        });
+        let (id, secrets, compromised) = (world.entropy.uuid(), request.secrets.clone(), request.compromised);
+        let action = RotationAction::Begin {
+            seen: row.position(),
+            plan: RotationPlan { id, secrets, compromised, gossip_key, ca },
+            mesh,
+        };
+        if !request.dry_run && call.write(action.into()).await? != Reply::Done(true) {
+            return Err(Failure::internal("Another change came in between, so nothing was done: try again"));
+        }
+    }
+    show(&call, &ReadOptions::default()).await
+}
+
+/// Whether the running rotation does all that the request asks for. Only one after a theft can take its place.
+fn is_under_way(row: &RotationRow, present: &CaRow, request: &RotationRequest) -> Result<bool, Failure> {
+    if row.step == RotationStep::Done {
+        return Ok(false);
+    }
+    let covers = |all: &[RotatedSecret], some: &[RotatedSecret]| some.iter().all(|secret| all.contains(secret));
+    let next = row.plan.ca.as_ref().map_or(&present.certificate, |next| &next.certificate);
+    let is_same_ca = request.certificate.is_empty()
+        || succession::certificates(&request.certificate) == succession::certificates(next);
+    let is_safe = !request.compromised || (row.plan.compromised && !row.has_leaked);
+    if covers(&row.plan.secrets, &request.secrets) && is_same_ca && is_safe {
+        return Ok(true);
+    }
+    if request.compromised && succession::have_same_key(next, &request.certificate) {
+        return Err(Failure::bad_request(STOLEN_KEY));
+    }
+    if request.compromised && covers(&request.secrets, &row.plan.secrets) {
+        return Ok(false);
+    }
+    Err(conflict("Another rotation is under way. Wait for its end, or replace it with quorate rotate all -compromised"))
+}
+
+/// What an operator's CA must be able to sign.
+async fn needed_names(call: &ServerCall) -> Result<Wanted, Failure> {
+    let (datacenter, domain) = (&call.edge.identity.datacenter, call.edge.domain.load_full());
+    let domain = domain.trim_end_matches('.');
+    let servers = call.store.unchecked().servers(true).await?;
+    let servers = servers.iter().filter_map(|server| server.member.address.parse::<SocketAddr>().ok());
+    let names = ["localhost".into(), format!("server.{datacenter}.consul"), format!("consul.service.{domain}")];
+    let nodes = [format!("name.node.{domain}"), format!("name.node.{datacenter}.{domain}")];
+    Ok(Wanted {
+        name: "quorate node".into(),
+        names: names.into_iter().chain(nodes).filter(|name| cluster_ca::is_dns_name(name)).collect(),
+        addresses: servers.map(|it| it.ip()).chain([Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()]).collect(),
+        uri: None,
+        life: limits::HOST_CERTIFICATE_LIFE,
+    })
+}
+
+fn next_ca(world: &World, present: &CaRow, request: &RotationRequest, needed: &Wanted) -> Result<NextCa, Failure> {
+    let overlap = request.overlap.map_or(Some(limits::CA_OVERLAP), |overlap| overlap.to_std());
+    let overlap = overlap.ok_or_else(|| Failure::bad_request("Overlap must not be negative"))?;
+    let was_intermediate = succession::is_intermediate(&present.certificate);
+    let next = match (request.certificate.is_empty() && request.key.is_empty(), request.self_signed) {
+        (true, false) if was_intermediate => {
+            return Err(Failure::bad_request(
+                "The cluster's CA is your intermediate CA. Give the next one with -cert-file and -key-file, or let the \
+                 cluster create a CA with -self-signed",
+            ));
+        }
+        (true, _) => cluster_ca::create(world)?,
+        (false, false) => succession::accept(world, (&request.certificate, &request.key), needed)?,
+        (false, true) => return Err(Failure::bad_request("Set either SelfSigned, or Certificate and Key")),
+    };
+    if request.compromised && succession::have_same_key(&present.certificate, &next.certificate) {
+        return Err(Failure::bad_request(STOLEN_KEY));
+    }
+    let present = FormerCa {
+        certificate: present.certificate.clone(),
+        cross_signed: succession::cross_sign(world, (&present.certificate, &present.key.0), &next)?,
+        is_fallback: was_intermediate && succession::is_intermediate(&next.certificate),
+        until: succession::end(&present.certificate),
+    };
+    let overlap = u64::try_from(overlap.as_millis()).unwrap_or(u64::MAX);
+    Ok(NextCa { certificate: next.certificate, key: Secret(next.key), present, was_intermediate, overlap })
+}
+
+/// It is cross-signed also after a theft, so that proxies lose no connection. The last step drops the earlier roots.
+fn next_mesh_root(world: &World, state: &State) -> Result<Option<AuthorityChange>, Failure> {
+    if has_own_mesh_root(state) {
+        return Ok(None);
+    }
+    match authority::rotate(world, state.authority(), false)? {
+        Command::Authority(change) => Ok(Some(*change)),
+        _ => Err(Failure::internal("bug: a new root is a change of the authority")),
+    }
+}

@@ -1,0 +1,244 @@
+//! `quorate rotate`: replaces the secrets of a running cluster.
+//!
+//! The leader drives a rotation, so the command only begins it and shows its progress. It stores nothing but the
+//! administrator's token, and a second run continues the first. `admin.rs` replaces that token.
+//!
+//! The JSON is a stream, because a new secret must be printed before the old one ends.
+
+mod admin;
+mod report;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::{Context as _, bail};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use clap::{Args, Subcommand};
+use hyper::Method;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use crate::api::duration::GoDuration;
+use crate::api::rotation::{RotatedSecret, RotationRequest, RotationStatus, RotationStep};
+use crate::cli::context::Context;
+use crate::cli::http_flags::HttpFlags;
+use crate::client::http::{Http, Request};
+use crate::error::{Error, Result};
+use crate::limits;
+
+const ROTATION: &str = "/v1/operator/rotation";
+
+#[derive(Subcommand)]
+#[command(after_help = "Examples:\n  \
+    quorate rotate all\n  \
+    quorate rotate all -compromised        after a server or a backup was stolen")]
+pub enum Rotate {
+    /// Replaces the administrator's token, and rewrites admin.env or prints the token
+    #[command(after_help = "Examples:\n  \
+        quorate rotate admin\n  \
+        quorate rotate admin -env-file=admin.env")]
+    Admin {
+        #[command(flatten)]
+        admin: admin::Flags,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Replaces the administrator's token, the gossip key, the CA, the hosts' tokens and the service mesh's CA
+    #[command(after_help = "Examples:\n  \
+        quorate rotate all\n  \
+        quorate rotate all -compromised        first revoke the stolen hosts")]
+    All {
+        #[command(flatten)]
+        admin: admin::Flags,
+        #[command(flatten)]
+        ca: CaFlags,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Replaces the CA that signs the hosts' certificates
+    #[command(after_help = "Examples:\n  \
+        quorate rotate ca\n  \
+        quorate rotate ca -cert-file=chain.pem -key-file=key.pem        your company's intermediate CA")]
+    Ca {
+        #[command(flatten)]
+        ca: CaFlags,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Replaces the key that encrypts gossip
+    #[command(after_help = "Examples:\n  quorate rotate gossip")]
+    Gossip(Common),
+}
+
+#[derive(Args)]
+pub struct Common {
+    /// The old secrets were stolen: end the trust in them without waiting for slow hosts
+    #[arg(long)]
+    compromised: bool,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+#[derive(Args, Default)]
+pub struct CaFlags {
+    /// The certificate of your own CA, followed by those of its issuers [default: the cluster creates a CA]
+    #[arg(long, value_name = "FILE", requires = "key_file")]
+    cert_file: Option<PathBuf>,
+    /// The private key of -cert-file
+    #[arg(long, value_name = "FILE", requires = "cert_file")]
+    key_file: Option<PathBuf>,
+    /// Replace your intermediate CA with a CA that the cluster creates
+    #[arg(long, conflicts_with = "cert_file")]
+    self_signed: bool,
+    /// How long clients that trust only the old CA keep working [default: 720h]
+    #[arg(long, value_name = "DURATION")]
+    overlap: Option<GoDuration>,
+}
+
+pub async fn run(cx: &mut Context, command: Rotate) -> anyhow::Result<ExitCode> {
+    use RotatedSecret::{Ca, Gossip, Hosts, Mesh};
+    let (mut secrets, admin, ca, Common { compromised, http }) = match command {
+        Rotate::Admin { admin, common } => (vec![], Some(admin), CaFlags::default(), common),
+        Rotate::All { admin, ca, common } => (vec![Gossip, Ca, Hosts, Mesh], Some(admin), ca, common),
+        Rotate::Ca { ca, common } => (vec![Ca], None, ca, common),
+        Rotate::Gossip(common) => (vec![Gossip], None, CaFlags::default(), common),
+    };
+    let mut client = http.client(cx).await?;
+    let is_gossip_only = secrets == [Gossip];
+    // The first request is not repeated, so that a wrong address fails at once.
+    let last: RotationStatus = send_once(&client, Method::GET, ROTATION, Vec::new()).await?;
+    if last.ca.is_empty() && is_gossip_only {
+        return rotate_keyring(cx, &client, compromised).await;
+    }
+    let mut rotations = Vec::new();
+    // The primary datacenter has the gossip key, and the join tokens that add servers to this one.
+    if !last.primary.is_empty() && (secrets.contains(&Gossip) || (compromised && !secrets.is_empty())) {
+        secrets.retain(|secret| *secret != Gossip);
+        let path = format!("{ROTATION}?dc={}", last.primary);
+        rotations.push((path, request(cx, vec![Gossip], compromised, CaFlags::default()).await?));
+    }
+    if !secrets.is_empty() {
+        rotations.push((ROTATION.into(), request(cx, secrets, compromised, ca).await?));
+    }
+    let mut new_admin = None;
+    if let Some(admin) = admin {
+        // The token goes first, because whoever has it can read all new secrets. A refusal must come before that.
+        for (path, request) in &mut rotations {
+            request.dry_run = true;
+            send::<RotationStatus>(&client, Method::PUT, path, serde_json::to_vec(&request)?).await?;
+            request.dry_run = false;
+        }
+        let accessor;
+        (client, accessor) = admin::rotate(cx, &admin, &http, &client).await?;
+        new_admin = Some(accessor);
+    }
+    let mut status = RotationStatus::default();
+    for (path, request) in &rotations {
+        if path != ROTATION {
+            writeln!(cx.out, "In the primary datacenter, {}:", last.primary)?;
+        } else if rotations.len() > 1 {
+            writeln!(cx.out, "\nIn this datacenter:")?;
+        }
+        let begun = send(&client, Method::PUT, path, serde_json::to_vec(request)?).await?;
+        status = follow(cx, &client, path, begun).await.context("cannot follow the rotation: run the command again")?;
+        if status.leaked && compromised {
+            bail!("a host was revoked during the rotation, and may have the new secrets: run the command again");
+        }
+        cx.print_line(&json!(status), |_| Ok(()))?;
+        report::summary(cx, &status)?;
+    }
+    if compromised && !is_gossip_only {
+        report::remaining(cx, &client, &status, new_admin).await?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn request(
+    cx: &Context,
+    secrets: Vec<RotatedSecret>,
+    compromised: bool,
+    ca: CaFlags,
+) -> anyhow::Result<RotationRequest> {
+    let mut request = RotationRequest::default();
+    (request.secrets, request.compromised) = (secrets, compromised);
+    (request.self_signed, request.overlap) = (ca.self_signed, ca.overlap);
+    for (text, file) in [(&mut request.certificate, ca.cert_file), (&mut request.key, ca.key_file)] {
+        let Some(file) = file else { continue };
+        // An empty text would ask for a CA of the cluster's own.
+        match quorate_api::text::decode(&cx.file(&file).await?) {
+            Ok(read) if read.contains("-----BEGIN") => *text = read,
+            _ => bail!("{} is not in PEM, which begins with -----BEGIN", file.display()),
+        }
+    }
+    Ok(request)
+}
+
+/// Prints each change of the progress, until the rotation is done.
+async fn follow(
+    cx: &mut Context,
+    client: &Http,
+    path: &str,
+    mut status: RotationStatus,
+) -> anyhow::Result<RotationStatus> {
+    let mut shown = String::new();
+    while status.step != RotationStep::Done {
+        let line = report::progress(&status);
+        if line != shown {
+            writeln!(cx.err, "{line}")?;
+            shown = line;
+        }
+        cx.world.sleep(limits::ROTATE_POLL).await;
+        status = send(client, Method::GET, path, Vec::new()).await?;
+    }
+    Ok(status)
+}
+
+/// The three steps of `quorate keyring`. A second run also removes the key of an interrupted one.
+async fn rotate_keyring(cx: &mut Context, client: &Http, compromised: bool) -> anyhow::Result<ExitCode> {
+    if compromised {
+        bail!(
+            "in a cluster without -init, agents give the new key to anybody who has the old one. Block the thief's \
+             access to ports 8300 to 8302, and then run this command without -compromised"
+        );
+    }
+    let old = BTreeSet::from_iter(client.keyring(false).await?.into_iter().flat_map(|ring| ring.keys.into_keys()));
+    let mut new = [0; 32];
+    cx.world.entropy.fill(&mut new);
+    let new = STANDARD.encode(new);
+    cx.print_line(&json!({ "Key": new }), |out| writeln!(out, "{new}"))?;
+    let steps = [(Method::POST, &new, "Installing the new key"), (Method::PUT, &new, "Using the new key")];
+    for (method, key, doing) in
+        steps.into_iter().chain(old.iter().map(|key| (Method::DELETE, key, "Removing an old key")))
+    {
+        writeln!(cx.err, "==> {doing}")?;
+        client.change_keyring(method, key).await.context("the rotation is incomplete: run the command again")?;
+    }
+    writeln!(
+        cx.err,
+        "Put the new key into the setting encrypt of the agents that are off, and of those that you add."
+    )?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Sends a request that may be repeated, and outlasts an election or a restart of the agent.
+async fn send<T: DeserializeOwned>(client: &Http, method: Method, path: &str, body: Vec<u8>) -> Result<T> {
+    let (world, started) = (client.world(), client.world().clock.now());
+    loop {
+        match send_once(client, method.clone(), path, body.clone()).await {
+            Err(error) if error.may_pass() && world.clock.now().since(started) < limits::ROTATE_RETRY => {}
+            outcome => return outcome,
+        }
+        world.sleep(limits::ROTATE_POLL).await;
+    }
+}
+
+async fn send_once<T: DeserializeOwned>(client: &Http, method: Method, path: &str, body: Vec<u8>) -> Result<T> {
+    let reply = client.send(Request { body: body.into(), ..Request::new(method, path.into()) }).await?;
+    if !reply.status.is_success() {
+        return Err(reply.error(client.address()));
+    }
+    serde_json::from_slice(&reply.body)
+        .map_err(|why| Error::Operator(format!("cannot read the response of {path}: {why}")))
+}
