@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::changed_side;
-use super::outline::{Line, Outline, PATH, RESULT, SETTING};
+use super::outline::{Line, Numbered, Outline, PATH, RESULT, SETTING};
 
 /// The path of the enclosing line, and the texts of the unit's lines.
 type Unit = (usize, Vec<usize>);
@@ -26,9 +26,12 @@ impl<'a> Census<'a> {
         let flat_lists = flat_lists(outline);
         let by_document = flat_lists.contains(&SETTING) || is_stream(outline) || has_new_identifier(outline);
         let is_entry = |line: &Line<'_>| line.begins_entry || outline.is_repeated(line.setting);
+        let numbered_entries = numbered_entries(outline);
         let mut census = Census { outline, units: BTreeMap::new(), has_duplicate: false };
         for (side, lines) in outline.texts.iter().map(Vec::as_slice).chain([result]).enumerate() {
             let mut rest = content(lines).peekable();
+            // The lines of a numbered entry need not be adjacent.
+            let mut numbered = BTreeMap::<usize, Unit>::new();
             while let Some((start, head)) = rest.next() {
                 let is_indivisible = is_entry(head) || flat_lists.contains(&head.setting);
                 let is_part = |line: &Line<'_>| {
@@ -43,10 +46,15 @@ impl<'a> Census<'a> {
                     texts.push(line.text);
                 }
                 let path = head.parent.map_or(PATH, |parent| lines[parent].path);
-                census.units.entry((path, texts)).or_default()[side] += 1;
-                let number = if is_entry(head) { head.path } else { head.setting };
-                census.has_duplicate |= !outline.is_repeated(number) && outline.count_in_result(number) > 1;
+                match head.numbered.filter(|numbered| numbered_entries.contains(&numbered.entry)) {
+                    Some(Numbered { entry, .. }) => numbered.entry(entry).or_insert((path, Vec::new())).1.extend(texts),
+                    None => census.units.entry((path, texts)).or_default()[side] += 1,
+                }
+                for number in [if is_entry(head) { head.path } else { head.setting }, head.variable] {
+                    census.has_duplicate |= !outline.is_repeated(number) && outline.count_in_result(number) > 1;
+                }
             }
+            numbered.into_values().for_each(|unit| census.units.entry(unit).or_default()[side] += 1);
         }
         census
     }
@@ -65,14 +73,33 @@ impl<'a> Census<'a> {
             !outline.is_repeated(line.text) && outline.count_in_result(line.text) > ours.min(theirs)
         };
         !self.has_duplicate
+            && !self.may_hide_a_move()
             && !content(&outline.texts[0]).any(|(_, line)| is_revived(line))
             && self.units.values().all(|[base, ours, theirs, result]| changed_side(base, ours, theirs) == Some(result))
+    }
+
+    /// Whether a unit is gone on both sides, and only one side has a new one. That side may have moved and changed what
+    /// the other has removed, be it only by a comma.
+    fn may_hide_a_move(&self) -> bool {
+        let (mut removed_by_both, mut added_by_both, mut added_by_one) = (0, 0, false);
+        for [base, ours, theirs, _] in self.units.values().copied() {
+            removed_by_both += base.saturating_sub(ours.max(theirs));
+            added_by_both += ours.min(theirs).saturating_sub(base);
+            added_by_one |= ours != theirs && ours.max(theirs) > base;
+        }
+        added_by_one && removed_by_both > added_by_both
     }
 }
 
 /// The lines that say something, with their positions.
 fn content<'a, 'b>(lines: &'b [Line<'a>]) -> impl Iterator<Item = (usize, &'b Line<'a>)> {
     lines.iter().enumerate().filter(|(_, line)| line.is_content)
+}
+
+/// The entries that a number in their names holds together, such as `rules.0.group` and `rules.0.allow`.
+fn numbered_entries(outline: &Outline<'_>) -> BTreeSet<usize> {
+    let all = outline.texts.iter().flat_map(|lines| content(lines)).filter_map(|(_, line)| line.numbered);
+    all.filter(|name| name.stands_alone || outline.is_repeated(name.field)).map(|name| name.entry).collect()
 }
 
 /// Whether a text has several documents, which are its entries.

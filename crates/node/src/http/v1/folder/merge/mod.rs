@@ -6,6 +6,7 @@
 
 mod entries;
 mod outline;
+mod setting;
 mod shape;
 #[cfg(test)]
 mod tests;
@@ -118,14 +119,15 @@ fn merge_part<'a>(outline: &Outline<'_>, part: Three<&[Line<'a>]>) -> Option<Vec
     if let Some(changed) = changed_side(bytes_of(base), bytes_of(ours), bytes_of(theirs)) {
         return Some(changed);
     }
-    // Both sides have changed the part. That merges if they have only given new values to different lines.
+    // Both sides have changed the part. That merges if they have only given new values to separate settings.
     if ours.len() != base.len() || theirs.len() != base.len() {
         return None;
     }
     let merge_line = |at: usize| {
         let (old, ours, theirs) = (&base[at], &ours[at], &theirs[at]);
-        let new = if changed_side(old.text, ours.text, theirs.text)? == ours.text { ours } else { theirs };
-        (ours.text == theirs.text || outline.is_new_value(old, new)).then_some(new.bytes)
+        let is_ours = changed_side(old.text, ours.text, theirs.text)? == ours.text;
+        let (side, new) = if is_ours { (1, ours) } else { (2, theirs) };
+        (ours.text == theirs.text || outline.is_new_value(old, new, side)).then_some(new.bytes)
     };
     (0..base.len()).map(merge_line).collect()
 }

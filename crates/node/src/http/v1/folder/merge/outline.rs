@@ -1,9 +1,10 @@
 //! The lines of the three texts of a merge, and what is known about each: its block, and whether it occurs only once.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Conflict;
-use super::shape::{Depth, Shape, name};
+use super::shape::{Depth, Shape};
 use crate::limits;
 
 /// A value for the base, for our side and for their side.
@@ -22,6 +23,11 @@ pub(super) struct Line<'a> {
     pub path: usize,
     /// The number of its name together with those of the lines that enclose it.
     pub setting: usize,
+    /// The number of what it defines, together with the path of its block.
+    pub variable: usize,
+    /// The number of its value together with the last word of its name. `None` unless the line is a whole setting.
+    value: Option<usize>,
+    pub numbered: Option<Numbered>,
     /// The position of the line that encloses it.
     pub parent: Option<usize>,
     /// How many `---` precede it.
@@ -32,11 +38,35 @@ pub(super) struct Line<'a> {
     pub is_identifier: bool,
 }
 
+/// The numbers of the parts of a [`Numbering`](super::setting::Numbering), each within its block.
+#[derive(Clone, Copy)]
+pub(super) struct Numbered {
+    pub entry: usize,
+    pub field: usize,
+    pub stands_alone: bool,
+}
+
+/// The respect in which the lines with one number agree.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Aspect {
+    Bytes,
+    Name,
+    Variable,
+    Value,
+    Entry,
+    Field,
+}
+
+/// With the number of the enclosing line.
+type Key<'a> = (Aspect, usize, Cow<'a, [u8]>);
+
 /// A line that can enclose the next ones.
 struct Open {
     position: usize,
     depth: Depth,
     subsection_prefix: Option<Vec<u8>>,
+    /// Whether the lines in it are parts of one value.
+    has_text: bool,
 }
 
 impl Open {
@@ -58,8 +88,9 @@ pub(super) const SETTING: usize = 2;
 
 pub(super) struct Outline<'a> {
     pub texts: Three<Vec<Line<'a>>>,
-    /// By the number of the enclosing line, and the bytes.
-    numbers: BTreeMap<(usize, &'a [u8]), usize>,
+    numbers: BTreeMap<Key<'a>, usize>,
+    /// Each side with the values that it has taken away from a setting of the base.
+    removed_values: BTreeSet<(usize, usize)>,
     /// By number.
     occurrences: Vec<[Occurrences; RESULT + 1]>,
 }
@@ -68,7 +99,8 @@ impl<'a> Outline<'a> {
     /// Takes one from `budget` for each line.
     pub fn new(texts: Three<&'a [u8]>, newline: &[u8], budget: &mut usize) -> Result<Outline<'a>, Conflict> {
         let occurrences = vec![[Occurrences::default(); RESULT + 1]; SETTING + 1];
-        let mut outline = Outline { texts: Default::default(), numbers: BTreeMap::new(), occurrences };
+        let (numbers, removed_values) = Default::default();
+        let mut outline = Outline { texts: Default::default(), numbers, removed_values, occurrences };
         for (side, mut text) in texts.into_iter().enumerate() {
             let mut lines = Vec::new();
             while !text.is_empty() {
@@ -80,6 +112,11 @@ impl<'a> Outline<'a> {
                 text = rest;
             }
             outline.texts[side] = outline.read(side, &lines);
+        }
+        for line in &outline.texts[0] {
+            let counts = outline.counts(line.path);
+            let sides = [1, 2].into_iter().filter(|side| counts[*side] < counts[0]);
+            outline.removed_values.extend(sides.filter_map(|side| Some((side, line.value?))));
         }
         Ok(outline)
     }
@@ -95,6 +132,8 @@ impl<'a> Outline<'a> {
         let (mut open, mut document) = (Vec::<Open>::new(), 0);
         // The depth of the previous line, if a brace can open its block.
         let mut label = None;
+        // Whether a string or a backslash of an earlier line goes on.
+        let (mut is_quoted, mut is_continued) = (false, false);
         for (position, bytes) in input.iter().copied().enumerate() {
             let shape = Shape::of(bytes);
             let depth = shape.depth();
@@ -106,23 +145,51 @@ impl<'a> Outline<'a> {
             if !shape.is_comment() {
                 label = (is_content && shape.may_be_label()).then_some(depth);
             }
-            let mut parent = None;
+            let parsed = shape.setting();
+
+            // Find the line's block, and whether the line is only a part of a longer value.
+            let (mut parent, mut is_whole) = (None, false);
             if is_content {
                 open.truncate(open.iter().rposition(|outer| outer.encloses(&shape)).map_or(0, |last| last + 1));
                 parent = open.last().map(|outer| outer.position);
-                open.push(Open { position, depth, subsection_prefix: shape.subsection_prefix() });
+                let has_text = parsed.begins_text() || open.last().is_some_and(|outer| outer.has_text);
+                open.push(Open { position, depth, subsection_prefix: shape.subsection_prefix(), has_text });
+                let is_inside = is_quoted || is_continued || has_text;
+                is_whole = parsed.is_complete() && !(is_inside || shape.has_odd_quotes() || shape.continues());
             }
-            let (path, setting) = parent.map_or((PATH, SETTING), |at| (lines[at].path, lines[at].setting));
-            let keys = [(TEXT, bytes), (path, bytes), (setting, name(bytes))];
-            let [text, path, setting] = keys.map(|key| self.number(key, side, position));
-            let (begins_entry, is_identifier) = (shape.begins_entry(parent.is_some()), shape.is_identifier());
-            lines.push(Line { bytes, text, path, setting, parent, document, is_content, begins_entry, is_identifier });
+            is_quoted ^= !shape.is_comment() && shape.has_odd_quotes();
+            is_continued = shape.continues();
+
+            let (block, outer) = parent.map_or((PATH, SETTING), |at| (lines[at].path, lines[at].setting));
+            let [text, path] =
+                [TEXT, block].map(|within| self.number((Aspect::Bytes, within, bytes.into()), side, position));
+            let mut number =
+                |aspect, within, part: &[u8]| self.number((aspect, within, part.to_vec().into()), side, position);
+            lines.push(Line {
+                bytes,
+                text,
+                path,
+                setting: number(Aspect::Name, outer, parsed.name),
+                variable: number(Aspect::Variable, block, parsed.variable()),
+                value: is_whole
+                    .then(|| number(Aspect::Value, TEXT, &[parsed.last_word(), b"=", parsed.value].concat())),
+                numbered: parsed.numbering().map(|numbering| Numbered {
+                    entry: number(Aspect::Entry, block, numbering.entry),
+                    field: number(Aspect::Field, block, &numbering.field),
+                    stands_alone: numbering.stands_alone,
+                }),
+                parent,
+                document,
+                is_content,
+                begins_entry: shape.begins_entry(parent.is_some()),
+                is_identifier: shape.is_identifier(),
+            });
         }
         lines
     }
 
     /// Counts an occurrence, and returns its number.
-    fn number(&mut self, key: (usize, &'a [u8]), side: usize, position: usize) -> usize {
+    fn number(&mut self, key: Key<'a>, side: usize, position: usize) -> usize {
         let unused = self.occurrences.len();
         let number = *self.numbers.entry(key).or_insert(unused);
         if number == unused {
@@ -168,9 +235,12 @@ impl<'a> Outline<'a> {
         unique.into_iter().zip(has_moved).filter(|(_, has_moved)| !has_moved).map(|(anchor, _)| anchor).collect()
     }
 
-    /// Whether a line only gives a new value to a line of the base, whose name does not repeat within its block.
-    pub fn is_new_value(&self, old: &Line<'_>, new: &Line<'_>) -> bool {
+    /// Whether a side's line only gives a new value to a setting of the base, whose name does not repeat within its block.
+    /// A value that the side has moved here from a similar setting is not new: the side may have reordered entries.
+    pub fn is_new_value(&self, old: &Line<'_>, new: &Line<'_>, side: usize) -> bool {
+        let Some((before, after)) = old.value.zip(new.value) else { return false };
+        let has_moved = after != before && self.removed_values.contains(&(side, after));
         let blocks = old.parent.map_or(1, |parent| self.counts(self.texts[0][parent].setting)[0]);
-        old.is_content && old.setting == new.setting && self.counts(old.setting)[0] <= blocks
+        old.setting == new.setting && self.counts(old.setting)[0] <= blocks && !has_moved
     }
 }

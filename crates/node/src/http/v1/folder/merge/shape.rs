@@ -1,5 +1,7 @@
 //! What the indentation and the punctuation of one line say about its place in a text. So no format needs a parser.
 
+use super::setting::Setting;
+
 /// A line encloses the deeper ones that follow it. The second number orders the lines of one indentation.
 pub(super) type Depth = (usize, u8);
 
@@ -63,37 +65,32 @@ impl Shape {
 
     /// For TOML's `[[rule]]`, the beginning of the names of the sections that it encloses: `rule.`
     pub fn subsection_prefix(&self) -> Option<Vec<u8>> {
-        self.begins(&["[["]).then(|| [self.word(), b".".as_slice()].concat())
+        self.begins(&["[["]).then(|| [self.setting().bare_name(), b".".as_slice()].concat())
     }
 
     pub fn is_subsection(&self, prefix: &[u8]) -> bool {
-        self.begins(&["["]) && self.word().starts_with(prefix)
+        self.begins(&["["]) && self.setting().bare_name().starts_with(prefix)
     }
 
-    /// Whether it sets `name` or `id`, also after a dot.
+    /// Whether it sets `name` or `id`, also after a dot or a keyword.
     pub fn is_identifier(&self) -> bool {
-        let last = self.word().rsplit(|byte| *byte == b'.').next().unwrap_or_default();
+        let last = self.setting().bare_name().rsplit(|byte| b". ".contains(byte)).next().unwrap_or_default();
         last.eq_ignore_ascii_case(b"name") || last.eq_ignore_ascii_case(b"id")
     }
 
-    fn word(&self) -> &[u8] {
-        &name(&self.text)[first_letter(&self.text)..]
+    pub fn setting(&self) -> Setting<'_> {
+        Setting::parse(&self.text)
     }
-}
 
-/// A line up to the end of its first word, such as `  "db.port` or `- name`.
-pub(super) fn name(line: &[u8]) -> &[u8] {
-    let start = first_letter(line);
-    let word = line[start..].iter().take_while(|byte| is_letter(**byte) || b"\0_-./".contains(byte));
-    &line[..start + word.count()]
-}
+    /// Whether it begins or ends a string that has several lines.
+    pub fn has_odd_quotes(&self) -> bool {
+        let count = |quote: &[u8]| self.text.windows(quote.len()).filter(|bytes| *bytes == quote).count();
+        (count(b"\"") - count(b"\\\"") + count(b"'''")) % 2 == 1
+    }
 
-fn first_letter(line: &[u8]) -> usize {
-    line.iter().position(|byte| is_letter(*byte)).unwrap_or(line.len())
-}
-
-fn is_letter(byte: u8) -> bool {
-    !is_padding(byte) && (byte.is_ascii_alphanumeric() || !byte.is_ascii())
+    pub fn continues(&self) -> bool {
+        self.text.ends_with(b"\\")
+    }
 }
 
 /// Whether a byte is the other half of an ASCII character in UTF-16, or a part of a byte order mark there.

@@ -33,6 +33,8 @@ fn changes_of_different_lines_merge() {
             "- n: a\n  x: 2\n  y: 1\n",
             "- n: a\n  x: 2\n  y: 1\n- n: b\n  x: 1\n  y: 1\n",
         ],
+        // Different names that begin with the same word.
+        ["a = 1\n", "max users = 9\na = 1\n", "a = 1\nmax log size = 5\n", "max users = 9\na = 1\nmax log size = 5\n"],
         ["a=1\nb=1\nc=1\nd=1\n", "b=1\na=1\nc=1\nd=1\n", "a=1\nb=1\nc=1\nd=2\n", "b=1\na=1\nc=1\nd=2\n"],
     ] {
         assert_eq!(merged([base, ours, theirs]), Ok(expected.into()));
@@ -61,6 +63,20 @@ fn a_change_whose_place_is_in_doubt_is_a_conflict() {
         ["a\nb\nc\n", "b\nc\na\n", "b\nc\n"],
         // A setting would have two values.
         ["a=1\n", "b=1\na=1\n", "a=1\nb=2\n"],
+        ["export A=1\nexport B=1\n", "export C=1\nexport A=1\nexport B=1\n", "export A=1\nexport B=1\nexport C=2\n"],
+        ["A=1\n", "export C=1\nA=1\n", "A=1\nC=2\n"],
+        ["Env A 1\nEnv B 1\n", "Env C 1\nEnv A 1\nEnv B 1\n", "Env A 1\nEnv B 1\nEnv C 2\n"],
+        ["- A=1\n- B=1\n", "- C=1\n- A=1\n- B=1\n", "- A=1\n- B=1\n- C=2\n"],
+        // The moved line has changed too.
+        ["[\n e,\n a,\n b,\n c\n]\n", "[\n a,\n b,\n c,\n e\n]\n", "[\n a,\n b,\n c\n]\n"],
+        ["e: 1\na: 1\nb: 1\n", "a: 1\nb: 1\ne: 2\n", "a: 1\nb: 1\n"],
+        // Adjacent lines that are not separate settings.
+        ["s: |\n  a=1\n  b=1\n", "s: |\n  a=2\n  b=1\n", "s: |\n  a=1\n  b=2\n"],
+        ["s=\"\na=1\nb=1\n\"\n", "s=\"\na=2\nb=1\n\"\n", "s=\"\na=1\nb=2\n\"\n"],
+        ["a=1 \\\nb=1\n", "a=2 \\\nb=1\n", "a=1 \\\nb=2\n"],
+        ["let all in\nbut not eve\n", "let none in\nbut not eve\n", "let all in\nbut not ann\n"],
+        // Two blocks exchange the values that name them.
+        ["[a]\ng=s\nx=1\n[b]\ng=t\nx=1\n", "[a]\ng=t\nx=1\n[b]\ng=s\nx=1\n", "[a]\ng=s\nx=1\n[b]\ng=t\nx=0\n"],
         ["", "a\n", "b\n"],
         ["a\nb\n", "a\n", "a\nB\n"],
     ] {
@@ -103,6 +119,9 @@ fn a_change_never_lands_under_another_name() {
         "metadata:\n  name: staff\nspec:\n  allow: 1\n",
         "rule {\n  allow: 1\n  zone: 1\n  id: staff\n}\n",
         "rules.0.name: staff\nrules.0.allow: 1\n",
+        "rules.0.group: staff\nrules.0.allow: 1\n",
+        "rules[0].group: staff\nport: 1\nrules[0].allow: 1\n",
+        "rule1.group: staff\nrule1.allow: 1\nrule2.group: guests\nrule2.allow: 1\n",
     ] {
         let (renamed, denied) = (base.replace("staff", "admins"), base.replacen("allow: 1", "allow: 0", 1));
         for texts in [[base, renamed.as_str(), denied.as_str()], [base, denied.as_str(), renamed.as_str()]] {
@@ -119,6 +138,10 @@ fn different_settings_and_different_entries_merge() {
         "{\n  \"db\": {\n    \"x\": X,\n    \"y\": Y\n  }\n}\n",
         "[[a]]\nx=X\n[b]\ny=Y\n",
         "key \"a\" {\n  x=X\n}\nnode \"a\" {\n  x=Y\n}\nkey \"b\" {\n  x=0\n}\nnode \"b\" {\n  x=0\n}\n",
+        "export A=X\nexport B=Y\n",
+        "max users = X\nmax log size = Y\n",
+        "s3.bucket=X\ns3.region=Y\n",
+        "rules.0.allow=X\nrules.1.allow=Y\n",
         "include a\nx X\ny Y\ninclude b\n",
     ] {
         let write = |x: &str, y: &str| template.replace('X', x).replace('Y', y);
