@@ -14,6 +14,7 @@ pub use crate::config::secrets::has_met_others;
 pub use crate::forward::cache::AnswerCacheExt;
 pub use crate::login::attempt::LoginAttempt;
 pub use crate::login::unbound::why_unbound;
+pub use crate::telemetry::escape::{is_unsafe, push_escaped};
 pub use crate::tokens::ext::TokensExt;
 pub use crate::wan::found::find_instances;
 

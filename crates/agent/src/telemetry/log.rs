@@ -21,6 +21,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::{Layer, Registry, reload};
 
+use super::escape::{is_unsafe, push_escaped};
 use super::readers::{self, Reader, Readers};
 use crate::config::{self, LogLevel};
 use crate::error::Result;
@@ -134,14 +135,22 @@ impl Lines {
         line
     }
 
+    /// Every line passes here, so no text in it can control the terminal of its reader.
     fn line(&self, out: &mut dyn fmt::Write, level: Level, target: &str, fields: Fields) -> fmt::Result {
+        let (mut raw, mut line) = (String::new(), String::new());
+        self.format(&mut raw, level, target, fields)?;
+        raw.chars().for_each(|c| push_escaped(&mut line, c));
+        writeln!(out, "{line}")
+    }
+
+    fn format(&self, out: &mut dyn fmt::Write, level: Level, target: &str, fields: Fields) -> fmt::Result {
         let (time, module) = (timestamp(self.clock.wall()), module(target));
         if self.json {
             let level = level.as_str().to_ascii_lowercase();
             let head = [("@level", level), ("@message", fields.message), ("@module", module), ("@timestamp", time)];
             let mut line: Map<String, Value> = head.into_iter().map(|(k, v)| (k.to_owned(), v.into())).collect();
             line.extend(fields.others.into_iter().map(|(name, value)| (name.to_owned(), value)));
-            return writeln!(out, "{}", Value::Object(line));
+            return write!(out, "{}", Value::Object(line));
         }
         // Seven characters, so that the modules are in one column.
         let level = format!("[{level}]");
@@ -149,14 +158,16 @@ impl Lines {
         for (i, (name, value)) in fields.others.iter().enumerate() {
             out.write_str(if i == 0 { ": " } else { " " })?;
             match value {
-                Value::String(text) if !text.is_empty() && !text.contains([' ', '"', '=', '\n']) => {
+                Value::String(text)
+                    if !text.is_empty() && !text.contains([' ', '"', '=']) && !text.contains(is_unsafe) =>
+                {
                     write!(out, "{name}={text}")?;
                 }
                 // The quotes of JSON also escape line breaks, so a value cannot begin a new line.
                 value => write!(out, "{name}={value}")?,
             }
         }
-        out.write_char('\n')
+        Ok(())
     }
 
     /// The number of omitted messages of this kind before this one. `None` if this one must be omitted, too.
