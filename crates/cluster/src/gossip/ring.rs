@@ -112,10 +112,17 @@ impl Ring {
     /// Removes a key. Succeeds if the key does not exist.
     ///
     /// # Errors
-    /// [`Error::Request`] if the key is in use.
+    /// [`Error::Request`] if the key is in use, or is only a part of a key. Success would leave the whole key valid.
     pub fn remove(&mut self, key: &[u8]) -> Result<()> {
         if self.keys().first() == Some(&key) {
             return Err(Error::Request("this key is in use: use another one first".into()));
+        }
+        // The first 32 characters of a key of 32 bytes are a well-formed key too.
+        let is_part = !LENGTHS.contains(&key.len()) || self.keys().iter().any(|whole| whole.starts_with(key));
+        if is_part && !self.0.contains_key(&mark(key)) {
+            return Err(Error::Request(
+                "this is only a part of a key, so nothing was removed: give the whole key".into(),
+            ));
         }
         let next = self.next();
         if let Some(entry) = self.0.get_mut(&mark(key)).filter(|entry| entry.key.is_some()) {
