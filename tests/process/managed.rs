@@ -97,6 +97,13 @@ fn prepared_secrets_survive_a_second_run_and_create_their_cluster() {
     let tokens = stdout(&agent.run(&["join-token", "list", "-token", &read("secrets/admin-token")]));
     assert_eq!(tokens.matches("unlimited").count(), 2, "{tokens}");
 
+    // A host that has joined needs no token, whatever has taken its place.
+    fs::write(path("spent"), b"\xff\0shredded").unwrap();
+    for spent in [format!("join_token_file = {:?}", path("spent")), "join_token = \"used\"".into()] {
+        let config = load(&format!("data_dir = {:?}\n{spent}", path("d"))).unwrap();
+        assert!(config.warnings.concat().contains("starts without the token"), "{:?}", config.warnings);
+    }
+
     fs::write(path("secrets/admin-token"), "rotated").unwrap();
     assert!(prepare("-ttl=1h").status.success());
     fs::remove_file(path("secrets/init-file")).unwrap();

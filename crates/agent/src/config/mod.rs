@@ -134,7 +134,7 @@ impl Config {
             merged.add(layer);
         }
         warnings.extend(merged.warnings());
-        let managed = Box::pin(enrollment::expand(world, &mut merged, flags.dev)).await?;
+        let managed = Box::pin(enrollment::expand(world, &mut merged, flags.dev, &mut warnings)).await?;
         let read = rules::Read { merged: &merged, net: &*world.net };
         warnings.extend(secrets::check(&read, secrets::standing(world, &read, managed.is_some() || flags.dev).await)?);
         let mut config = rules::config(&merged, flags.dev, world.net.as_ref(), warnings)?;

@@ -84,7 +84,12 @@ struct Stored {
 type Settings = Vec<(&'static str, Value)>;
 
 /// Adds the keys of a managed host. `None` for any other host.
-pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Result<Option<Managed>> {
+pub(super) async fn expand(
+    world: &World,
+    merged: &mut Merged,
+    dev: bool,
+    warnings: &mut Vec<String>,
+) -> Result<Option<Managed>> {
     let read = Read { merged, net: &*world.net };
     let path = |key| read.text(key).filter(|text| !text.is_empty()).map(PathBuf::from);
     let init_from = path("init_from");
@@ -121,8 +126,14 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
         Some(_) => None,
         None => secret_file(world, &read, INIT_FILE, false).await?,
     };
-    let join_token = secret_file(world, &read, "join_token_file", joined.is_some()).await?;
-    let join_token = join_token.or(read.parsed("join_token", |text| text.parse().map_err(String::from))?);
+    let join_token = match read_join_token(world, &read, joined.is_some()).await {
+        // People overwrite a secret that has done its job.
+        Err(error) if joined.is_some() => {
+            warnings.push(format!("{error}. This host has joined, so it starts without the token"));
+            None
+        }
+        token => token?,
+    };
     let join_token = join_token.or_else(|| init_file.as_ref().map(|file| file.for_servers.clone()));
     let extra_names = certificates::extra_names(&read)?;
     let (in_place, has_joined) = (stage.is_in_place(), joined.is_some());
@@ -170,6 +181,11 @@ pub(super) async fn expand(world: &World, merged: &mut Merged, dev: bool) -> Res
     let defaults = Vec::from_iter(defaults.into_iter().filter(|(key, _)| is_unset(key)));
     required.into_iter().chain(defaults).for_each(|(key, value)| merged.set(SOURCE, key, value));
     Ok(Some(managed))
+}
+
+async fn read_join_token(world: &World, read: &Read<'_>, has_joined: bool) -> Result<Option<JoinToken>> {
+    let of_file = secret_file(world, read, "join_token_file", has_joined).await?;
+    Ok(of_file.or(read.parsed("join_token", |text| text.parse().map_err(String::from))?))
 }
 
 /// Reads the file that a key names. An optional one may have been deleted or emptied.

@@ -350,7 +350,7 @@ pub(super) static TABLE: &[Key] = &[
     // settings](docs/operate/without-join-tokens.md#move-a-running-cluster-to-join-tokens). Default:
     // `QUORATE_JOIN_TOKEN`
     key("join_token", Text, Used),
-    // A file with the join token. It may be missing or empty once the host has joined.
+    // A file with the join token. It may be missing, empty or overwritten once the host has joined.
     key("join_token_file", Text, Used),
     key("key_file", Text, Old("tls.defaults.key_file")),
     // The agent leaves the cluster at SIGTERM. Default: true; false on servers
