@@ -36,6 +36,8 @@ pub(crate) const HEALTH_TEXT: usize = 400;
 pub(crate) const CONTEXTS_FILE: usize = 16 * MIB;
 /// User-facing: Longest name of a context.
 pub(crate) const CONTEXT_NAME: usize = 64;
+/// Most symbolic links on the way to the file of contexts. Linux follows as many.
+pub(crate) const CONTEXTS_LINKS: usize = 40;
 /// How long a command waits while another one changes the contexts, and how often it looks.
 pub(crate) const CONTEXTS_LOCK_WAIT: Duration = Duration::from_secs(10);
 pub(crate) const CONTEXTS_LOCK_POLL: Duration = Duration::from_millis(20);

@@ -3,12 +3,13 @@
 //! Consul's users type `-data-dir=D`, `-data-dir D` or `-server=false`, and a value can begin with a dash. In Go, a
 //! flag has one dash or two. A flag with a value takes the next argument, whatever it looks like. `-flag=false` turns a
 //! switch off. Flags end at `--`, at `-`, and at the first other argument. clap's own description says which flags take
-//! values.
+//! values. Beyond Go's rules, a duration can begin with days, as in `30d`.
 
 use std::ffi::OsString;
 
 use clap::{Arg, ArgAction, Command};
 
+use crate::api::duration::GoDuration;
 pub use crate::api::weak::parse_bool as go_bool;
 
 /// The commands whose flags can also follow the argument: Consul lacks them, and the argument never begins with a dash.
@@ -84,7 +85,23 @@ pub fn find_flag<'a>(command: &'a Command, word: &'a str) -> Option<(&'a Arg, Op
     Some((command.get_arguments().find(|arg| is_called(arg, name))?, value))
 }
 
+/// Writes a duration such as `30d` or `1d12h` in the units that the API and the settings take.
+fn without_days(text: &str) -> Option<String> {
+    let (days, rest) = text.split_once('d')?;
+    if !days.chars().all(|c| c.is_ascii_digit() || c == '.') {
+        return None;
+    }
+    let (GoDuration(hours), GoDuration(rest)) = (format!("{days}h").parse().ok()?, format!("0s{rest}").parse().ok()?);
+    Some(GoDuration(hours.checked_mul(24)?.checked_add(rest)?).to_string())
+}
+
 impl Line {
+    /// Whether a flag is given, and is no switch that is turned off.
+    pub fn has_flag(&self, name: &str) -> bool {
+        let mut flags = self.translated.iter().take_while(|word| *word != "--").map(|word| word.to_string_lossy());
+        flags.any(|word| word.strip_prefix("--").is_some_and(|flag| flag.split('=').next() == Some(name)))
+    }
+
     /// `flag` is `text` without its dashes.
     fn push_flag(&mut self, text: &str, flag: &str, rest: &mut impl Iterator<Item = OsString>) {
         let Some((arg, value)) = find_flag(&self.command, text) else {
@@ -105,8 +122,12 @@ impl Line {
                     whole.push("=");
                     whole.push(next);
                 }
-                self.translated.push(whole);
                 let value = next.or(value.map(OsString::from));
+                let is_duration = arg.get_value_names().is_some_and(|names| names == ["DURATION"]);
+                match value.as_ref().and_then(|value| without_days(value.to_str()?)) {
+                    Some(duration) if is_duration => self.translated.push(format!("--{name}={duration}").into()),
+                    _ => self.translated.push(whole),
+                }
                 self.flags.extend(value.map(|value| Flag { name: name.to_owned(), value, is_separate }));
             }
         }
@@ -136,6 +157,7 @@ mod tests {
         let run = Command::new("run")
             .arg(Arg::new("data-dir").long("data-dir").alias("dir"))
             .arg(Arg::new("n").long("n"))
+            .arg(Arg::new("ttl").long("ttl").value_name("DURATION"))
             .arg(Arg::new("dev").long("dev").action(ArgAction::SetTrue))
             .arg(Arg::new("server").long("server").num_args(0..=1).require_equals(true))
             .arg(Arg::new("words").num_args(0..));
@@ -155,6 +177,10 @@ mod tests {
             ("run -data-dir", "run --data-dir"),
             ("run -n 3 x", "run --n=3 -- x"),
             ("run -n=-3", "run --n=-3"),
+            ("run -ttl=30d -n=30d", "run --ttl=720h0m0s --n=30d"),
+            ("run -ttl 1.5d30m", "run --ttl=36h30m0s"),
+            ("run -ttl=30days", "run --ttl=30days"),
+            ("run -ttl=999999d", "run --ttl=999999d"),
             ("run -dev=true x", "run --dev -- x"),
             ("run -dev=false x", "run -- x"),
             ("run -dev=maybe", "run --dev=maybe"),

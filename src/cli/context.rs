@@ -2,16 +2,18 @@
 
 use std::io::{self, IsTerminal, Read, Write};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use anyhow::{Context as _, anyhow, bail};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use quorate_api::text;
+use quorate_base::sync::MutexExt;
 use quorate_client::hidden::HiddenResults;
 
 use super::agent::JOIN_TOKEN;
 use super::output::JsonOutput;
+use super::target::Target;
 use crate::limits;
 use crate::world::World;
 use crate::world::real::Signals;
@@ -21,7 +23,7 @@ pub struct Context {
     /// Standard output, for text. With `-format=json` it is standard error, so print results with `print`.
     pub out: Box<dyn Write + Send>,
     /// Standard error, for everything else.
-    pub err: Box<dyn Write + Send>,
+    pub err: SharedWriter,
     /// Standard input.
     pub input: Box<dyn Read + Send>,
     /// Whether standard error is a terminal, so that a progress bar makes sense.
@@ -37,6 +39,32 @@ pub struct Context {
     pub(super) hidden: Option<Arc<HiddenResults>>,
     /// `None` without `-format=json`.
     pub(super) json: Option<JsonOutput>,
+    pub(super) target: Target,
+}
+
+/// A stream for several owners.
+#[derive(Clone)]
+pub struct SharedWriter(Arc<Mutex<Box<dyn Write + Send>>>);
+
+impl SharedWriter {
+    pub(super) fn new(stream: impl Write + Send + 'static) -> SharedWriter {
+        SharedWriter(Arc::new(Mutex::new(Box::new(stream))))
+    }
+
+    /// For `writeln!`, which thereby also works with a context that is lent only for reading.
+    pub(super) fn write_fmt(&self, text: std::fmt::Arguments<'_>) -> io::Result<()> {
+        self.0.locked().write_fmt(text)
+    }
+}
+
+impl Write for SharedWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.locked().write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.locked().flush()
+    }
 }
 
 type Ended = Box<dyn Fn() -> BoxFuture<'static, ()> + Send>;
@@ -47,11 +75,12 @@ impl Context {
     /// The surroundings of this process.
     pub fn real(world: World) -> Context {
         let is_terminal = io::stdout().is_terminal();
-        let is_plain = std::env::var_os("NO_COLOR").is_some() || std::env::var("TERM").is_ok_and(|name| name == "dumb");
+        let is_plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty())
+            || std::env::var("TERM").is_ok_and(|name| name == "dumb");
         Context {
             world,
             out: Box::new(io::BufWriter::new(io::stdout())),
-            err: Box::new(io::stderr()),
+            err: SharedWriter::new(io::stderr()),
             input: Box::new(io::stdin()),
             watched: io::stderr().is_terminal(),
             colours: is_terminal && io::stderr().is_terminal() && !is_plain,
@@ -59,6 +88,7 @@ impl Context {
             var: Box::new(|name| std::env::var(name).ok().filter(|value| !value.is_empty() || name == JOIN_TOKEN)),
             hidden: Some(Arc::default()),
             json: None,
+            target: Target::default(),
             ended: Box::new(|| {
                 Box::pin(async {
                     // Without our own handlers, signals end the process.
@@ -77,8 +107,18 @@ impl Context {
             true => "some results are hidden, because the token lacks the permission to read them",
             false => "results may be hidden, because the request has no token: set -token or CONSUL_HTTP_TOKEN",
         };
+        self.warn(warning);
+    }
+
+    pub(super) fn warn(&self, warning: &str) {
         // A closed standard error does not fail the command.
         let _ = writeln!(self.err, "Warning: {warning}");
+    }
+
+    /// From now on, the variables that `is_hidden` chooses by their name and value count as unset.
+    pub(super) fn hide_variables(&mut self, is_hidden: impl Fn(&str, &str) -> bool + Send + 'static) {
+        let all = std::mem::replace(&mut self.var, Box::new(|_: &str| None));
+        self.var = Box::new(move |name: &str| all(name).filter(|value| !is_hidden(name, value)));
     }
 
     /// The data of an argument: the argument itself, the content of `@FILE`, or standard input for `-`.

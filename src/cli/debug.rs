@@ -34,7 +34,7 @@ pub struct Debug {
     #[arg(long, default_value = "5m")]
     duration: GoDuration,
     /// The time between two samples of the metrics
-    #[arg(long, default_value = "30s")]
+    #[arg(long, default_value = "30s", value_name = "DURATION")]
     interval: GoDuration,
     /// What to record; can be repeated [default: all]
     #[arg(long, value_enum)]

@@ -1,9 +1,9 @@
 //! The flags and environment variables of all commands that use HTTP, and the context that fills in what they omit.
 //!
 //! A context applies as a whole or not at all. It never applies to another address than its own, so its token and its
-//! key go nowhere else.
+//! key go nowhere else. The flag `-context` wins over all variables, which `target` hides from the command.
 
-use std::io::Write as _;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -13,6 +13,7 @@ use quorate_client::internal::HttpExt;
 
 use super::context::Context;
 use super::contexts::file::{self, Chosen, Saved};
+use super::target::{Effect, Scope};
 use crate::client::address::Address;
 use crate::client::http::Http;
 use crate::client::kv::{Consistency, ReadOptions};
@@ -22,7 +23,10 @@ pub(super) const DEFAULT_ADDRESS: &str = "127.0.0.1:8500";
 pub(super) const CONTEXT_VARIABLE: &str = "QUORATE_CONTEXT";
 /// The first one wins.
 pub(super) const ADDRESS_VARIABLES: [&str; 2] = ["QUORATE_HTTP_ADDR", "CONSUL_HTTP_ADDR"];
-/// The other variables that win over a setting of a context.
+/// `quorate lock` puts the name and the address of the context there that it passes on.
+pub(super) const LOCK_TARGET_VARIABLE: &str = "QUORATE_LOCK_TARGET";
+pub(super) const TOKEN_VARIABLES: [&str; 2] = ["CONSUL_HTTP_TOKEN", "CONSUL_HTTP_TOKEN_FILE"];
+/// The other variables that win over a setting of a context that no flag names.
 pub(super) const SETTING_VARIABLES: [&str; 7] = [
     "CONSUL_HTTP_TOKEN",
     "CONSUL_HTTP_TOKEN_FILE",
@@ -33,13 +37,24 @@ pub(super) const SETTING_VARIABLES: [&str; 7] = [
     "CONSUL_HTTP_SSL_VERIFY",
 ];
 
+/// The variables that `-context` replaces. They can be those of another cluster.
+fn replaced_variables() -> impl Iterator<Item = &'static str> {
+    let others = ["CONSUL_CLIENT_KEY", "CONSUL_HTTP_SSL", "CONSUL_HTTP_AUTH"];
+    ADDRESS_VARIABLES.into_iter().chain(SETTING_VARIABLES).chain(others)
+}
+
+pub(super) fn is_replaced(variable: &str) -> bool {
+    replaced_variables().any(|name| name == variable)
+}
+
 #[derive(Args, Debug, Clone, Default)]
 #[command(next_help_heading = "HTTP options")]
 pub struct HttpFlags {
     /// The address of the agent [env: CONSUL_HTTP_ADDR or QUORATE_HTTP_ADDR] [default: 127.0.0.1:8500]
     #[arg(long, value_name = "ADDRESS")]
     http_addr: Option<String>,
-    /// The saved context with the address, CA and token [env: QUORATE_CONTEXT] [default: that of `context use`]
+    /// The saved context with the address, CA and token; wins over the CONSUL_* variables [env: QUORATE_CONTEXT]
+    /// [default: that of `context use`, unless the command is about this host]
     #[arg(long, value_name = "NAME")]
     context: Option<String>,
     /// A file with trusted CA certificates [env: CONSUL_CACERT] [default: the system's CAs]
@@ -93,18 +108,40 @@ impl HttpFlags {
         if named.is_none() && given.is_some() {
             return Ok(None);
         }
+        if named.is_none() && cx.target.scope == Scope::Host {
+            // Nor does a command about this host.
+            if let Some(name) = file::read(cx).await.unwrap_or_default().current {
+                cx.warn(&format!(
+                    "this command is about one host, so it goes to {DEFAULT_ADDRESS} and not to the current context. \
+                     For the host of that context, add -context={name}"
+                ));
+            }
+            return Ok(None);
+        }
         let Some(chosen) = file::choose(cx, named).await? else { return Ok(None) };
         let name = chosen.name.escape_debug().to_string();
         if let Some((source, address)) = given {
-            let address = with_scheme(cx, address)?.variable();
-            if address != with_scheme(cx, chosen.address.clone())?.variable() {
-                warn(&format!("the context {name} is NOT used, because {source} wins: this command goes to {address}"));
+            let (address, own) =
+                (with_scheme(cx, address)?.variable(), with_scheme(cx, chosen.address.clone())?.variable());
+            if address != own {
+                // A flag wins over a variable. Between two flags or two variables, nothing says which one is meant.
+                let is_unclear = self.http_addr.is_none() && cx.target.effect == Effect::Destroys;
+                ensure!(
+                    self.context.is_none() && !is_unclear,
+                    "the context {name} has the address {own}, but {source} names {address}: give either -context or \
+                     -http-addr"
+                );
+                cx.warn(&format!(
+                    "the context {name} is NOT used, because {source} wins: this command goes to {address}"
+                ));
                 return Ok(None);
             }
         }
-        let set = Vec::from_iter(SETTING_VARIABLES.into_iter().filter(|name| (cx.var)(name).is_some())).join(", ");
-        if self.context.is_some() && !set.is_empty() {
-            warn(&format!("these variables win over the settings of the context {name}: {set}"));
+        if cx.target.ignores_token && chosen.saved.token.is_none() && self.token.is_none() && self.token_file.is_none()
+        {
+            cx.warn(&format!(
+                "the context {name} has no token, and -context takes none from variables: give -token-file"
+            ));
         }
         Ok(Some(Box::new(chosen)))
     }
@@ -176,18 +213,23 @@ impl HttpFlags {
         .await
     }
 
-    /// The address from the flag, the environment, the context or the default.
+    /// The address from the flag, the environment, the context or the default. Every client of a command gets its
+    /// address here, so a destructive command names it before its first request.
     ///
     /// # Errors
     /// If the address is invalid or not supported, or if its certificates cannot be used.
     pub async fn address(&self, cx: &Context) -> anyhow::Result<Address> {
         let chosen = self.chosen(cx).await?;
-        let address = match (self.given_address(cx)?, chosen) {
-            (Some((_, address)), _) => address,
-            (None, Some(chosen)) => chosen.address.clone(),
-            (None, None) => DEFAULT_ADDRESS.parse()?,
+        let (source, address) = match (self.given_address(cx)?, chosen) {
+            (_, Some(chosen)) => (format!("context {}", chosen.name), chosen.address.clone()),
+            (Some((source, address)), None) => (format!("from {source}"), address),
+            (None, None) => ("the default address".into(), DEFAULT_ADDRESS.parse()?),
         };
         let mut address = with_scheme(cx, address)?;
+        cx.name_target(|| match self.datacenter.as_deref() {
+            None | Some("") => format!("{} ({source})", address.variable()),
+            Some(datacenter) => format!("datacenter {datacenter}, through {} ({source})", address.variable()),
+        });
         if address.tls.is_some() {
             address.tls = Some(Arc::new(Box::pin(self.tls(cx, chosen)).await?));
         }
@@ -243,11 +285,12 @@ impl HttpFlags {
     }
 
     /// The settings of these flags as environment variables, for child processes. Call it after creating a client,
-    /// which chooses the context. The child gets the context's name and address, but none of its secrets.
+    /// which chooses the context. The child gets the context's name and address, but none of its secrets. `None` removes
+    /// a variable.
     ///
     /// # Errors
     /// As [`HttpFlags::address`].
-    pub fn variables(&self, cx: &Context) -> anyhow::Result<Vec<(&'static str, String)>> {
+    pub fn variables(&self, cx: &Context) -> anyhow::Result<BTreeMap<&'static str, Option<String>>> {
         let files = [
             ("CONSUL_CACERT", &self.ca_file),
             ("CONSUL_CAPATH", &self.ca_path),
@@ -261,12 +304,21 @@ impl HttpFlags {
         all.extend(chosen.map(|chosen| (CONTEXT_VARIABLE, chosen.name.clone())));
         let address = match self.given_address(cx)? {
             Some((_, address)) => self.http_addr.is_some().then_some(address),
-            None => chosen.map(|chosen| chosen.address.clone()),
+            None => {
+                all.extend(chosen.map(|it| (LOCK_TARGET_VARIABLE, format!("{} {}", it.name, it.address.variable()))));
+                chosen.map(|chosen| chosen.address.clone())
+            }
         };
         if let Some(address) = address {
             all.extend(ADDRESS_VARIABLES.map(|name| (name, address.variable())));
         }
-        Ok(all)
+        // The child must not inherit what this command has ignored.
+        let mut ignored = vec![CONTEXT_VARIABLE];
+        if self.context.is_some() {
+            ignored.extend(replaced_variables());
+        }
+        let removed = ignored.into_iter().map(|name| (name, None));
+        Ok(removed.chain(all.into_iter().map(|(name, value)| (name, Some(value)))).collect())
     }
 
     /// The token from the flags, the environment or the context, in this order.
@@ -359,13 +411,6 @@ fn with_scheme(cx: &Context, mut address: Address) -> anyhow::Result<Address> {
 
 async fn read_text(cx: &Context, path: &Path) -> anyhow::Result<String> {
     quorate_api::text::decode(&cx.file(path).await?).map_err(|why| anyhow!("{} {why}", path.display()))
-}
-
-/// The warning must come before the request, where commands lend their surroundings only for reading. So it goes past
-/// `Context::err`.
-fn warn(warning: &str) {
-    // A closed standard error does not fail the command.
-    let _ = writeln!(std::io::stderr(), "Warning: {warning}");
 }
 
 /// Asks an agent for the name of its datacenter.

@@ -71,10 +71,7 @@ pub async fn login(cx: &mut Context, login: Login) -> anyhow::Result<ExitCode> {
     // A script that names a file does not replace the token of the user's current context.
     let wants_context = http.names_context() || sink.is_none();
     let context = http.chosen(cx).await?.filter(|_| wants_context);
-    ensure!(
-        context.is_some() || !wants_context,
-        "the token needs a place: give -token-sink-file, or -context without any other address than that context's"
-    );
+    ensure!(context.is_some() || !wants_context, "the token needs a place: give -token-sink-file or -context");
     // A login needs no token. Its file may not exist yet, and that of a context may have expired.
     let is_sink = sink.is_some() && http.token_file(cx).as_ref() == sink;
     let token = if is_sink { None } else { http.given_token(cx).await? };

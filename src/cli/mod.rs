@@ -2,7 +2,8 @@
 //!
 //! Each command has its own file. Flags take one dash or two and end at the first argument, as in Consul (`argv`).
 //! Errors go to standard error, with exit code 1. All commands but `agent` are clients of an agent's HTTP API. `output`
-//! gives them the flag `-format`, and prints their results.
+//! gives them the flag `-format`, and prints their results. `target` says what each command acts on, and `terminal` keeps
+//! the texts of users from controlling the screen.
 //!
 //! Start with `Command`.
 
@@ -26,6 +27,7 @@ mod exec;
 #[path = "../../crates/client/src/tests/fake/mod.rs"]
 #[expect(dead_code, reason = "only the tests of the client use all of it")]
 mod fake;
+mod help;
 mod http_flags;
 mod info;
 mod intention;
@@ -50,6 +52,8 @@ mod slip;
 mod snapshot;
 mod status;
 mod table;
+mod target;
+mod terminal;
 mod tls;
 mod txn;
 mod validate;
@@ -61,7 +65,7 @@ mod zookeeper;
 mod tests;
 
 use std::ffi::OsString;
-use std::io;
+use std::io::{self, Write};
 use std::process::ExitCode;
 
 use clap::builder::StyledStr;
@@ -219,7 +223,7 @@ async fn run(cx: &mut Context, args: Vec<OsString>) -> ExitCode {
         Err(slip) => Err(slip),
         Ok(Err(usage)) => {
             // Help is a result if the user asked for it. Otherwise it is an error, with Consul's exit code.
-            let (out, code) = match usage.use_stderr() {
+            let (out, code): (&mut dyn Write, _) = match usage.use_stderr() {
                 true if Cli::command().find_subcommand(name).is_none() => {
                     (&mut cx.err, ExitCode::from(NO_SUCH_COMMAND))
                 }
@@ -271,16 +275,17 @@ fn parse(cx: &mut Context, mut args: Vec<OsString>) -> anyhow::Result<Result<Cli
     if let Some(first) = args.get_mut(1).filter(|first| *first == "-v") {
         *first = "version".into();
     }
-    let root = Cli::command();
+    let root = help::grouped(Cli::command());
     let line = argv::normalize(&root, args);
     let warnings = slip::check(&line)?;
-    let parsed = root.try_get_matches_from(line.translated).and_then(|matches| {
+    let parsed = root.try_get_matches_from(&line.translated).and_then(|matches| {
+        cx.guard_terminals(&line.path);
         cx.choose_format(&matches);
+        cx.choose_target(&line);
         Cli::from_arg_matches(&matches)
     });
     for warning in warnings.iter().filter(|_| parsed.is_ok()) {
-        // A closed standard error does not fail the command.
-        let _ = writeln!(cx.err, "Warning: {warning}");
+        cx.warn(warning);
     }
     Ok(parsed)
 }

@@ -5,18 +5,15 @@
 
 use std::io::{self, Write};
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex};
 
 use anyhow::ensure;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Arg, ArgMatches, Command};
-use quorate_base::sync::MutexExt;
 use serde::Serialize;
 use serde_json::Value;
 use serde_json::ser::{PrettyFormatter, Serializer};
 
 use super::context::Context;
-use super::status::text::is_unsafe;
 
 /// The commands that do not get the flag, each with the reason.
 const EXCEPTIONS: &[(&str, &str)] = &[
@@ -72,43 +69,6 @@ pub(super) struct JsonOutput {
     has_begun: bool,
 }
 
-/// Standard error, for two owners.
-#[derive(Clone)]
-struct SharedWriter(Arc<Mutex<Box<dyn Write + Send>>>);
-
-impl Write for SharedWriter {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.locked().write(bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.0.locked().flush()
-    }
-}
-
-/// JSON for a terminal. Of the characters that control one, serde_json escapes only those below the space.
-struct Escaping(Box<dyn Write + Send>);
-
-impl Write for Escaping {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        for chunk in bytes.utf8_chunks() {
-            for c in chunk.valid().chars() {
-                // JSON has such a character only in a string.
-                match c > '~' && is_unsafe(c) {
-                    true => write!(self.0, "\\u{:04x}", u32::from(c))?,
-                    false => write!(self.0, "{c}")?,
-                }
-            }
-            self.0.write_all(chunk.invalid())?;
-        }
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
-    }
-}
-
 impl Context {
     /// Applies the flag of a whole command line.
     pub(super) fn choose_format(&mut self, mut matches: &ArgMatches) {
@@ -116,13 +76,7 @@ impl Context {
             matches = inner;
         }
         if matches!(matches.try_get_one::<String>(FLAG_ID), Ok(Some(format)) if format == "json") {
-            let stderr = std::mem::replace(&mut self.err, Box::new(io::sink()));
-            let stderr = SharedWriter(Arc::new(Mutex::new(stderr)));
-            self.err = Box::new(stderr.clone());
-            let mut stdout = std::mem::replace(&mut self.out, Box::new(stderr));
-            if self.is_terminal {
-                stdout = Box::new(Escaping(stdout));
-            }
+            let stdout = std::mem::replace(&mut self.out, Box::new(self.err.clone()));
             self.json = Some(JsonOutput { stdout, sink: io::sink(), has_begun: false });
         }
     }
@@ -208,6 +162,7 @@ mod tests {
 
     use super::*;
     use crate::cli::Cli;
+    use crate::cli::context::SharedWriter;
     use crate::cli::fake::Fake;
     use crate::cli::tests::{Page, commands};
 
@@ -233,10 +188,11 @@ mod tests {
         let (out, err) = (Page::default(), Page::default());
         let mut cx = Context {
             out: Box::new(out.clone()),
-            err: Box::new(err.clone()),
+            err: SharedWriter::new(err.clone()),
             is_terminal: true,
             ..Context::real(Fake::default().world())
         };
+        cx.guard_terminals(words[1]);
         cx.choose_format(&Cli::command().try_get_matches_from(words).unwrap());
         (cx, out, err)
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 
-use super::context::Context;
+use super::context::{Context, SharedWriter};
 use super::run;
 use crate::cli::fake::{Fake, Fault, block_on};
 use crate::world::{OpenMode, World};
@@ -68,13 +68,14 @@ impl Terminal {
         let mut cx = Context {
             world: self.world.clone(),
             out: Box::new(out.clone()),
-            err: Box::new(err.clone()),
+            err: SharedWriter::new(err.clone()),
             input: Box::new(io::Cursor::new(std::mem::take(&mut self.input))),
             watched: false,
             colours: false,
             is_terminal: false,
             hidden: Some(Default::default()),
             json: None,
+            target: Default::default(),
             var: Box::new(move |name| vars.iter().find(|(n, _)| n == name).map(|(_, value)| value.clone())),
             ended: Box::new(|| Box::pin(std::future::pending())),
         };
@@ -322,8 +323,11 @@ fn a_closed_pipe_is_no_news() {
         }
     }
     let err = Page::default();
-    let mut cx =
-        Context { out: Box::new(Closed), err: Box::new(err.clone()), ..Context::real(Fake::default().world()) };
+    let mut cx = Context {
+        out: Box::new(Closed),
+        err: SharedWriter::new(err.clone()),
+        ..Context::real(Fake::default().world())
+    };
     block_on(run(&mut cx, vec!["quorate".into(), "version".into()]));
     assert_eq!(err.text(), "");
 }

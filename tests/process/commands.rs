@@ -1,6 +1,6 @@
 //! The commands for sessions and transactions.
 
-use crate::support::{Agent, quorate, stderr, stdout};
+use crate::support::{Agent, diagnostics, quorate, stderr, stdout};
 
 #[test]
 fn a_session_is_made_holds_a_lock_and_is_destroyed_by_commands() {
@@ -35,7 +35,7 @@ fn a_transaction_prints_what_it_gave_or_everything_that_failed() {
 
     let failed = txn(r#"[{"KV": {"Verb": "delete", "Key": "a"}}, {"KV": {"Verb": "get", "Key": "none"}}]"#);
     assert_eq!(failed.status.code(), Some(1));
-    assert_eq!(stderr(&failed), "Error! Nothing was done:\n  operation 1: key \"none\" doesn't exist\n");
+    assert_eq!(diagnostics(&failed), "Error! Nothing was done:\n  operation 1: key \"none\" doesn't exist\n");
     assert_eq!(agent.get("/v1/kv/a?raw").text(), "hi", "nothing was done");
 
     for (operations, says) in [("", "OPERATIONS is empty"), ("{}", "must be a list"), ("@/nowhere", "/nowhere")] {

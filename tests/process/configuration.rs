@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use crate::support::{Agent, Connection, stderr, stdout, value_of, wait_until};
+use crate::support::{Agent, Connection, diagnostics, stderr, stdout, value_of, wait_until};
 
 fn three_keys() -> Agent {
     let agent = Agent::start(&["-dev"]);
@@ -172,7 +172,7 @@ fn b7_the_kv_commands_speak_and_exit_as_consuls_do() {
     let fails = |args: &[&str], says: &str| {
         let output = agent.run(args);
         assert_eq!(output.status.code(), Some(1), "{args:?}");
-        assert_eq!(stderr(&output).trim_end(), says, "{args:?}");
+        assert_eq!(diagnostics(&output).trim_end(), says, "{args:?}");
     };
     ok(&["kv", "put", "web/key1", "test"], "Success! Data written to: web/key1");
     ok(&["kv", "put", "-flags=42", "web/key2", "two"], "Success! Data written to: web/key2");

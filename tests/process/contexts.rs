@@ -52,7 +52,9 @@ fn a_context_reaches_a_cluster_with_its_ca_and_its_token() {
     assert_eq!(status["Backup"]["Size"], fs::metadata(backup).unwrap().len());
 
     let program = program().display().to_string();
-    let locked = run(&["lock", "-context=prod", "-shell=false", "job", &program, "kv", "put", "from", "child"]);
+    let of_other = [("CONSUL_HTTP_ADDR", "127.0.0.1:1"), ("CONSUL_HTTP_TOKEN", "other"), ("CONSUL_CACERT", "/missing")];
+    let lock = ["lock", "-context=prod", "-shell=false", "job", &program, "kv", "put", "from", "child"];
+    let locked = run_at(dir.path(), &of_other, &lock);
     assert_eq!(stderr(&locked), "");
     assert!(run(&["context", "use", "prod"]).status.success());
     assert_eq!(stdout(&run(&["kv", "get", "from"])), "child\n");
@@ -72,6 +74,18 @@ fn a_context_reaches_a_cluster_with_its_ca_and_its_token() {
     let plan: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
     let tokens = plan["Data"].as_array().unwrap().iter().find(|kind| kind["Name"] == "tokens").unwrap();
     assert_eq!([&tokens["Deleted"], &tokens["Added"]].map(Value::as_u64), [Some(0); 2], "{plan}");
+}
+
+#[test]
+fn a_link_to_a_missing_file_gets_the_first_context() {
+    let home = tempfile::tempdir().unwrap();
+    let link = home.path().join("link");
+    std::os::unix::fs::symlink("dotfiles/contexts.json", &link).unwrap();
+    let run = |args: &[&str]| run_at(home.path(), &[("QUORATE_CONTEXTS", link.to_str().unwrap())], args);
+    assert!(stderr(&run(&["context", "list"])).contains("cannot read the contexts"), "its disk may not be mounted");
+    fs::create_dir(home.path().join("dotfiles")).unwrap();
+    assert_eq!(stderr(&run(&["context", "add", "prod"])), "");
+    assert!(link.is_symlink() && fs::read_to_string(&link).unwrap().contains("prod"));
 }
 
 #[test]
@@ -106,8 +120,14 @@ fn the_token_of_a_context_goes_to_no_other_address() {
     assert_eq!(put(&given, &[]), "own given; ");
     assert_eq!(put(&elsewhere, &[]), "other none; ");
     assert_eq!(put(&[], &["-context=prod", "-http-addr", &own]), "own saved; ");
-    assert!(put(&given, &["-context=prod"]).starts_with("own given; Warning: these variables win"));
-    assert!(put(&elsewhere, &["-context=prod"]).starts_with("other none; Warning: the context prod is NOT used"));
+    assert_eq!(put(&[given[0], elsewhere[0]], &["-context=prod"]), "own saved; ");
+    assert_eq!(put(&[], &["-context=prod", "-token=given"]), "own given; ");
+    assert!(
+        put(&[], &["-context=prod", "-http-addr", &other]).starts_with("; Error! the context prod has the address")
+    );
+    let both = [elsewhere[0], ("QUORATE_CONTEXT", "prod")];
+    assert!(put(&both, &[]).starts_with("other none; Warning: the context prod is NOT used"));
+    assert!(stderr(&run_at(home.path(), &both, &["kv", "delete", "k"])).contains("give either -context or -http-addr"));
     assert!(put(&[("QUORATE_CONTEXT", "typo")], &[]).starts_with("; Error! there is no context \"typo\""));
 
     let file = home.path().join(".config/quorate/contexts.json");

@@ -27,6 +27,7 @@ mod etcd;
 mod exec;
 mod files;
 mod greed;
+mod habits;
 mod http_settings;
 mod https;
 mod lifecycle;
@@ -48,6 +49,8 @@ mod stream;
 mod suggestions;
 mod targets;
 mod telemetry;
+#[cfg(target_os = "linux")]
+mod terminal;
 mod upgrade;
 mod validation;
 mod watch;

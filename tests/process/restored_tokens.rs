@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::{Agent, Response, stderr, stdout, wait_until};
+use crate::support::{Agent, Response, diagnostics, stderr, stdout, wait_until};
 
 const ACL: &str = r#"-hcl=acl { enabled = true, default_policy = "deny", tokens { initial_management = "root" } }"#;
 
@@ -65,7 +65,7 @@ impl Site {
         fs::write(&file, backup).unwrap();
         let output = self.agent.run(&[&["snapshot", "restore"], flags, &[file.to_str().unwrap()]].concat());
         assert_eq!(stdout(&output), "Restored snapshot\n", "{}", stderr(&output));
-        stderr(&output)
+        diagnostics(&output)
     }
 }
 

@@ -150,9 +150,7 @@ impl Help {
     }
 
     fn subcommands(&mut self, command: &[String]) -> Vec<String> {
-        let list = self.page(command).split_once("\nCommands:\n").map_or("", |(_, rest)| rest);
-        let lines = list.lines().take_while(|line| !line.is_empty()).filter(|line| !line.starts_with("   "));
-        lines.filter_map(|line| line.split_whitespace().next().map(String::from)).collect()
+        crate::support::subcommands(self.page(command))
     }
 
     /// The commands in a text: the words that name each, and its flags up to the first other argument.

@@ -1,11 +1,16 @@
 //! Every route and every command honours or refuses what selects a target.
 
-use std::process::Command;
+use std::collections::BTreeSet;
+use std::net::TcpListener;
+use std::process::{Command, Stdio};
+use std::sync::{Arc, Mutex};
 
 use quorate::http::routes::{self, By, Content, Route};
 use serde_json::json;
+use tempfile::TempDir;
 
-use crate::support::{Agent, program, quorate, stderr, stdout, wait_until};
+use super::contexts::run_at;
+use crate::support::{Agent, program, quorate, raw_request, serve_web, stderr, stdout, subcommands, wait_until};
 
 const ID: &str = "10000000-0000-4000-8000-000000000001";
 const KEY: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
@@ -90,17 +95,15 @@ fn only_a_request_for_this_datacenter_changes_it() {
 /// The commands below this one that talk to an agent, according to their help.
 fn commands(words: &[&str]) -> Vec<String> {
     let help = stdout(&quorate(&[words, &["--help"]].concat()));
-    let Some((_, list)) = help.split_once("\nCommands:\n") else {
+    let names = subcommands(&help);
+    if names.is_empty() {
         return help.contains("\nHTTP options:").then(|| words.join(" ")).into_iter().collect();
-    };
-    let names = list.lines().map_while(|line| line.strip_prefix("  ")?.split(' ').next());
-    names.filter(|name| !matches!(*name, "" | "help")).flat_map(|name| commands(&[words, &[name]].concat())).collect()
+    }
+    names.iter().filter(|name| *name != "help").flat_map(|name| commands(&[words, &[name]].concat())).collect()
 }
 
-#[test]
-#[ignore = "slow: .ci/run runs it"]
-fn every_command_refuses_another_datacenter() {
-    let (agent, dir) = (start(), tempfile::tempdir().unwrap());
+/// Each command that talks to an agent, with arguments that get it that far. Their files are in `dir`.
+fn command_lines(agent: &Agent, dir: &TempDir) -> Vec<(String, Vec<String>)> {
     let backup = dir.path().join("backup").display().to_string();
     assert!(agent.run(&["snapshot", "save", "-datacenter=dc1", &backup]).status.success());
     let [bearer, sink, entry, authority, folder] =
@@ -109,8 +112,10 @@ fn every_command_refuses_another_datacenter() {
     std::fs::write(&bearer, "jwt").unwrap();
     std::fs::write(&entry, "kind = \"mesh\"").unwrap();
     std::fs::write(&authority, "provider = \"consul\"").unwrap();
+    std::fs::write(format!("{folder}/file"), "text").unwrap();
     let all = commands(&[]);
     assert!(all.contains(&"operator raft remove-peer".into()), "{all:?}");
+    let mut lines = Vec::new();
     for command in all {
         let words: Vec<&str> = command.split(' ').collect();
         let arguments: &[&str] = match words[..] {
@@ -133,6 +138,7 @@ fn every_command_refuses_another_datacenter() {
             ["connect", "proxy"] => &["-service=a", "-upstream=b:1"],
             ["intention", "match"] => &["a"],
             ["intention", "create" | "check" | "get" | "delete"] => &["a", "b"],
+            ["bench"] => &["-clients=1", "-count=1"],
             ["exec"] => &["true"],
             ["force-leave" | "rtt"] | ["context", "add"] | ["kv", "get" | "put" | "delete"] => &["a"],
             ["join"] => &["127.0.0.1:1"],
@@ -155,9 +161,107 @@ fn every_command_refuses_another_datacenter() {
             ["watch"] => &["-type=event"],
             _ => &[],
         };
-        let output = agent.run(&[&words[..], &["-datacenter=dc2"], arguments].concat());
+        let arguments = Vec::from_iter(arguments.iter().map(ToString::to_string));
+        lines.push((command, arguments));
+    }
+    lines
+}
+
+/// Flags come between a command and its arguments.
+fn typed<'a>(command: &'a str, flags: &[&'a str], arguments: &'a [String]) -> Vec<&'a str> {
+    command.split(' ').chain(flags.iter().copied()).chain(arguments.iter().map(String::as_str)).collect()
+}
+
+/// A server that refuses each request, and notes its own name and the request's token.
+fn witness(name: &'static str, listener: TcpListener, seen: &Arc<Mutex<BTreeSet<String>>>) -> String {
+    let seen = seen.clone();
+    let address = serve_web(listener, move |head| {
+        let head = head.to_lowercase();
+        let token = head.lines().find_map(|line| line.strip_prefix("x-consul-token: ")).unwrap_or("none");
+        if head.contains(" /v1/") {
+            seen.lock().unwrap().insert(format!("{name} with the token {token}"));
+        }
+        b"HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 17\r\n\r\nPermission denied".to_vec()
+    });
+    address.to_string()
+}
+
+#[test]
+#[ignore = "slow, and needs the port 8500: .ci/run runs it"]
+fn every_command_reaches_only_what_was_named() {
+    const ABOUT_A_HOST: &str = "acl set-agent-token, connect proxy, debug, info, join, leave, maint, monitor, reload, \
+        services deregister, services list, services register";
+    const DESTRUCTIVE: &str = "delete deregister destroy discard erase exec force-leave leave logout remove-peer restore \
+        revoke rollback rotate";
+    let seen = Arc::<Mutex<BTreeSet<String>>>::default();
+    // Without this port, a command such as `leave` would reach the agent of whoever runs the test.
+    let local = witness("local", TcpListener::bind("127.0.0.1:8500").expect("the port 8500 is in use"), &seen);
+    let [current, named, other] =
+        ["current", "named", "other"].map(|name| witness(name, TcpListener::bind("127.0.0.1:0").unwrap(), &seen));
+    let (agent, home) = (start(), tempfile::tempdir().unwrap());
+    for (name, address) in [("current", &current), ("named", &named)] {
+        assert!(
+            run_at(home.path(), &[], &["context", "add", "-http-addr", address, "-token", name, name]).status.success()
+        );
+    }
+    assert!(run_at(home.path(), &[], &["context", "use", "current"]).status.success());
+    let of_other = [("CONSUL_HTTP_ADDR", other.as_str()), ("CONSUL_HTTP_TOKEN", "other")];
+    let with_tls = [of_other[0], of_other[1], ("CONSUL_HTTP_SSL", "true"), ("CONSUL_CACERT", "/missing")];
+
+    // The program of `lock` inherits the lock's context, but not for a command about its host.
+    assert!(
+        run_at(home.path(), &[], &["context", "add", &format!("-http-addr={}", agent.http), "real"]).status.success()
+    );
+    let path = program().display().to_string();
+    run_at(home.path(), &of_other, &["lock", "-context=real", "-shell=false", "job", &path, "leave"]);
+    assert_eq!(Vec::from_iter(std::mem::take(&mut *seen.lock().unwrap())), ["local with the token none"]);
+
+    for (command, arguments) in command_lines(&agent, &home).into_iter().filter(|(command, _)| command != "context add")
+    {
+        let is_about_host = ABOUT_A_HOST.split(", ").any(|own| own == command);
+        let is_destructive = command.split(' ').any(|word| DESTRUCTIVE.split(' ').any(|own| own == word));
+        let unnamed = if is_about_host { ("local", &local) } else { ("current", &current) };
+        for (variables, flags, (name, address)) in [
+            (&[][..], &[][..], unnamed),
+            (&of_other, &[], ("other", &other)),
+            (&[("QUORATE_CONTEXT", "named")], &[], ("named", &named)),
+            (&with_tls, &["-context=named"], ("named", &named)),
+        ] {
+            let mut child = Command::new(program());
+            child.args(typed(&command, flags, &arguments)).current_dir(&home).env_clear().env("HOME", home.path());
+            child.envs(variables.iter().copied()).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+            let mut child = child.spawn().unwrap();
+            // The proxy would try again for ever.
+            wait_until(&command, || child.try_wait().unwrap().is_some() || !seen.lock().unwrap().is_empty());
+            if command == "connect proxy" {
+                child.kill().unwrap();
+            }
+            let error = stderr(&child.wait_with_output().unwrap());
+            // A witness answers in order, so after this request it has seen all of the command's.
+            for address in [&local, &current, &named, &other] {
+                raw_request(address.parse().unwrap(), b"GET / HTTP/1.1\r\n\r\n").unwrap();
+            }
+            // A login sends no saved token.
+            let token = if name == "local" || (command == "login" && name != "other") { "none" } else { name };
+            let (reached, case) =
+                (std::mem::take(&mut *seen.lock().unwrap()), format!("{command} {flags:?} {variables:?}: {error}"));
+            assert_eq!(Vec::from_iter(reached), [format!("{name} with the token {token}")], "{case}");
+            match error.lines().find(|line| line.starts_with("Target: ")) {
+                Some(target) => assert!(target.contains(address.as_str()), "{case}"),
+                None => assert!(!is_destructive, "{case}"),
+            }
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn every_command_refuses_another_datacenter() {
+    let (agent, dir) = (start(), tempfile::tempdir().unwrap());
+    for (command, arguments) in command_lines(&agent, &dir) {
+        let output = agent.run(&typed(&command, &["-datacenter=dc2"], &arguments));
         let error = stderr(&output);
-        let refused = error.contains("No path to datacenter") || error.starts_with("Error! -datacenter");
+        let refused = error.contains("No path to datacenter") || error.contains("Error! -datacenter");
         assert!(refused && !output.status.success(), "{command}: {error}");
     }
     for command in ["members -datacenter=dc1", "info -datacenter=", "operator raft list-peers -stale -datacenter=dc1"] {

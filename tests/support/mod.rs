@@ -51,6 +51,19 @@ pub fn stderr(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
+/// The errors and warnings of a run: its standard error without the line that names its target.
+pub fn diagnostics(output: &Output) -> String {
+    stderr(output).split_inclusive('\n').filter(|line| !line.starts_with("Target: ")).collect()
+}
+
+/// The commands that a page of help lists, under one title or several.
+pub fn subcommands(help: &str) -> Vec<String> {
+    let is_title = |line: &str| line.ends_with(':') && line.to_lowercase().contains("commands");
+    let lists = help.split("\n\n").filter_map(|part| part.split_once('\n')).filter(|(title, _)| is_title(title));
+    let names = lists.flat_map(|(_, list)| list.lines()).filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    names.filter(|name| !name.is_empty()).map(String::from).collect()
+}
+
 /// A free port that no outgoing connection gets. So a server can restart on it.
 pub fn free_port() -> u16 {
     // Linux chooses ports for outgoing connections from 32768 on. Each test process begins at another number.
@@ -388,7 +401,11 @@ pub fn value_of(entry: &serde_json::Value) -> Vec<u8> {
 
 /// Starts a web server. `answer` gets the head of each request, and returns all bytes of the response.
 pub fn web_server(answer: impl Fn(&str) -> Vec<u8> + Send + 'static) -> SocketAddr {
-    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    serve_web(TcpListener::bind("127.0.0.1:0").unwrap(), answer)
+}
+
+/// [`web_server`] on a port of the caller's choice.
+pub fn serve_web(server: TcpListener, answer: impl Fn(&str) -> Vec<u8> + Send + 'static) -> SocketAddr {
     let address = server.local_addr().unwrap();
     thread::spawn(move || {
         for mut stream in server.incoming().flatten() {

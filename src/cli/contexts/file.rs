@@ -120,7 +120,10 @@ pub async fn read(cx: &Context) -> anyhow::Result<ContextFile> {
         Err(error) => {
             // A service often has a home directory that it may not enter.
             let may_be_missing = error.kind() == ErrorKind::NotFound || (cx.var)(PATH_VARIABLE).is_none();
-            let is_missing = may_be_missing && disk.file_type(&path).await.is_err();
+            let real = behind_links(cx, &path).await;
+            // A link into a directory that is missing may lead to a disk that is not mounted.
+            let has_place = real == path || disk.canonicalize(&real.with_file_name(".")).await.is_ok();
+            let is_missing = may_be_missing && has_place && disk.file_type(&real).await.is_err();
             ensure!(is_missing, "cannot read the contexts in {name}: {error}. Repair the file, or give -http-addr");
             Vec::new()
         }
@@ -150,6 +153,17 @@ pub async fn update<T>(cx: &Context, change: impl FnOnce(&mut ContextFile) -> an
     Ok(outcome)
 }
 
+/// Follows symbolic links, also to a file that does not exist yet.
+async fn behind_links(cx: &Context, path: &Path) -> PathBuf {
+    let mut path = path.to_owned();
+    for _ in 0..limits::CONTEXTS_LINKS {
+        let Ok(target) = cx.world.disk.read_link(&path).await else { break };
+        path.pop();
+        path.push(target);
+    }
+    path
+}
+
 /// Keeps other commands from changing the file. Returns its real path, so that a link to it survives.
 async fn lock(cx: &Context) -> anyhow::Result<(PathBuf, Box<dyn Lock>)> {
     let disk = &cx.world.disk;
@@ -160,8 +174,7 @@ async fn lock(cx: &Context) -> anyhow::Result<(PathBuf, Box<dyn Lock>)> {
     if (cx.var)(PATH_VARIABLE).is_none() {
         disk.make_private(dir).await.with_context(|| format!("cannot make {} private", dir.display()))?;
     }
-    let real = disk.canonicalize(&path).await;
-    let path = real.unwrap_or(path);
+    let path = behind_links(cx, &path).await;
     let is_special = disk.file_type(&path).await.is_ok_and(|found| found != FileType::File);
     ensure!(!is_special, "{} is no regular file: set {PATH_VARIABLE} to one", path.display());
     let (beside, began) = (path.with_added_extension("lock"), cx.world.clock.now());

@@ -13,7 +13,9 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::context::Context;
-use super::http_flags::{ADDRESS_VARIABLES, CONTEXT_VARIABLE, DEFAULT_ADDRESS, HttpFlags, SETTING_VARIABLES};
+use super::http_flags::{
+    ADDRESS_VARIABLES, CONTEXT_VARIABLE, DEFAULT_ADDRESS, HttpFlags, SETTING_VARIABLES, is_replaced,
+};
 use super::status::text::clean;
 use super::table::columns;
 use crate::limits;
@@ -22,7 +24,8 @@ use file::{ContextFile, Saved};
 /// Saves the address, CA and token of a cluster under a name
 ///
 /// A command uses the context of its flag -context, or else that of QUORATE_CONTEXT, or else that of `context use`.
-/// Flags and CONSUL_* variables win over a context. The token of a context is sent only to the context's address.
+/// The flag -context wins over the CONSUL_* variables, and these win over the other two. A command about this host, such
+/// as `leave`, ignores `context use`. The token of a context is sent only to the context's address.
 ///
 /// The contexts are in $QUORATE_CONTEXTS, or else in ~/.config/quorate/contexts.json. Only you can read that file.
 #[derive(Subcommand)]
@@ -176,8 +179,7 @@ async fn add(cx: &mut Context, Add { name, http }: &Add) -> anyhow::Result<()> {
                 "Warning: only flags change a context that exists, so these variables are ignored: {set}"
             )?;
         }
-        let all = std::mem::replace(&mut cx.var, Box::new(|_: &str| None));
-        cx.var = Box::new(move |name: &str| all(name).filter(|_| !is_setting(name)));
+        cx.hide_variables(|name, _| is_replaced(name));
     }
     let (address, given) = Box::pin(http.to_save(cx)).await?;
     given.certificates().context("nothing was saved")?;
@@ -216,11 +218,6 @@ async fn add(cx: &mut Context, Add { name, http }: &Add) -> anyhow::Result<()> {
             writeln!(out, "To use it for all commands, run: quorate context use {name}")
         }
     })
-}
-
-/// Whether a variable gives something that a context saves.
-fn is_setting(variable: &str) -> bool {
-    variable.starts_with("CONSUL_") || ADDRESS_VARIABLES.contains(&variable)
 }
 
 fn warn_of_variables(cx: &mut Context) -> std::io::Result<()> {

@@ -72,7 +72,7 @@ pub async fn read(cx: &mut Context, root: &Path, folder: &mut Values, gitignore:
         }
         checkout => checkout.context("-gitignore: cannot tell which files git ignores")?,
     };
-    let source = Box::pin(Reader { world, root, inside, checkout, gitignore }.walk(folder, &mut *cx.err)).await?;
+    let source = Box::pin(Reader { world, root, inside, checkout, gitignore }.walk(folder, &mut cx.err)).await?;
     // An earlier push may have published such a file, and its deletion would print it.
     for (name, value) in folder {
         value.secret |= parents(name).chain([&**name]).any(|name| source.ignored.contains(name));

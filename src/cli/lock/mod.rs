@@ -38,7 +38,7 @@ use held::{Held, Wanted};
     On Windows CHILD gets Ctrl-Break in \
     place of SIGTERM (only console programs receive Ctrl-Break), and CHILD's subprocesses end with CHILD.\n\n\
     CHILD's environment has CONSUL_LOCK_HELD=true, QUORATE_LOCK_KEY, QUORATE_LOCK_SESSION and QUORATE_LOCK_FENCE \
-    (the fencing token). CHILD inherits CONSUL_HTTP_TOKEN, but not the value of -token. When run by CHILD, \
+    (the fencing token). CHILD inherits CONSUL_HTTP_TOKEN unless -context is given, but not the value of -token. When run by CHILD, \
     `quorate kv put`, `delete` and `import` are refused as soon as another session holds the lock.\n\n\
     Exits with 0 if CHILD has ended, with 2 if CHILD failed and -child-exit-code is set, and with 1 if the lock was not \
     acquired or was lost.")]
@@ -122,7 +122,7 @@ pub async fn run(cx: &mut Context, lock: Lock) -> anyhow::Result<ExitCode> {
     }
     let job = job(cx, &lock, &held, ttl)?;
     let (exit, reason) = {
-        let (err, verbose) = (&mut cx.err, lock.verbose);
+        let (err, verbose) = (&cx.err, lock.verbose);
         // If standard error is closed, the message is lost.
         let mut tell = |what: String| drop(verbose.then(|| writeln!(err, "{what}")));
         match Attendance::begin(cx.world.clone(), &held, job, &mut tell) {
@@ -166,7 +166,7 @@ fn job(cx: &Context, lock: &Lock, held: &Held, ttl: Duration) -> anyhow::Result<
         ("QUORATE_LOCK_FENCE", held.fence().map(|fence| fence.to_string())),
         ("QUORATE_LOCK_SESSION", Some(held.keeper().session().to_string())),
     ];
-    vars.extend(lock.http.variables(cx)?.into_iter().map(|(name, value)| (name, Some(value))));
+    vars.extend(lock.http.variables(cx)?);
     let (words, shell, pass_stdin) = (lock.child.clone(), lock.shell, lock.pass_stdin);
     Ok(Job { words, shell, pass_stdin, vars, margins: Margins::of(ttl) })
 }

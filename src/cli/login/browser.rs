@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::io::Write;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 
@@ -53,7 +52,6 @@ pub async fn login(
     }
     let state = parameters(&url).remove("state").context("the provider's URL has no state")?;
     writeln!(cx.err, "Sign in at your provider. If no browser opens, open this address:\n\n    {url}\n")?;
-    cx.err.flush()?;
     open(&world, (cx.var)("BROWSER"), url).await;
     let redirect = world.timeout(limits::BROWSER_LOGIN, wait_for_redirect(&*listener, &state)).await;
     let mut redirect = redirect.context("the browser has not returned from the provider in time: log in again")??;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::builder::styling::{AnsiColor, Style};
+use quorate_agent::internal::is_unsafe;
 use serde::Serialize;
 
 /// How well something is. The worst is the greatest.
@@ -39,11 +40,6 @@ impl Level {
         };
         format!("{style}{text}{style:#}")
     }
-}
-
-/// Whether it is a control character, or one that changes the direction of writing.
-pub fn is_unsafe(c: char) -> bool {
-    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Makes one line of a text, without unsafe characters.

@@ -14,7 +14,9 @@ This page has the text of `quorate COMMAND -help` for every command. Flags have 
 
 ```sh
 quorate kv get -recurse web/
-```"""
+```
+
+A flag that takes a duration accepts values such as `500ms`, `1h30m` and `30d`. A day has 24 hours."""
 
 FORMATS = """## Output formats
 
@@ -67,7 +69,10 @@ def helps(program: Path, words: list[str]) -> Iterator[tuple[str, str]]:
     )
     if words:
         yield " ".join(words), re.sub(r" +$", "", text, flags=re.M)
-    for word in re.findall(r"^  (\S+)", section("Commands", text), flags=re.M):
+    # The program groups its commands by task, and this page sorts them by name.
+    lists = "".join(re.findall(r"^(?:\w+ c|C)ommands[\w ]*:\n((?: .*\n)+)", text, flags=re.M))
+    names = re.findall(r"^  (\S+)", lists, flags=re.M)
+    for word in names if words else sorted(names):
         if word != "help":
             yield from helps(program, [*words, word])
 
