@@ -76,13 +76,13 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     (
         "crates/node",
-        &["limits", "serve", "dns", "http", "etcd", "zookeeper", "enrollment", "node", "internal", "compat"],
+        &["limits", "serve", "dns", "http", "etcd", "zookeeper", "enrollment", "fork", "node", "internal", "compat"],
     ),
     (".", &["allocator", "internals", "limits", "proxy", "cli", "compat", "main"]),
 ];
 
 /// The modules of `crates/node` that are no protocol.
-const AROUND_PROTOCOLS: &[&str] = &["limits", "serve", "enrollment", "node", "internal", "compat"];
+const AROUND_PROTOCOLS: &[&str] = &["limits", "serve", "enrollment", "fork", "node", "internal", "compat"];
 
 /// The modules of `src/compat.rs`, which are for other programs.
 const MOVED: &[&str] = &[

@@ -32,9 +32,16 @@ pub mod details {
 pub mod enrollment {
     pub use crate::gossip::enrollment::GossipExt;
     pub use crate::gossip::keyring::adopt_keys;
-    pub use crate::raft::recovery::enrollment::revoke_lost_servers;
     pub use crate::rpc::enrollment::endorsements::{Endorsements, is_rebuilt_from, server_in};
-    pub use crate::rpc::enrollment::exchange::{ServerCheck, enroll_host};
+    pub use crate::rpc::enrollment::exchange::{ServerCheck, enroll_host, invite_host};
     pub use crate::rpc::enrollment::hosts::{Federation, Hosts, Notice, Registrar};
     pub use crate::rpc::guard::{GuardExt, InPlace};
+}
+
+/// Clusters that have started from a recovery, a copy or a backup, and the hosts that follow them.
+pub mod fork {
+    pub use crate::gossip::known::FormerCluster;
+    pub use crate::gossip::successor::set_declared;
+    pub use crate::raft::recovery::fork::{ForkCause, ForkPlan, fork};
+    pub use crate::rpc::lineage::{ForkSighting, Stay};
 }

@@ -9,6 +9,7 @@ pub mod dns;
 mod enrollment;
 #[doc(hidden)]
 pub mod etcd;
+mod fork;
 #[doc(hidden)]
 pub mod http;
 #[doc(hidden)]

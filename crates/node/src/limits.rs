@@ -321,8 +321,17 @@ pub(crate) const FEDERATION_POLL: Duration = Duration::from_millis(500);
 /// How often a leader repeats its report to such a datacenter: after a failure, and while nothing changes.
 pub(crate) const REPORT_RETRY: Duration = Duration::from_secs(1);
 pub(crate) const REPORT_PERIOD: Duration = Duration::from_secs(15);
-/// For how long a cluster must be silent, before client agents follow its recovery, and datacenters also its rebuild.
-pub(crate) const ORIGINAL_SILENCE: Duration = Duration::from_secs(60);
+/// User-facing: How long the copy of an only server listens for the servers of its original, before it serves clients.
+pub(crate) const COPY_LISTENS: Duration = Duration::from_secs(10);
+/// How often a declared successor calls the hosts that are missing, and how many of them at a time.
+pub(crate) const SUCCESSOR_POLL: Duration = Duration::from_secs(2);
+pub(crate) const SUCCESSOR_CALLS: usize = 32;
+/// User-facing: For how long after its declaration a successor calls the hosts and datacenters that have not followed it.
+pub(crate) const SUCCESSOR_SEARCH: Duration = Duration::from_secs(3 * 24 * 3600);
+/// How often a client agent looks whether it has followed another cluster.
+pub(crate) const FORMER_CLUSTER_POLL: Duration = Duration::from_secs(10);
+/// User-facing: For how long a client agent or a datacenter reports that it has followed another cluster.
+pub(crate) const CLUSTER_CHANGE_NOTICE: Duration = Duration::from_secs(24 * 3600);
 /// The local addresses in the certificate of a server, besides the advertised one.
 pub(crate) const CERTIFIED_INTERFACES: usize = 32;
 /// How often the leader looks at a rotation of secrets, and records its progress.

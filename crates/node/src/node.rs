@@ -91,6 +91,8 @@ pub struct Node {
     auto_encrypt: Option<Stopping>,
     /// The task that renews the credentials of an enrolled host.
     renewal: Option<Stopping>,
+    /// The task with which a declared successor calls the hosts of its original.
+    successor: Option<Stopping>,
     _mesh: Option<Stopping>,
     _settings: Option<Stopping>,
     /// The task that watches limits and certificate files.
@@ -203,6 +205,7 @@ async fn launch(
         require_gossip(&config)?;
         let (mut id, lock) = data::open_client(&world, &dir, &config).await?;
         let host = Host::open(&world, &mut config, &mut id, advertise).await?;
+        config.join.retry_join.extend(host.iter().flat_map(|host| host.known_servers()));
         let (identity, known_as) = (own(&config, id, 0), rpc::Identity::new(id));
         let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, &known_as.guard).await?;
         host.iter().try_for_each(|host| host.guard(&known_as.guard, &keyring))?;
@@ -215,10 +218,19 @@ async fn launch(
         return serve_on(&process, workers, config, joined).await;
     }
     let mut data = data::open(&world, &dir, &config).await?;
-    let host = Host::open(&world, &mut config, &mut data.id, advertise).await?;
+    let mut host = Host::open(&world, &mut config, &mut data.id, advertise).await?;
+    if let Some(host) = &mut host {
+        if recovery::is_pending(&world, &dir, &data).await {
+            host.forget_servers().await?;
+        }
+        config.join.retry_join.extend(host.known_servers());
+    }
     let address = SocketAddr::new(advertise, config.ports.server.unwrap_or(0)).to_string();
     let member = Member { name: config.node_name.clone(), address };
-    let open_checkpoint = Box::pin(recovery::apply(&world, &config, &dir, member, &mut data, open_checkpoint)).await?;
+    let open_checkpoint =
+        Box::pin(recovery::apply(&world, &config, &dir, member.clone(), &mut data, open_checkpoint)).await?;
+    let (open_checkpoint, is_copy) =
+        Box::pin(recovery::fork_copy(&world, &config, &dir, member, &mut data, open_checkpoint)).await?;
     recovery::rejoin(&world, &mut config, &dir, &data).await?;
     let data::Data { id, wal, copied, lock } = data;
     let cluster = Cluster::open(&world, &dir, id).await?.supporting(config.supported_version);
@@ -238,6 +250,10 @@ async fn launch(
     let server = Box::pin(bound.start(&world, &config, &identity, nodes, data, (open_checkpoint, observers))).await?;
     // Raft publishes only the views after its first.
     host.iter().for_each(|host| host.observer().published(&server.raft.view(), None));
+    // A copy stops if its original calls. Until it has listened for that, it misleads no client with its old data.
+    if is_copy && let Some(error) = world.timeout(limits::COPY_LISTENS, server.raft.failed()).await {
+        return Err(error);
+    }
     let data = Data::Here(server.store.clone());
     let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;
     let (server, wan) = (Some(server), Some(wan));
@@ -303,7 +319,7 @@ async fn gossip(
         interval: join.retry_interval,
         most: join.retry_max,
         reconnect: join.reconnect,
-        known: config.data_dir.as_ref().map(|dir| dir.join("gossip")),
+        known: config.data_dir.as_ref().map(|dir| dir.join(crate::fork::LAN_MEMBERS)),
         rejoin: join.rejoin_after_leave,
         from: join.from.clone(),
         coordinates: config.coordinates,
@@ -497,7 +513,7 @@ impl Node {
 
     /// Hands over the leadership, stops accepting requests, finishes the open ones, and stops.
     pub async fn shutdown(self) {
-        drop((self.watches, self.exec, self.auto_encrypt, self.renewal, self.backups));
+        drop((self.watches, self.exec, self.auto_encrypt, self.renewal, self.successor, self.backups));
         drop((self.monitor, self.backstop));
         // This comes first, while clients are still served. Their requests go to the next leader.
         self.agent.shutdown().await;

@@ -6,13 +6,14 @@ pub use crate::acl::control::shed_compiled_rules;
 pub use crate::acl::rights::RightsExt;
 pub use crate::state::acl::identity::{create_token, spelled_accessor, subject_of};
 pub use crate::state::catalog::ext::CatalogExt;
-pub use crate::state::cluster::{INSTANCE_VERSION, KEPT_TOKEN_VERSION, ROLL_VERSION, SHARES_VERSION};
+pub use crate::state::cluster::{FORK_VERSION, INSTANCE_VERSION, KEPT_TOKEN_VERSION, ROLL_VERSION, SHARES_VERSION};
 pub use crate::state::cursor::{
     Cursor, child_names, ephemerals, etcd_changes, etcd_leases, etcd_timers_after, instances_after, key_count,
     keys_of_lease, role_names, scanned, session_ids_after, user_names, znode_events_after, zookeeper_timers_after,
 };
 pub use crate::state::etcd::migration::check_lease_not_copied;
 pub use crate::state::ext::{StateExt, check_loaded_version};
+pub use crate::state::internal_command::InternalCommand;
 pub use crate::state::memory_plan::MemoryPlan;
 pub use crate::state::obstacles::{Blocked, blocked_locks};
 pub use crate::state::refusal::blame::{Blame, blame};
@@ -42,4 +43,11 @@ pub mod enrollment {
 
     /// See `limits::ROTATION_NAMES`.
     pub const ROTATION_NAMES: usize = crate::limits::ROTATION_NAMES;
+}
+
+/// Clusters that have started from a recovery, a copy or a backup.
+pub mod fork {
+    pub use crate::state::fork::{
+        BackupPosition, FollowedRow, ForkChange, ForkRow, ForkView, RememberedAddresses, begin_fork,
+    };
 }

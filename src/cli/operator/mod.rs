@@ -3,6 +3,7 @@
 mod autopilot;
 mod cluster;
 mod recover;
+mod successor;
 mod usage;
 
 use std::process::ExitCode;
@@ -28,6 +29,8 @@ pub enum Operator {
     /// Shows the cluster version (the feature level in use), and changes cluster-wide settings
     #[command(subcommand)]
     Cluster(cluster::Cluster),
+    DeclareSuccessor(successor::DeclareSuccessor),
+    Unfollow(successor::Unfollow),
     /// Counts services and nodes
     #[command(subcommand)]
     Usage(usage::Usage),
@@ -86,6 +89,10 @@ pub async fn run(cx: &mut Context, operator: Operator) -> anyhow::Result<ExitCod
         Operator::Raft(raft) => raft,
         Operator::Autopilot(autopilot) => return autopilot::run(cx, autopilot).await,
         Operator::Cluster(cluster) => return cluster::run(cx, cluster).await,
+        Operator::DeclareSuccessor(declare) => {
+            return successor::declare(cx, declare).await.map(|()| ExitCode::SUCCESS);
+        }
+        Operator::Unfollow(unfollow) => return successor::unfollow(cx, unfollow).await.map(|()| ExitCode::SUCCESS),
         Operator::Usage(usage) => return usage::run(cx, usage).await,
     };
     match raft {

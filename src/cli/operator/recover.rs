@@ -35,8 +35,9 @@ pub struct Recover {
     keep: Vec<String>,
 }
 
-pub async fn run(cx: &mut Context, Recover { data_dir, keep }: Recover) -> anyhow::Result<()> {
-    if let Some(owner) = other_owner(&data_dir.join("raft")) {
+/// Prepares to write into a data directory, of which `part` must belong to this user.
+pub(super) fn require_owner(data_dir: &Path, part: &Path) -> anyhow::Result<()> {
+    if let Some(owner) = other_owner(part) {
         bail!(
             "the data in {} belongs to user {owner}, who could not read what this command writes: run it as that user \
              (sudo -u '#{owner}' quorate ...)",
@@ -44,6 +45,11 @@ pub async fn run(cx: &mut Context, Recover { data_dir, keep }: Recover) -> anyho
         );
     }
     create_private_files();
+    Ok(())
+}
+
+pub async fn run(cx: &mut Context, Recover { data_dir, keep }: Recover) -> anyhow::Result<()> {
+    require_owner(&data_dir, &data_dir.join("raft"))?;
     writeln!(cx.err, "Reading {} ...", data_dir.display())?;
     let offline = Offline::open(&cx.world, &data_dir).await?;
     report(cx.text_out(), &offline)?;

@@ -83,6 +83,12 @@ pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode>
 }
 
 fn warn_of_tokens(cx: &mut Context, report: &RestoreReport) -> std::io::Result<()> {
+    if report.other_cluster {
+        writeln!(
+            cx.err,
+            "Warning: the backup is of another cluster. Its tokens are valid here now, also its administrator's."
+        )?;
+    }
     if report.unknown {
         writeln!(cx.err, "Warning: deleted tokens may be valid again. Check them with: quorate acl token list")?;
     }

@@ -41,6 +41,7 @@ pub mod rollout;
 pub mod rotation;
 pub mod session;
 pub mod sidecar;
+pub(crate) mod successor;
 pub mod summary;
 pub mod time;
 pub mod txn;

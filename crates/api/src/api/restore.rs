@@ -15,6 +15,8 @@ pub struct RestoreReport {
     pub revived: Vec<RevivedToken>,
     /// The first 1,000 users of etcd that have an earlier password again, or were deleted.
     pub revived_users: Vec<String>,
+    /// Whether the backup is of another cluster, whose tokens are now valid here.
+    pub other_cluster: bool,
     /// Whether the server could not compare the tokens. The other fields are empty then.
     pub unknown: bool,
 }

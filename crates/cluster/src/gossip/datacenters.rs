@@ -4,6 +4,7 @@
 //! both could give a lock two holders. So each datacenter has an identity whose handshake accepts one cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -86,16 +87,25 @@ impl Directory {
         }
     }
 
-    /// Whether this cluster was recovered from one that still stands for its datacenter.
+    /// Whether this cluster is a fork of one that still stands for its datacenter.
     pub(super) fn follows_ancestor_of(&self, cluster: Uuid) -> bool {
         self.known()
             .datacenters
             .values()
             .filter_map(|entry| entry.identity.cluster())
-            .any(|chosen| rpc::supersedes(cluster, chosen))
+            .any(|chosen| rpc::is_fork_of(cluster, chosen))
     }
 
-    fn note(&self, responses: Vec<(Uuid, Description, Duration)>) {
+    /// The cluster that stands for a datacenter and the addresses of its servers, if this other cluster is a fork of it.
+    pub(super) fn original_of(&self, datacenter: &str, fork: Uuid) -> Option<(Uuid, Vec<SocketAddr>)> {
+        let known = self.known();
+        let entry = known.datacenters.get(datacenter)?;
+        let original = entry.identity.cluster().filter(|chosen| rpc::is_fork_of(fork, *chosen))?;
+        Some((original, entry.servers.borrow().iter().map(|server| server.address).collect()))
+    }
+
+    /// With a roll, only the clusters that the state has accepted describe themselves, and an operator can go back to an original.
+    fn note(&self, responses: Vec<(Uuid, Description, Duration)>, has_roll: bool) {
         let Known { datacenters, described } = &mut *self.known();
         for (id, description, took) in responses {
             // One slow response must not change the order of the datacenters.
@@ -110,7 +120,8 @@ impl Directory {
             entry.chosen.retain(|id| servers.iter().any(|server| server.id == *id));
             let may_return = entry.chosen.iter().any(|id| cluster(id).is_none());
             let present = live.iter().copied().chain(current.filter(|_| may_return)).collect();
-            let Some(chosen) = choose(current, &present) else { continue };
+            let accepted = if has_roll && live.len() == 1 { live.first().copied() } else { None };
+            let Some(chosen) = accepted.or(choose(current, &present)) else { continue };
             let stays = |id: &Uuid| {
                 cluster(id).map_or(current == Some(chosen) && entry.chosen.contains(id), |own| own == chosen)
             };
@@ -129,9 +140,9 @@ impl Directory {
     }
 }
 
-/// The cluster that stands for a datacenter. It stays while it has a server, unless another one was recovered from it.
+/// The cluster that stands for a datacenter. It stays while it has a server, unless a fork of it was let into the pool.
 fn choose(current: Option<Uuid>, live: &BTreeSet<Uuid>) -> Option<Uuid> {
-    let is_lost = |id: &Uuid| live.iter().chain(&current).any(|other| rpc::supersedes(*other, *id));
+    let is_lost = |id: &Uuid| live.iter().chain(&current).any(|other| rpc::is_fork_of(*other, *id));
     let mut candidates = current.iter().filter(|current| live.contains(current)).chain(live);
     candidates.find(|id| !is_lost(id)).copied().or(current)
 }
@@ -144,7 +155,7 @@ pub(super) async fn survey(inner: Opaque<Inner>) {
         let all = members.borrow_and_update().clone();
         let others = all.iter().filter(|member| member.life == Life::Alive && member.id != inner.identity.node);
         let asked: Vec<_> = others.map(|member| inner.describe(&pool, member)).collect();
-        directory.note(join_all(asked).await.into_iter().flatten().collect());
+        directory.note(join_all(asked).await.into_iter().flatten().collect(), inner.has_roll());
         inner.world.timeout(limits::SURVEY_PERIOD, members.changed()).await;
     }
 }
@@ -157,7 +168,7 @@ impl Inner {
         let sent = self.world.clock.now();
         let response = client.call(kind, Bytes::new(), limits::RPC_CONNECT).await.ok()?;
         let (mut description, rest) = postcard::take_from_bytes::<Description>(&response).ok()?;
-        // With a roll, a recovered cluster counts once its report is accepted, which waits until the original is silent.
+        // With a roll, a fork counts once its report is accepted.
         let accepted = self.identity.guard.hosts().and_then(|hosts| hosts.recovered_at_of(&member.datacenter));
         description.cluster.take_if(|_| accepted.is_some() && read::<Option<u64>>(rest).ok() != Some(accepted));
         description.coordinate.take_if(|coordinate| coordinate.check().is_err());

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -53,12 +54,19 @@ pub(super) struct Knowledge {
     /// The members that have failed or left, and how long ago. Older versions end the message before this field.
     #[serde(skip_deserializing)]
     departed: Vec<(Known, Duration)>,
+    /// Whether its cluster is the declared successor of its original. Older versions end the message before this field, too.
+    #[serde(skip_deserializing)]
+    pub(super) is_declared: bool,
 }
 
 impl Knowledge {
     fn decode(bytes: &[u8]) -> Result<Knowledge> {
         let (knowledge, rest) = postcard::take_from_bytes::<Knowledge>(bytes).map_err(unreadable)?;
-        Ok(Knowledge { departed: if rest.is_empty() { Vec::new() } else { read(rest)? }, ..knowledge })
+        if rest.is_empty() {
+            return Ok(knowledge);
+        }
+        let (departed, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
+        Ok(Knowledge { departed, is_declared: !rest.is_empty() && read(rest)?, ..knowledge })
     }
 }
 
@@ -88,6 +96,7 @@ impl Inner {
             events: self.heard.written(),
             keys: self.keyring.told().filter(|_| !self.has_roll()),
             departed: core.departed(self.world.clock.now()),
+            is_declared: self.is_declared.load(Ordering::Relaxed),
         }
     }
 
@@ -120,8 +129,8 @@ impl Inner {
         let enrolled = self.enrolled_cluster();
         if let Some(cluster) = cluster.or(enrolled).filter(|_| !self.server && self.identity.cluster().is_none()) {
             if enrolled != Some(cluster) {
-                let enrollment = self.require_enrollment(cluster, members);
-                self.refuse_ancestor(cluster).and(enrollment)?;
+                self.require_enrollment(cluster, members)?;
+                self.check_first_cluster(cluster)?;
             }
             let _ = self.identity.cluster.set(cluster);
         }
@@ -139,12 +148,14 @@ impl Inner {
     }
 
     /// Takes over what another node knows.
-    async fn learn(&self, Knowledge { own: peer, cluster, members, events, keys, departed }: Knowledge) -> Result<()> {
+    async fn learn(&self, knowledge: Knowledge) -> Result<()> {
+        let Knowledge { own: peer, cluster, members, events, keys, departed, is_declared } = knowledge;
         self.check_datacenter(&peer)?;
         if members.is_empty() || peer.run_id == self.run_id() {
             return Ok(());
         }
         self.check_namesake(&peer, cluster)?;
+        Box::pin(self.check_fork_of_datacenter(&peer, cluster, is_declared)).await?;
         self.adopt(cluster, &members)?;
         self.check_cluster(cluster)?;
         self.admit(&peer).await?;
@@ -211,7 +222,7 @@ impl Inner {
     pub(super) async fn peek(&self, at: SocketAddr, cluster: Option<Uuid>) -> Result<Knowledge, RpcError> {
         let own = self.core().swim.identity().clone();
         let (members, events, departed) = Default::default();
-        let request = Knowledge { own, cluster: None, members, events, keys: None, departed };
+        let request = Knowledge { own, cluster: None, members, events, keys: None, departed, is_declared: false };
         let client = Client::new(&self.world, &self.identity.in_cluster(cluster), at, None);
         let response = client.call(self.area.number(EXCHANGE), write(&request), limits::EXCHANGE_WAIT).await?;
         Knowledge::decode(&response).map_err(RpcError::Answered)
@@ -278,7 +289,7 @@ impl rpc::Service for Service {
 
     fn superseded(&self, peer: &Peer) {
         if let Some(inner) = self.0.get().and_then(WeakOpaque::upgrade).filter(|inner| inner.hears(peer.address.ip())) {
-            inner.call_survivor(peer);
+            inner.call_back_fork(peer);
         }
     }
 
@@ -306,7 +317,7 @@ impl rpc::Service for Service {
             NOTICE => inner.notice_response(&peer, &body).await,
             KEYS if !peer.server && inner.has_roll() => Err(Error::Request("only a server can change the keys".into())),
             KEYS if inner.is_unconfirmed_successor(&peer) => {
-                Err(Error::Retry("this node follows a recovered cluster only once the original is silent".into()))
+                Err(Error::Retry("this node does not follow the fork to which the sender belongs".into()))
             }
             KEYS => {
                 inner.keyring.hear(&read(&body)?).await?;
@@ -363,7 +374,15 @@ mod tests {
     #[test]
     fn older_and_later_versions_read_each_others_exchanges() {
         let (members, departed) = (vec![Known::alive(card(1))], vec![(Known::down(card(2)), Duration::from_secs(7))]);
-        let sent = Knowledge { own: card(1), cluster: None, members, events: vec![vec![1]], keys: None, departed };
+        let sent = Knowledge {
+            is_declared: false,
+            own: card(1),
+            cluster: None,
+            members,
+            events: vec![vec![1]],
+            keys: None,
+            departed,
+        };
         let older: Older = read(&write(&sent)).unwrap();
         assert_eq!((&older.2, &older.3), (&sent.members, &sent.events));
         let from_older = Knowledge::decode(&write(&older)).unwrap();

@@ -1,18 +1,60 @@
 //! Stores the addresses of known members in a file, so that a node can join them again after a restart. A client agent
-//! also stores the id of its cluster.
+//! also stores the id of its cluster, and what it needs to go back to the former one.
 
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Inner, Life, Member, Settings, swim};
+use crate::codec::{self, stored};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::storage::small;
-use crate::world::World;
+use crate::world::{WallTime, World};
 
-pub(super) fn cluster_file(settings: &Settings) -> Option<PathBuf> {
-    settings.known.as_ref().map(|file| file.with_file_name("last-cluster-id"))
+const CLUSTER_FILE: &str = "last-cluster-id";
+
+fn cluster_file(settings: &Settings) -> Option<PathBuf> {
+    settings.known.as_ref().map(|file| file.with_file_name(CLUSTER_FILE))
+}
+
+/// The cluster that a client agent has last left.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct FormerCluster {
+    pub id: Uuid,
+    /// In milliseconds since 1970.
+    pub left: u64,
+    /// The gossip addresses of some of its members.
+    pub members: Vec<String>,
+}
+
+stored!(FormerCluster, "former cluster", version 1);
+
+impl FormerCluster {
+    /// Its name in a data directory.
+    pub const FILE: &str = "former-cluster";
+
+    /// # Errors
+    /// The file cannot be read.
+    pub async fn load(world: &World, dir: &Path) -> io::Result<Option<FormerCluster>> {
+        let bytes = small::read(world, &dir.join(Self::FILE)).await?;
+        bytes.map(|bytes| codec::open(&bytes).map_err(io::Error::other)).transpose()
+    }
+
+    /// Makes a stopped agent start in this cluster again. `members_file` is that of [`Settings::known`].
+    ///
+    /// # Errors
+    /// Those of the disk. It is safe to do this again.
+    pub async fn put_back(&self, world: &World, members_file: &Path) -> io::Result<()> {
+        let members = String::from_iter(self.members.iter().map(|address| format!("{address}\n")));
+        small::replace(world, members_file, |_| members.into_bytes()).await?;
+        small::replace(world, &members_file.with_file_name(CLUSTER_FILE), |_| format!("{}\n", self.id).into_bytes())
+            .await?;
+        world.disk.remove(&members_file.with_file_name(Self::FILE)).await?;
+        world.disk.sync_dir(members_file.parent().unwrap_or(members_file)).await
+    }
 }
 
 /// The cluster of this client agent before the restart.
@@ -27,6 +69,14 @@ pub(super) async fn load_cluster(world: &World, settings: &Settings) -> Option<U
 async fn store_cluster(inner: &Inner, stored: &mut Option<Uuid>) {
     let cluster = inner.identity.cluster().filter(|cluster| !inner.server && *stored != Some(*cluster));
     let Some((cluster, file)) = cluster.zip(cluster_file(&inner.settings)) else { return };
+    // The file of the members still has those of the cluster that the agent leaves.
+    if let Some(id) = *stored {
+        let WallTime(left) = inner.world.clock.wall();
+        let former = codec::seal(&FormerCluster { id, left, members: load(inner).await }).unwrap_or_default();
+        if let Err(error) = small::replace(&inner.world, &file.with_file_name(FormerCluster::FILE), |_| former).await {
+            tracing::warn!(%error, "cannot store the former cluster, so quorate operator unfollow cannot go back to it");
+        }
+    }
     match small::replace(&inner.world, &file, |_| format!("{cluster}\n").into_bytes()).await {
         Ok(()) => *stored = Some(cluster),
         Err(error) => tracing::warn!(%error, file = %file.display(), "cannot store the cluster id"),

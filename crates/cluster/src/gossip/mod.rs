@@ -28,14 +28,14 @@ mod events;
 mod exchange;
 mod join;
 pub(crate) mod keyring;
-mod known;
+pub(crate) mod known;
 mod operate;
 mod probe;
 mod ring;
 mod run;
 mod seal;
 mod settings;
-mod successor;
+pub(crate) mod successor;
 mod swim;
 #[cfg(test)]
 mod tests;
@@ -243,6 +243,8 @@ struct Inner {
     gave_up: watch::Sender<Option<Error>>,
     /// Whether the first attempt to join has not ended yet.
     joining: AtomicBool,
+    /// Whether this server has learned that its cluster is the declared successor of its original.
+    is_declared: AtomicBool,
 }
 
 /// The state of the protocol, and its timers.
@@ -333,6 +335,7 @@ impl Gossip {
         settings: Settings,
         timing: GossipLan,
     ) -> Result<Gossip> {
+        identity.guard.share_node_with(&rpc_identity.guard);
         let handle = Arc::new(OnceLock::new());
         let (server, socket) = listen(world, settings.listen, &area, &identity, &handle).await?;
         let last_cluster = if own.server { None } else { known::load_cluster(world, &settings).await };
@@ -374,6 +377,7 @@ impl Gossip {
             cluster_changes: watch::Sender::new(()),
             gave_up: watch::Sender::new(None),
             joining: AtomicBool::new(true),
+            is_declared: AtomicBool::new(false),
         });
         let _ = handle.set(Opaque::downgrade(&inner));
         let mut tasks = vec![

@@ -1,13 +1,12 @@
-//! When a client agent changes its cluster id: after its servers were rebuilt, or recovered from a lost majority.
+//! When gossip lets a fork take the place of its original: for a client agent, and for a server of another datacenter.
 //!
-//! The agent first forgets all members and takes a new `run_id`. So it carries no member from one cluster to the other,
-//! and the old members reach it neither by TCP nor by UDP. A server never changes its cluster here.
-//!
-//! A stolen disk can be recovered too. So an agent with a roll enters only the cluster in which it has enrolled, and the
-//! enrollment waits until the original is silent.
+//! Both ask [`ForkSighting::may_follow`]. An agent with a roll leaves that to its enrollment, and enters only the cluster in
+//! which it has enrolled. The agent first forgets all members and takes a new `run_id`. So it carries no member from one cluster
+//! to the other, and the old members reach it neither by TCP nor by UDP. A server never changes its cluster.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 
 use futures_util::future::join_all;
 use quorate_base::internal::probe;
@@ -17,8 +16,9 @@ use super::area::Area;
 use super::card::Card;
 use super::conflict::Standing;
 use super::swim::{self, Known};
-use super::{Inner, Life, Member, known};
+use super::{Gossip, Inner, Life, Member, known};
 use crate::error::{Error, Result};
+use crate::rpc::lineage::ForkSighting;
 use crate::{limits, rpc};
 
 /// What a node remembers of the other servers.
@@ -49,38 +49,64 @@ impl Servers {
     }
 }
 
-/// Whether only recoveries separate two clusters. Of two recoveries from the same data, the later can have the lower id.
+/// Whether one cluster is a fork of the other. Of two recoveries from the same data, the later can have the lower id.
 fn is_related(one: Uuid, other: Uuid) -> bool {
-    rpc::supersedes(one, other) || rpc::supersedes(other, one)
+    rpc::is_fork_of(one, other) || rpc::is_fork_of(other, one)
+}
+
+/// Makes a server tell the nodes that it meets that its cluster is the declared successor of its original.
+pub fn set_declared(gossip: &Gossip) {
+    gossip.inner.is_declared.store(true, Ordering::Relaxed);
 }
 
 impl Inner {
-    /// A server has recovered the cluster, and may have a new address that only its connection shows.
-    pub(super) fn call_survivor(&self, peer: &rpc::Peer) {
+    /// A fork has called this agent, from an address that only its connection shows. The agent asks it whether it is declared.
+    pub(super) fn call_back_fork(&self, peer: &rpc::Peer) {
+        if self.server {
+            return;
+        }
+        probe!("a fork calls a client agent of its original");
         let mut core = self.core();
-        let server = core.held(peer.node).map(Known::id).filter(|card| card.server_port.is_some() && !self.server);
-        if let Some(card) = server.cloned() {
-            probe!("a recovered server calls a client agent of the lost cluster");
-            core.call_back(Card { address: SocketAddr::new(peer.address.ip(), card.address.port()), ..card });
-            self.suspected.notify_one();
-        }
+        // A server that the original never had is most likely at the same port as this agent.
+        let card = core.held(peer.node).map_or(core.swim.identity(), Known::id).clone();
+        core.call_back(Card {
+            id: peer.node,
+            address: SocketAddr::new(peer.address.ip(), card.address.port()),
+            ..card
+        });
+        self.suspected.notify_one();
     }
 
-    /// Refuses the lost servers of the cluster that this agent had before its restart. They would grant its locks again.
-    pub(super) fn refuse_ancestor(&self, cluster: Uuid) -> Result<()> {
-        match (self.last_cluster, known::cluster_file(&self.settings)) {
-            (Some(last), Some(file)) if rpc::supersedes(last, cluster) => Err(Error::Operator(format!(
-                "its cluster {cluster} was lost, and recovered as {last}: erase the lost servers. To join them all the \
-                 same, remove {} and restart this agent",
-                file.display()
-            ))),
-            _ => Ok(()),
+    /// Checks the first cluster that an agent meets after its start against the one that it had before.
+    pub(super) fn check_first_cluster(&self, cluster: Uuid) -> Result<()> {
+        let Some(last) = self.last_cluster else { return Ok(()) };
+        // The servers of the original would grant the fork's locks again.
+        if rpc::is_fork_of(last, cluster) {
+            return Err(Error::Operator(format!(
+                "this agent has left the cluster {cluster} for its fork {last}: erase the lost servers. To go back to them, \
+                 stop this agent, and run quorate operator unfollow -data-dir=DIR"
+            )));
         }
+        // A restart is no reason to follow a fork. The agent stays in its cluster, and the next attempt decides as usual.
+        if rpc::is_fork_of(cluster, last) {
+            let _ = self.identity.cluster.set(last);
+            return Err(Error::Retry(format!("it belongs to the fork {cluster} of this agent's cluster")));
+        }
+        Ok(())
     }
 
-    /// Whether a recovered cluster has answered. An agent that gave up now would begin its wait anew with each start.
-    pub(super) fn has_successor(&self) -> bool {
-        self.identity.guard.hosts().is_some_and(|hosts| !hosts.successors().is_empty())
+    /// Keeps the fork of another datacenter out of the WAN pool, unless this server may follow it.
+    pub(super) async fn check_fork_of_datacenter(
+        &self,
+        peer: &Card,
+        cluster: Option<Uuid>,
+        is_declared: bool,
+    ) -> Result<()> {
+        let (Area::Wan { directory, .. }, Some(cluster)) = (&self.area, cluster) else { return Ok(()) };
+        let Some((original, addresses)) = directory.original_of(&peer.datacenter, cluster) else { return Ok(()) };
+        let has_original = self.any_serves(&addresses, original).await;
+        let sighting = ForkSighting { has_original, is_dialed: addresses.contains(&peer.address), is_declared };
+        sighting.may_follow().map_err(|stay| Error::Operator(format!("{} does not count: {stay}", peer.name)))
     }
 
     /// The cluster that has issued the roll of this host.
@@ -100,26 +126,28 @@ impl Inner {
             self.note_successors(members);
         }
         Err(Error::Operator(format!(
-            "it belongs to the cluster {cluster}, which this agent follows only once its own cluster {own} is silent"
+            "it belongs to the cluster {cluster}, and this agent has enrolled in the cluster {own}"
         )))
     }
 
-    /// Tells the enrollment where the servers of a recovered cluster are, because they may have new addresses.
+    /// Tells the enrollment where the servers of a fork are, because they may have new addresses.
     fn note_successors(&self, members: &[Known]) {
         let live = members.iter().filter(|member| swim::lives(member)).map(Known::id);
         let servers = live.filter_map(|card| Some(SocketAddr::new(card.address.ip(), card.server_port?)));
-        let servers = Vec::from_iter(servers.take(limits::SEARCHED_SERVERS));
-        if let Some(hosts) = self.identity.guard.hosts().filter(|_| !servers.is_empty()) {
-            hosts.set_successors(servers);
+        let servers = Vec::from_iter(servers);
+        if !servers.is_empty()
+            && let Some(hosts) = self.identity.guard.hosts()
+        {
+            hosts.invite(servers);
         }
     }
 
-    /// Whether a peer belongs to a recovered cluster that this host does not follow. The handshake admits such a peer to
+    /// Whether a peer belongs to a fork that this host does not follow. The handshake admits such a peer to
     /// the WAN pool, and to an agent that has just started.
     pub(super) fn is_unconfirmed_successor(&self, peer: &rpc::Peer) -> bool {
         peer.cluster.is_some_and(|theirs| match &self.area {
             Area::Wan { directory, .. } => self.has_roll() && directory.follows_ancestor_of(theirs),
-            Area::Lan => self.enrolled_elsewhere(theirs).is_some_and(|own| rpc::supersedes(theirs, own)),
+            Area::Lan => self.enrolled_elsewhere(theirs).is_some_and(|own| rpc::is_fork_of(theirs, own)),
         })
     }
 
@@ -127,7 +155,14 @@ impl Inner {
     /// replaced ours, and returns whether this node belongs to it now. `configured` says that the operator has named
     /// the address.
     pub(super) async fn follow_cluster(&self, at: SocketAddr, cluster: Uuid, configured: bool) -> bool {
-        let Some(old) = self.identity.cluster().filter(|_| !self.server) else { return false };
+        let Some(old) = self.identity.cluster() else { return false };
+        if self.server {
+            // The configuration of a copy can lead it to its original.
+            if rpc::is_copy_of(old, cluster) && self.any_serves(&[at], cluster).await {
+                self.identity.guard.note_original(cluster, at);
+            }
+            return false;
+        }
         if old == cluster {
             return true;
         }
@@ -140,7 +175,7 @@ impl Inner {
             return false;
         }
         let has_replaced = self.enrolled_cluster() == Some(cluster)
-            || rpc::supersedes(cluster, old)
+            || (rpc::is_fork_of(cluster, old) && self.may_follow_fork(old, at, cluster, configured).await)
             || (!is_related(cluster, old) && self.is_rebuilt(old, at, cluster, configured).await);
         if !has_replaced {
             return false;
@@ -162,6 +197,25 @@ impl Inner {
         .await
     }
 
+    /// For an agent without a roll, which has met a node of the `fork` at this address.
+    async fn may_follow_fork(&self, original: Uuid, at: SocketAddr, fork: Uuid, configured: bool) -> bool {
+        let Ok(known) = self.peek(at, Some(fork)).await else { return false };
+        // After a restart, only the file has the addresses.
+        let mut addresses = self.core().servers.addresses();
+        addresses.extend(known::load(self).await.iter().filter_map(|line| line.parse::<SocketAddr>().ok()));
+        let addresses = Vec::from_iter(BTreeSet::from_iter(addresses));
+        let is_member = self.members.borrow().iter().any(|member| member.address == at);
+        let sighting = ForkSighting {
+            has_original: self.any_serves(&addresses, original).await,
+            is_dialed: configured || is_member || addresses.contains(&at),
+            is_declared: known.is_declared,
+        };
+        sighting.may_follow().inspect_err(|stay| tracing::debug!(%at, "this agent does not follow: {stay}")).is_ok()
+    }
+
+    /// A cluster that was rebuilt without join tokens has no id that shows its original. So it must also have the name of an old
+    /// server, or be at an address that the operator has named.
+    ///
     /// Whether no server of `old` is left, and the servers of `new` have taken their place.
     async fn is_rebuilt(&self, old: Uuid, at: SocketAddr, new: Uuid, configured: bool) -> bool {
         let (ours, served, neighbour) = {

@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 use futures_util::future::join_all;
 use quorate_base::internal::probe;
 use quorate_state::internal::enrollment::EnrollmentView;
+use quorate_state::internal::fork::ForkView;
 use quorate_state::internal::instances_after;
 use uuid::Uuid;
 
@@ -248,7 +249,11 @@ impl Registrar {
     async fn probe_unknown(&mut self, world: &World, raft: &Raft, contact: &Contact) {
         let began = world.clock.now();
         let due = self.hosts.due_probes(raft.view().state.catalog(), contact.gaps().clock(began));
-        let Some(gossip) = self.gossip.as_ref().filter(|_| !due.is_empty()) else { return };
+        // The hosts in the catalog of a fork may belong to its original.
+        if due.is_empty() || !ForkView::of(&raft.view().state).may_call_hosts() {
+            return;
+        }
+        let Some(gossip) = &self.gossip else { return };
         probe!("a leader probes a host that only the catalog knows");
         let absent = join_all(due.iter().map(|(_, host)| gossip.confirm_absence(*host))).await;
         // A leader that is cut off finds every host absent.

@@ -12,8 +12,9 @@
 
 use std::fmt;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll};
 
 use futures_util::FutureExt;
@@ -102,9 +103,14 @@ struct Inner {
     host: Mutex<Option<(Hosts, HostCertificate)>>,
     /// See [`GuardExt::set_in_place`].
     in_place: Mutex<Option<InPlace>>,
+    /// Set only on a server, all of whose guards share it.
+    original: OnceLock<MetOriginal>,
     /// `None` if connections are not encrypted.
     made: watch::Sender<Option<Arc<Made>>>,
 }
+
+/// The cluster id and the address of the last server that a copy has met of its original.
+type MetOriginal = Arc<Mutex<Option<(Uuid, SocketAddr)>>>;
 
 /// The TLS configuration that follows from the rules.
 struct Made {
@@ -245,6 +251,33 @@ impl Guard {
             return Err(io::Error::other("it issues no certificates: upgrade it, and set auto_encrypt.allow_tls"));
         }
         Ok(Box::new(stream))
+    }
+
+    /// Makes this the guard of a server.
+    pub(crate) fn serve_as_server(&self) {
+        self.0.original.get_or_init(MetOriginal::default);
+    }
+
+    /// Makes this the guard of another port of the same node.
+    pub(crate) fn share_node_with(&self, other: &Guard) {
+        if let Some(original) = other.0.original.get() {
+            let _ = self.0.original.set(original.clone());
+        }
+    }
+
+    pub(super) fn is_of_server(&self) -> bool {
+        self.0.original.get().is_some()
+    }
+
+    /// Notes a server of the cluster from which this one was copied. `raft/integrity/meeting.rs` decides what follows.
+    pub(crate) fn note_original(&self, cluster: Uuid, at: SocketAddr) {
+        if let Some(original) = self.0.original.get() {
+            *hold(original) = Some((cluster, at));
+        }
+    }
+
+    pub(crate) fn take_original(&self) -> Option<(Uuid, SocketAddr)> {
+        hold(self.0.original.get()?).take()
     }
 
     pub(crate) fn hosts(&self) -> Option<Hosts> {
@@ -438,7 +471,7 @@ impl Made {
         };
         let (mut server, client, host) = configure().map_err(|error| failed(&error))?;
         let enrolls = keyed_clients
-            || host.as_ref().is_some_and(|host| host.hosts.is_for_wan())
+            || host.as_ref().is_some_and(|host| host.hosts.is_for_wan() || host.hosts.is_of_client())
             || in_place.as_ref().is_some_and(|it| it.expects_servers);
         server.alpn_protocols.extend(enrolls.then(|| ENROLLMENT.to_vec()));
         let enrolling =

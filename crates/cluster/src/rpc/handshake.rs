@@ -92,7 +92,8 @@ fn sealed(mut message: Vec<u8>) -> Vec<u8> {
 impl Hello {
     pub(super) fn new(identity: &Identity, target: Option<Uuid>, lane: Lane) -> Self {
         let lane = match lane {
-            Lane::Calls => (0, 0),
+            // Earlier releases ignore the second byte.
+            Lane::Calls => (0, identity.guard.is_of_server().into()),
             Lane::Stream(kind) => (1, kind),
         };
         Hello { versions: versions(), lane, cluster: identity.cluster(), node: identity.node, target }
@@ -120,6 +121,11 @@ impl Hello {
             node: get_id(&mut rest),
             target: id(get_id(&mut rest)),
         })
+    }
+
+    /// Whether the client says that it is a server. A refused one sends no call that would show it.
+    pub(super) fn claims_server(&self) -> bool {
+        self.lane == (0, 1)
     }
 
     pub(super) fn lane(&self) -> Result<Lane, Lost> {

@@ -1,7 +1,9 @@
-//! Cluster ids that tell which cluster was recovered from which.
+//! Cluster ids that tell which cluster is a *fork* of which, and the rule by which a host follows a fork.
 //!
-//! A recovered cluster has a new id, so the handshake keeps the lost servers out. The id differs from the old one only
-//! in its last 32 bits, which count up. So the refusal itself tells a node that its cluster has a successor.
+//! A fork has a new id, so the handshake keeps it apart from its original, and the refusal itself tells how the two are
+//! related. The id of a recovered cluster differs from the old one only in its last 32 bits, which count up. Nobody has decided
+//! that a copy replaces its original, so the id of a copy supersedes none: it keeps the first half, and names the original by
+//! a checksum.
 
 use uuid::Uuid;
 
@@ -26,9 +28,87 @@ pub fn supersedes(new: Uuid, old: Uuid) -> bool {
     new.0 == old.0 && new.1.wrapping_sub(old.1).cast_signed() > 0
 }
 
+/// An id for the copy of a cluster's only server.
+pub(crate) fn copy_of(original: Uuid, entropy: &dyn Entropy) -> Uuid {
+    Uuid::from_u128(lineage_of_copies(original) << 32 | u128::from(entropy.u64() as u32))
+}
+
+fn lineage_of_copies(original: Uuid) -> u128 {
+    // Never zero, so that the lineage changes.
+    split(original).0 ^ u128::from(crc32c::crc32c(original.as_bytes()).max(1))
+}
+
+/// Whether the cluster `new` has started from a copy of the only server of `old`.
+pub(crate) fn is_copy_of(new: Uuid, old: Uuid) -> bool {
+    split(new).0 == lineage_of_copies(old)
+}
+
+/// Whether `new` is such a copy, or was recovered from `old`.
+pub(crate) fn is_fork_of(new: Uuid, old: Uuid) -> bool {
+    supersedes(new, old) || is_copy_of(new, old)
+}
+
+/// What a client agent or a datacenter has found when it has asked a fork, and all servers of its own cluster.
+#[derive(Debug, Clone, Copy)]
+pub struct ForkSighting {
+    /// A server of the original answers, with or without a leader.
+    pub has_original: bool,
+    /// The fork answers at an address that the follower dials anyway.
+    pub is_dialed: bool,
+    /// An administrator has declared the fork the successor.
+    pub is_declared: bool,
+}
+
+/// Why a follower stays with its cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Stay {
+    #[error("it is a fork of a cluster that still answers. To follow the fork, stop all servers of the original")]
+    OriginalAnswers,
+    #[error("it is a fork at a new address. If it replaces its original, run quorate operator declare-successor there")]
+    Undeclared,
+}
+
+impl ForkSighting {
+    /// The one rule by which client agents and datacenters change their cluster. How long the original has been silent is
+    /// no part of it, because silence proves nothing.
+    ///
+    /// # Errors
+    /// The reason to stay.
+    pub fn may_follow(self) -> Result<(), Stay> {
+        // Whoever has stolen a backup can declare a successor too, so nothing takes a host from a cluster that runs.
+        if self.has_original {
+            return Err(Stay::OriginalAnswers);
+        }
+        if self.is_dialed || self.is_declared { Ok(()) } else { Err(Stay::Undeclared) }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_host_follows_a_fork_at_an_old_address_or_a_declared_one_and_only_without_its_original() {
+        for (has_original, is_dialed, is_declared, expected) in [
+            (false, false, false, Err(Stay::Undeclared)),
+            (false, true, false, Ok(())),
+            (false, false, true, Ok(())),
+            (true, true, false, Err(Stay::OriginalAnswers)),
+            (true, false, true, Err(Stay::OriginalAnswers)),
+        ] {
+            let sighting = ForkSighting { has_original, is_dialed, is_declared };
+            assert_eq!(sighting.may_follow(), expected, "{sighting:?}");
+        }
+    }
+
+    #[test]
+    fn a_copy_knows_its_original_and_supersedes_nothing() {
+        let original = Uuid::from_u128(0x1234 << 90 | 7);
+        let (copy, sibling) = (copy_of(original, &Always(1)), copy_of(original, &Always(2)));
+        assert!(is_copy_of(copy, original) && is_fork_of(copy, original) && !supersedes(copy, original));
+        assert!(!is_fork_of(original, copy) && !is_copy_of(copy, sibling) && !is_copy_of(copy, copy));
+        assert_eq!(copy.as_bytes()[..8], original.as_bytes()[..8], "the id has the cluster's first version");
+    }
 
     struct Always(u8);
 

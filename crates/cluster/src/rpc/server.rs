@@ -22,7 +22,7 @@ use super::queue::{Push, Queued, queue};
 use super::share::{Seat, Shares};
 use super::stream::{Receiver, Sender, pair};
 use super::tasks::{StopOnDrop, Tasks};
-use super::{Guard, Identity, Peer, hold, supersedes};
+use super::{Guard, Identity, Peer, hold, is_copy_of, is_fork_of, supersedes};
 use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -36,7 +36,7 @@ pub trait Service: Send + Sync + 'static {
         false
     }
 
-    /// Tells that a peer was refused whose cluster was recovered from this node's.
+    /// Tells that a peer was refused whose cluster is a fork of this node's.
     fn superseded(&self, _peer: &Peer) {}
 
     /// Tells that a peer's connection for calls has ended.
@@ -214,6 +214,7 @@ impl Node {
             answer(&mut stream, &hello, &Identity::new(Uuid::nil()), &Err(Refusal::Open)).await?;
             return Err(Lost::Protocol("it does not encrypt"));
         }
+        self.notice_original(&unjudged, &hello, server, address);
         if let Some(refusal) = self.refusal_of_lost_server(&unjudged, &hello) {
             answer(&mut stream, &hello, &self.identity, &Err(refusal)).await?;
         }
@@ -230,7 +231,7 @@ impl Node {
             }
         };
         let peer = Peer { node: hello.node, cluster: hello.cluster, address, server };
-        if peer.cluster.zip(self.identity.cluster()).is_some_and(|(theirs, ours)| supersedes(theirs, ours)) {
+        if peer.cluster.zip(self.identity.cluster()).is_some_and(|(theirs, ours)| is_fork_of(theirs, ours)) {
             self.service.superseded(&peer);
         }
         let seat = hello.judge(&self.identity).and_then(|()| Seat::take(&self.shares, peer));
@@ -248,6 +249,23 @@ impl Node {
         answer(&mut stream, &hello, &self.identity, &verdict).await?;
         let Ok(seat) = seat else { return Ok(None) };
         Ok(Some((lane?, seat, stream)))
+    }
+
+    /// Notes a server of the cluster from which this one was copied. It comes before the admission, because the copy's roll
+    /// lacks the servers that have joined since.
+    fn notice_original(&self, unjudged: &Unjudged, hello: &Hello, has_server_certificate: bool, at: SocketAddr) {
+        let (Some(ours), Some(theirs)) = (self.identity.cluster(), hello.cluster) else { return };
+        if !is_copy_of(ours, theirs) {
+            return;
+        }
+        let is_server = match unjudged {
+            Some((hosts, proof)) if hosts.roll().is_some() => hosts.is_server_of_original(hello.node, proof),
+            Some((_, proof)) if proof.objection.is_some() => false,
+            _ => has_server_certificate && hello.claims_server(),
+        };
+        if is_server {
+            self.identity.guard.note_original(theirs, at);
+        }
     }
 
     /// A recovery revokes the lost servers. They must learn of it all the same, so that they stop, and recover no second

@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use quorate_api::internal::{RestoreReport, RevivedToken};
 use quorate_base::internal::probe;
 use quorate_state::internal::KEPT_TOKEN_VERSION;
+use quorate_state::internal::fork::{BackupPosition, ForkView};
 use quorate_world::internal::Retry;
 use uuid::Uuid;
 
@@ -100,6 +101,13 @@ impl Store {
 
     async fn bring_in(self, archive: Archive, restorer: Restorer) -> Result<(u64, RestoreReport)> {
         let Archive { meta, chunks, state } = archive;
+        if self.awaits_newer_backup(BackupPosition { cluster: meta.own.cluster, revision: meta.own.revision }).await? {
+            return Err(Error::Request(
+                "nothing was restored: this backup may lack revocations or rotations that the backup of -init-from has. \
+                 Restore that backup first, and then this one"
+                    .into(),
+            ));
+        }
         let world = &self.inner.world;
         let version = state.cluster_version();
         let first_cluster = state.first_cluster().unwrap_or(meta.own.cluster);
@@ -130,14 +138,18 @@ impl Store {
         }
         probe!("a restore is sealed, and has not switched yet");
         // A cluster has deleted no token of a stranger. After a recovery or a rebuild, it has a new id.
-        let is_related = !foreign || self.here(State::first_cluster) == Some(first_cluster);
+        let is_fork = self.inner.raft.cluster().is_some_and(|own| crate::rpc::is_fork_of(own, cluster));
+        let is_related = !foreign || is_fork || self.here(State::first_cluster) == Some(first_cluster);
+        // A cluster that was created for this restore expects the backup of another one.
+        let was_in_use = !(self.inner.raft.is_for_restore() && self.here(State::epoch) == 0);
         // The anonymous token cannot be deleted, so a cluster without tokens has never had any.
         let has_logins = |state: &State| state.acl().all_tokens().next().is_some() || state.users().is_enabled();
         let before = if self.here(has_logins) { Some(self.newest_credentials().await) } else { None };
         let revision = self.advance(id, Stage::Switch).await?;
         tracing::warn!(revision, from = %cluster, "a backup was restored: all content is what it was then");
         probe!("a backup is restored");
-        let Some(before) = before else { return Ok((revision, RestoreReport::default())) };
+        let other_cluster = was_in_use && !is_related;
+        let Some(before) = before else { return Ok((revision, RestoreReport { other_cluster, ..Default::default() })) };
         let now = world.clock.wall().0;
         let compared = match before.zip(self.newest_credentials().await) {
             Some((before, after)) => {
@@ -145,7 +157,8 @@ impl Store {
             }
             None => None,
         };
-        let report = compared.unwrap_or(RestoreReport { unknown: true, ..RestoreReport::default() });
+        let mut report = compared.unwrap_or(RestoreReport { unknown: true, ..RestoreReport::default() });
+        report.other_cluster = other_cluster;
         if report.revived_count > 0 {
             let accessors = Vec::from_iter(report.revived.iter().map(|token| token.accessor_id));
             tracing::warn!(count = report.revived_count, ?accessors, "the restore has brought back deleted tokens");
@@ -154,6 +167,12 @@ impl Store {
             tracing::warn!(users = ?report.revived_users, "the restore has brought back earlier passwords");
         }
         Ok((revision, report))
+    }
+
+    /// Whether this cluster is a rebuild that must get another backup than this one first.
+    async fn awaits_newer_backup(&self, backup: BackupPosition) -> Result<bool> {
+        let view = Box::pin(self.inner.raft.linearizable()).await.map_err(unchanged)?;
+        Ok(ForkView::of(&view.state).would_forget_secrets(backup))
     }
 
     /// This server may lag, so the leader confirms the state that decides.

@@ -1,8 +1,9 @@
 //! Tells the guards of a host's ports what it shows to other hosts, and who those are.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
-use quorate_cluster::internal::enrollment::{Endorsements, GossipExt, GuardExt, Hosts, InPlace};
+use quorate_cluster::internal::enrollment::{Endorsements, GossipExt, GuardExt, Hosts, InPlace, invite_host};
 use quorate_world::internal::enrollment::{HostCertificate, HostKey};
 
 use crate::error::Result;
@@ -106,5 +107,17 @@ impl Guards {
 impl Observer for Guards {
     fn published(&self, view: &Arc<View>, _: Option<&[Touched]>) {
         self.hosts.set_state(&view.state);
+    }
+}
+
+/// Lets the server of a fork invite the client agents of its original.
+pub(crate) struct Inviter(pub(super) Arc<Guards>);
+
+impl Inviter {
+    /// `host` is a gossip address.
+    pub async fn invite(&self, host: SocketAddr, servers: &[SocketAddr]) {
+        if let Err(error) = invite_host(&self.0.world, &self.0.presented().certificate, host, servers).await {
+            tracing::debug!(%host, error, "cannot invite a host");
+        }
     }
 }

@@ -63,6 +63,9 @@ pub(super) struct EnrollResponse {
     pub agent_token: Option<Secret>,
     /// Only for a server.
     pub endorsements: Option<Base64Encoded<Endorsements>>,
+    /// Whether the cluster is the declared successor of its original.
+    #[serde(default)]
+    pub is_declared: bool,
 }
 
 /// A value as one text in base64. As JSON, its keys would not fit into a message.

@@ -20,6 +20,8 @@ mod leader;
 mod messages;
 mod names;
 
-pub(crate) use host::{ADMIN_ENV, Host};
+pub(crate) use guards::Inviter;
+pub(crate) use host::{ADMIN_ENV, FORMER_CREDENTIALS, Host};
 pub(crate) use issuer::Issuer;
+pub(crate) use leader::{Duty, while_leading};
 pub(crate) use names::server_name;

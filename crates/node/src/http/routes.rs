@@ -40,6 +40,7 @@ static FAMILIES: &[&[Route]] = &[
     v1::enrollment::in_place::ROUTES,
     v1::enrollment::join_token::ROUTES,
     v1::enrollment::rotation::ROUTES,
+    v1::successor::ROUTES,
     v1::snapshot::ROUTES,
     v1::agent::ROUTES,
     v1::host::ROUTES,

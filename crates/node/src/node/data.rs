@@ -5,12 +5,15 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_cluster::internal::fork::FormerCluster;
 use quorate_cluster::internal::{KEYRING_FILE, NODE_ID_FILE};
 use uuid::Uuid;
 
 use super::consul;
 use crate::config::{Config, Managed};
+use crate::enrollment::FORMER_CREDENTIALS;
 use crate::error::{Error, Result};
+use crate::fork::{LAN_MEMBERS, WAN_MEMBERS};
 use crate::raft;
 use crate::storage::{self, CURE, Wal, original};
 use crate::tokens::{RESET, TOKENS};
@@ -40,8 +43,10 @@ const OURS: &[&str] = &[
     super::auto_encrypt::CERTIFICATE,
     consul::IMPORTED,
     Managed::CREDENTIALS,
-    "gossip",
-    "gossip-wan",
+    FormerCluster::FILE,
+    FORMER_CREDENTIALS,
+    LAN_MEMBERS,
+    WAN_MEMBERS,
     KEYRING_FILE,
     "last-cluster-id",
     "left-cluster-id",

@@ -35,7 +35,7 @@ use crate::telemetry::metrics;
 use crate::tokens::{TOKENS, Tokens};
 use crate::wan::Wan;
 use crate::world::{Lock, Pool, World};
-use crate::{backup, dns, etcd, http, limits, zookeeper};
+use crate::{backup, dns, etcd, fork, http, limits, zookeeper};
 
 /// A node that takes part in its cluster, and serves no client yet.
 pub(super) struct Joined {
@@ -144,6 +144,9 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     if let Some(host) = &mut host {
         Box::pin(host.finish_init(config, http.addrs("http"), http.addrs("https"))).await?;
     }
+    let successor = store.cloned().zip(gossip.clone()).zip(wan.clone()).map(|((store, gossip), wan)| {
+        spawn(fork::successor::run(store, gossip, wan, host.as_deref().map(Host::inviter)).boxed())
+    });
     let renewal = host
         .zip(gossip.clone())
         .map(|(host, it)| spawn(host.run(it, protection.keyring.clone(), context.clone()).boxed()));
@@ -184,6 +187,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         exec,
         auto_encrypt,
         renewal,
+        successor,
         _mesh,
         _settings,
         backups,

@@ -13,6 +13,7 @@ use super::obstacles::{Importers, delayed_locks, lost_secrets};
 use super::unsafe_settings::ExposedPort;
 use crate::budget::Resource;
 use crate::context::Context;
+use crate::fork::former;
 use crate::gossip::Members;
 use crate::limits;
 use crate::seats::Seats;
@@ -63,7 +64,18 @@ impl Monitor {
         let register = self.context.world.problems();
         self.context.metrics.register(move || vec![problems::metric(&register)]);
         // A disk that hangs must not stop the other checks.
-        tokio::join!(self.watch_node(), self.watch_disk());
+        tokio::join!(self.watch_node(), self.watch_disk(), self.watch_former_cluster());
+    }
+
+    /// A client agent has its last change of cluster only in a file.
+    async fn watch_former_cluster(&self) {
+        let (world, Some(dir), None) = (&self.context.world, &self.data_dir, self.context.backend.store()) else {
+            return;
+        };
+        loop {
+            world.problems().replace(ProblemKind::ClusterChanged, former::change_of_agent(world, dir).await);
+            world.sleep(limits::FORMER_CLUSTER_POLL).await;
+        }
     }
 
     async fn watch_node(&self) {
@@ -93,6 +105,9 @@ impl Monitor {
                 world.problems().replace(ProblemKind::MoveUnfinished, unfinished);
                 let lost = store.raft().leads_in().and_then(|_| store.here(lost_secrets));
                 world.problems().replace(ProblemKind::SecretsLost, lost);
+                let changes =
+                    store.raft().leads_in().map(|_| store.here(|state| former::changes_of_datacenters(world, state)));
+                world.problems().replace(ProblemKind::ClusterChanged, changes.unwrap_or_default());
                 let delayed = store.log_now().map(|now| store.here(|state| delayed_locks(state, now)));
                 world.problems().replace(ProblemKind::LocksDelayed, delayed.unwrap_or_default());
                 // Each server keeps count, so that the problem outlasts an election.

@@ -1,6 +1,7 @@
 //! Recovery from a lost majority in a data directory: shows what it has, and writes and applies `raft/peers.json`.
 //!
-//! `raft/recovery` has the rules.
+//! The copy of an only server is recovered in the same way, without being asked. Both become forks. `raft/recovery` has the
+//! rules.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -8,7 +9,8 @@ use std::sync::Arc;
 
 use quorate_base::internal::probe;
 use quorate_cluster::internal::NODE_ID_FILE;
-use quorate_cluster::internal::enrollment::revoke_lost_servers;
+use quorate_cluster::internal::fork::{ForkCause, ForkPlan, fork};
+use quorate_state::internal::fork::RememberedAddresses;
 use uuid::Uuid;
 
 use super::data::{self, Data};
@@ -16,6 +18,7 @@ use super::protection::Protection;
 use super::{OpenCheckpoint, server};
 use crate::config::Config;
 use crate::error::{Error, Result};
+use crate::fork::{LAN_MEMBERS, WAN_MEMBERS};
 use crate::raft::recovery::{Election, Outcome, Peer, Peers, Survivor, enter_cluster};
 use crate::raft::{self, Cluster, Member, Records};
 use crate::storage::checkpoint::FjallCheckpoint;
@@ -28,6 +31,8 @@ const PEERS: &str = "raft/peers.json";
 const APPLIED: &str = "raft/peers.applied";
 /// The id of the recovered cluster, while this server sets its data aside. After a crash, nothing else would have it.
 const JOINING: &str = "raft/recovered-cluster-id";
+/// The id of the original cluster, while a copy becomes a fork. After a crash, nothing else would have it.
+const COPIED: &str = "raft/copied-cluster-id";
 
 /// The data directory of a stopped server.
 pub struct Offline {
@@ -84,7 +89,7 @@ pub(super) async fn apply(
 ) -> Result<OpenCheckpoint> {
     let path = dir.join(PEERS);
     let Some(peers) = read_peers(world, &path, data.id).await? else {
-        return forget_joining(world, dir).await.map(|()| open_checkpoint);
+        return remove_note(world, dir, JOINING).await.map(|()| open_checkpoint);
     };
     let (Some(cluster), Some(last)) = (Cluster::open(world, dir, data.id).await?.id(), data.wal.last()) else {
         if let Some(recovered) = raft::read_id(world, dir, JOINING).await? {
@@ -111,8 +116,8 @@ pub(super) async fn apply(
             let mut survivor = Survivor::load(world, &data.wal, store.clone()).await?;
             election.check_lost(&survivor).await?;
             probe!("a survivor is chosen, and has stored nothing yet");
-            revoke_lost_servers(&mut survivor, &peers, world)?;
-            survivor.recover(world, dir, cluster, (data.id, member)).await?;
+            let cause = ForkCause::Recovery(peers.iter().map(|peer| peer.id).collect());
+            fork(&mut survivor, world, dir, plan(world, config, dir, cause, cluster, (data.id, member)).await?).await?;
             debug_assert!(
                 survivor.members().map(|(id, _)| id).eq([data.id]),
                 "the other survivors join as new servers"
@@ -147,6 +152,97 @@ pub(super) async fn apply(
     Ok(open_checkpoint)
 }
 
+/// Whether this start may make the server part of a fork.
+pub(super) async fn is_pending(world: &World, dir: &Path, data: &Data) -> bool {
+    data.copied.is_some() || matches!(small::read(world, &dir.join(PEERS)).await, Ok(Some(_)))
+}
+
+/// Makes the copy of a cluster's only server a fork. Returns how to open the checkpoint afterwards, and whether it has done so.
+///
+/// # Errors
+/// [`Error::Operator`] with the cure.
+pub(super) async fn fork_copy(
+    world: &World,
+    config: &Config,
+    dir: &Path,
+    member: Member,
+    data: &mut Data,
+    open_checkpoint: OpenCheckpoint,
+) -> Result<(OpenCheckpoint, bool)> {
+    if data.copied.is_none() {
+        return remove_note(world, dir, COPIED).await.map(|()| (open_checkpoint, false));
+    }
+    let Records { refused, .. } = raft::records(world, dir).await?;
+    if let Some(why) = refused {
+        return Err(Error::Operator(why));
+    }
+    let store = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
+    let mut survivor = Survivor::load(world, &data.wal, store.clone()).await?;
+    let reopen: OpenCheckpoint = Box::new(|_, _| Box::pin(async { Ok(store) }));
+    // Raft refuses the copy of one of several servers.
+    if !survivor.members().map(|(id, _)| id).eq([data.id]) {
+        return Ok((reopen, false));
+    }
+    let known = raft::read_id(world, dir, COPIED).await?.or(Cluster::open(world, dir, data.id).await?.id());
+    let original = known.unwrap_or_else(|| world.entropy.uuid());
+    let noted = small::replace(world, &dir.join(COPIED), |_| format!("{original}\n").into_bytes()).await;
+    noted.map_err(|error| Error::io(format!("cannot write {}", dir.join(COPIED).display()), &error))?;
+    fork(&mut survivor, world, dir, plan(world, config, dir, ForkCause::Copy, original, (data.id, member)).await?)
+        .await?;
+    probe!("the copy of an only server becomes a fork");
+    begin_as_fork(world, dir, data).await?;
+    remove_note(world, dir, COPIED).await?;
+    tracing::warn!(
+        index = survivor.state().revision(),
+        lock_delay = ?survivor.state().lock_delay(),
+        "this data directory is a copy, and lacks everything that was written after the copy was made. It continues as a fork \
+         with a new cluster id. All sessions have ended, and all locks are delayed. It serves clients in {:?}, unless a server \
+         of the original cluster calls",
+        limits::COPY_LISTENS
+    );
+    Ok((reopen, true))
+}
+
+async fn plan(
+    world: &World,
+    config: &Config,
+    dir: &Path,
+    cause: ForkCause,
+    original: Uuid,
+    own: (Uuid, Member),
+) -> Result<ForkPlan> {
+    let (lan, wan) = (stored_members(world, dir, LAN_MEMBERS).await?, stored_members(world, dir, WAN_MEMBERS).await?);
+    Ok(ForkPlan {
+        cause,
+        original,
+        own,
+        supported_version: config.supported_version,
+        remembered: RememberedAddresses { lan, wan },
+    })
+}
+
+async fn stored_members(world: &World, dir: &Path, name: &str) -> Result<Vec<String>> {
+    let path = dir.join(name);
+    let text = small::read(world, &path)
+        .await
+        .map_err(|error| Error::io(format!("cannot read {}", path.display()), &error))?;
+    Ok(String::from_utf8_lossy(&text.unwrap_or_default()).lines().map(String::from).collect())
+}
+
+/// Makes gossip forget the members of the original, and marks the data as no copy any more.
+async fn begin_as_fork(world: &World, dir: &Path, data: &mut Data) -> Result<()> {
+    for name in [LAN_MEMBERS, WAN_MEMBERS] {
+        // The files stay, because that of the WAN pool makes the server open its port, at which other datacenters may call.
+        if !stored_members(world, dir, name).await?.is_empty() {
+            let emptied = small::replace(world, &dir.join(name), |_| Vec::new()).await;
+            emptied.map_err(|error| Error::io(format!("cannot write {}", dir.join(name).display()), &error))?;
+        }
+    }
+    original::mark(world, &data::wal(dir)).await?;
+    data.copied = None;
+    Ok(())
+}
+
 /// Whether a process has ended while it set its data aside. It has not voted in the recovered cluster yet.
 pub(super) async fn is_joining(world: &World, dir: &Path) -> bool {
     let exists = async |name| matches!(small::read(world, &dir.join(name)).await, Ok(Some(_)));
@@ -155,18 +251,17 @@ pub(super) async fn is_joining(world: &World, dir: &Path) -> bool {
 
 /// Notes that the recovery is done.
 async fn finish(world: &World, dir: &Path, data: &mut Data) -> Result<()> {
-    original::mark(world, &data::wal(dir)).await?;
-    data.copied = None;
+    begin_as_fork(world, dir, data).await?;
     let path = dir.join(PEERS);
     let failed = |error| Error::io(format!("cannot rename {}", path.display()), &error);
     world.disk.rename(&path, &dir.join(APPLIED)).await.map_err(failed)?;
     world.disk.sync_dir(&dir.join("raft")).await.map_err(failed)?;
-    forget_joining(world, dir).await
+    remove_note(world, dir, JOINING).await
 }
 
-/// Must be done before this server votes again. Beside a later `peers.json`, the note would excuse a lost log.
-async fn forget_joining(world: &World, dir: &Path) -> Result<()> {
-    let path = dir.join(JOINING);
+/// Must be done before this server votes again. Beside a later `peers.json`, [`JOINING`] would excuse a lost log.
+async fn remove_note(world: &World, dir: &Path, name: &str) -> Result<()> {
+    let path = dir.join(name);
     let failed = |error| Error::io(format!("cannot remove {}", path.display()), &error);
     if small::read(world, &path).await.map_err(failed)?.is_some() {
         world.disk.remove(&path).await.map_err(failed)?;

@@ -101,8 +101,8 @@ impl Bound {
             raft.enable_lease_reads();
         }
         self.service.raft.open(raft.clone());
+        // The copy is of a server that has never been in a cluster. Any other has become a fork, or Raft has refused it.
         if copied.is_some() {
-            raft.go_on_with_copy().await?;
             original::mark(world, &data::wal(dir)).await?;
         }
         let settings = Settings {

@@ -11,6 +11,7 @@ use super::server::{self, Server};
 use super::service::Service;
 use crate::config::Config;
 use crate::error::{Error, Result};
+use crate::fork::WAN_MEMBERS;
 use crate::forward::{ITSELF, ORIGIN};
 use crate::gossip::{self, Gossip, Keyring};
 use crate::identity::Identity;
@@ -21,9 +22,6 @@ use crate::storage::small;
 use crate::wan::{self, Setup, Wan};
 use crate::world::World;
 
-/// The file with the addresses of the WAN pool.
-const KNOWN: &str = "gossip-wan";
-
 /// `known_as` has the guard for the WAN port.
 pub(super) async fn start(
     config: &Config,
@@ -31,7 +29,7 @@ pub(super) async fn start(
     server: &Server,
     (known_as, keyring, lan): (rpc::Identity, Keyring, Option<Gossip>),
 ) -> Result<Wan> {
-    let (wan, known) = (&config.wan, config.data_dir.as_ref().map(|dir| dir.join(KNOWN)));
+    let (wan, known) = (&config.wan, config.data_dir.as_ref().map(|dir| dir.join(WAN_MEMBERS)));
     let service = Arc::new(WanService { service: server.service.clone(), identity: known_as.clone(), lan });
     let setup = config.ports.serf_wan.map(|port| {
         let settings = gossip::Settings {

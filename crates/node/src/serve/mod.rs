@@ -14,6 +14,7 @@ pub(crate) mod dial;
 mod http2;
 mod implicit_token;
 mod logins;
+pub(crate) mod missing;
 mod passwords;
 mod patience;
 mod port;

@@ -41,6 +41,8 @@ pub const KEPT_TOKEN_VERSION: u8 = 11;
 pub const INSTANCE_VERSION: u8 = 11;
 /// The first version in which `auth disable` ends the logins of etcd's users, and a user can be barred from passwords.
 pub const LOGINS_VERSION: u8 = 11;
+/// The first version in which a fork knows that it is one.
+pub const FORK_VERSION: u8 = 12;
 
 /// A change of the cluster as a whole. Add new changes at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -31,11 +31,13 @@ pub(crate) mod ext;
 mod facts;
 pub mod folder;
 mod footprint;
+pub(crate) mod fork;
 mod growth;
 mod guard;
 pub mod history;
 #[doc(hidden)]
 pub mod index;
+pub(crate) mod internal_command;
 mod invariants;
 mod key;
 mod kv;
@@ -125,6 +127,7 @@ pub struct State {
     acl: Acl,
     authority: Authority,
     enrollment: Arc<enrollment::Tables>,
+    fork: Arc<fork::Tables>,
     queries: QueryTable,
     autopilot: Autopilot,
     config: config::ConfigTable,

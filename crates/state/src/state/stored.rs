@@ -22,7 +22,7 @@ use crate::codec::{self, CodecError, Grown, Stored};
 use crate::error::{Error, Result};
 
 /// The newest format of the state, and so the newest cluster version that this program supports.
-pub const STATE_FORMAT: u8 = 11;
+pub const STATE_FORMAT: u8 = 12;
 
 /// A row in a checkpoint or a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -125,6 +125,10 @@ pub(super) mod id {
     pub const DATACENTERS: u8 = 94;
     /// The nodes that an import from ZooKeeper puts back if it is cancelled.
     pub const ORIGINALS: u8 = 97;
+    /// One row if the cluster is a fork.
+    pub const FORK: u8 = 98;
+    /// The other datacenters as they were before this one followed their forks.
+    pub const FOLLOWED: u8 = 99;
 }
 
 pub(super) trait Row: Stored + Eq {

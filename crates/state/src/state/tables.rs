@@ -667,6 +667,8 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &enrollment::rotation::ROTATION,
     &enrollment::datacenters::DATACENTERS,
     &super::migration::ORIGINALS,
+    &super::fork::FORK,
+    &super::fork::FOLLOWED,
 ];
 
 /// The tables of the catalog share their indexes.

@@ -9,8 +9,10 @@ use std::time::Duration;
 use anyhow::ensure;
 use bytes::Bytes;
 use quorate_agent::backup::Decoder;
+use quorate_api::internal::RevivedToken;
 use quorate_state::internal::KEPT_TOKEN_VERSION;
 use quorate_state::internal::enrollment::EnrollmentView;
+use quorate_state::state::acl::ANONYMOUS;
 use quorate_state::state::restore::unpack;
 use quorate_state::state::{Key, Mismatch, State};
 use serde::Serialize;
@@ -48,6 +50,8 @@ struct Plan {
     ends: Ends,
     /// Whether the restore would delete the token of this command.
     caller_deleted: bool,
+    /// The tokens of the backup that are not valid now, and would be afterwards.
+    revived: Vec<RevivedToken>,
 }
 
 /// `None` is unknown.
@@ -168,6 +172,11 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
         },
         data: kinds(cluster.as_deref(), now, &backup, &untouched),
         ends: ends(now, &backup.state, origin == Origin::Same),
+        revived: if cluster.is_some() {
+            revived(now, &backup.state, &untouched, cx.world.clock.wall().0)
+        } else {
+            Vec::new()
+        },
         caller_deleted: !keeps_token && token.is_some_and(|secret| loses_token(now, &backup.state, &secret)),
     };
     cx.print(&plan, |out| describe(&plan).iter().try_for_each(|line| writeln!(out, "{}", clean(line))))
@@ -217,6 +226,17 @@ fn origin(cluster: Option<&Archive>, backup: &Archive) -> Origin {
 fn loses_token(now: &State, backup: &State, secret: &str) -> bool {
     let has_tokens = backup.acl().all_tokens().next().is_some();
     has_tokens && now.acl().borne(secret).is_some() && backup.acl().borne(secret).is_none()
+}
+
+fn revived(now: &State, backup: &State, untouched: &BTreeSet<Uuid>, time: u64) -> Vec<RevivedToken> {
+    let mut revived = Vec::new();
+    for (accessor_id, row) in backup.acl().all_tokens() {
+        let is_valid = row.token.ends.is_none_or(|ends| time < ends) && accessor_id != ANONYMOUS;
+        if is_valid && !untouched.contains(&accessor_id) && now.acl().borne(&row.token.secret.0).is_none() {
+            revived.push(RevivedToken { accessor_id, description: row.token.description.clone() });
+        }
+    }
+    revived
 }
 
 /// The accessors of the tokens that a restore neither deletes nor brings back, in a cluster created with `-init`.
@@ -356,6 +376,10 @@ fn describe(plan: &Plan) -> Vec<String> {
     }
     if plan.caller_deleted {
         lines.push("  your token, which is not in the backup; -keep-token keeps it".into());
+    }
+    if !plan.revived.is_empty() {
+        lines.extend([String::new(), "These tokens are not valid now, and would be afterwards:".into()]);
+        lines.extend(plan.revived.iter().map(|token| format!("  {}  {:?}", token.accessor_id, token.description)));
     }
     lines
 }

@@ -1,8 +1,7 @@
 //! A server whose data directory is a copy (`storage::original` detects this).
 //!
 //! The copy lacks what the server acknowledged later. In a cluster of several, other servers may depend on that, so the
-//! server refuses to start. The only server of a cluster continues, and treats its data like a restored backup: it
-//! never uses an index or a fence again that it may have given out.
+//! server refuses to start. The only server of a cluster continues as a fork (`raft/recovery/fork.rs`).
 
 use std::path::Path;
 
@@ -40,7 +39,8 @@ fn newest(wal: &Wal, stored: &View) -> Membership {
 }
 
 impl Raft {
-    /// Makes the only server of a cluster continue with a copy of its data. Must be done before it answers any request.
+    /// Makes the only server of a cluster continue with a copy of its data, under the same cluster id. It is for programs
+    /// that start Raft themselves, and must be done before the server answers any request.
     ///
     /// # Errors
     /// As [`Raft::propose`].

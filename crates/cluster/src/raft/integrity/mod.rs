@@ -4,6 +4,7 @@
 
 pub(super) mod copied;
 pub(super) mod digests;
+mod meeting;
 pub(super) mod recall;
 pub(super) mod terms;
 pub(super) mod unreadable;

@@ -9,12 +9,13 @@
 //! ([`Recall::hear`]). So a server with old data learns of it before it can vote, be elected or accept entries.
 //!
 //! Servers also compare their states (`digests.rs`). One that differs from a majority stops in the same way. So does
-//! one whose cluster was recovered without it.
+//! one whose cluster was recovered without it, and a copy that meets its original (`meeting.rs`).
 //!
 //! All this fails if no server that knows better can be reached. A copied data directory is detected without other
 //! servers ([`storage::original`](crate::storage::original)).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -22,11 +23,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use quorate_base::internal::{expensive_check, probe};
+use quorate_state::internal::fork::ForkView;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::digests::{Digests, Fingerprint};
+use super::meeting::{Meeting, Reaction};
 use crate::codec::{self, stored};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -35,7 +38,7 @@ use crate::raft::links::Links;
 use crate::raft::message::Ticket;
 use crate::raft::types::{LogId, Member, Vote, to_vote};
 use crate::raft::view::Published;
-use crate::rpc::{Call, CallError, CallKind, Refusal, RpcError, supersedes};
+use crate::rpc::{Call, CallError, CallKind, Refusal, RpcError};
 use crate::storage::{CURE, Wal, small};
 use crate::sync::MutexExt;
 use crate::world::{ProblemKind, World};
@@ -273,17 +276,44 @@ impl Recall {
                 hold(&self.heard).insert(peer);
                 Ok(None)
             }
-            // A copy of a member can announce any address before it is recovered.
-            Err(CallError::Rpc(RpcError::Refused { peer: at, reason: Refusal::WrongCluster { server, client } }))
-                if supersedes(server, client) && !self.links.is_only_announced(peer, at) =>
-            {
+            Err(CallError::Rpc(
+                refusal @ RpcError::Refused { peer: at, reason: Refusal::WrongCluster { server, .. } },
+            )) => {
+                self.meet(server, at, !self.links.is_only_announced(peer, at))?;
+                Err(refusal.into())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// This server has met one of another cluster.
+    ///
+    /// # Errors
+    /// It has to stop.
+    fn meet(&self, other_cluster: Uuid, at: SocketAddr, is_at_member_address: bool) -> Result<()> {
+        let Some(own_cluster) = self.links.cluster.id() else { return Ok(()) };
+        let view = self.published.view();
+        let is_alone = view.membership.membership().nodes().all(|(id, _)| *id == self.id());
+        let is_declared = ForkView::of(&view.state).is_declared();
+        match (Meeting { own_cluster, other_cluster, is_at_member_address, is_alone, is_declared }).reaction() {
+            Reaction::Refuse => Ok(()),
+            Reaction::StopAsLost => {
                 probe!("a server hears that the cluster was recovered without it");
                 Err(self.stop(format!(
                     "the cluster was recovered without this server, and continues at {at}. Move this server's data \
                      directory away and start it again, so that it joins as a new server"
                 )))
             }
-            Err(error) => Err(error.into()),
+            Reaction::StopAsCopy => {
+                probe!("a copy meets a server of its original");
+                Err(self.stop(format!(
+                    "this server has started from an old copy of its data, and the original cluster still has a server at {}. \
+                     Leave the original running. To add this machine to it, move this data directory away, and join as a new \
+                     server. Only if the copy is to replace the original, stop all servers of that, and remove {}",
+                    at.ip().to_canonical(),
+                    self.links.cluster.file(REFUSED).display()
+                )))
+            }
         }
     }
 
@@ -335,6 +365,10 @@ pub(crate) async fn run(raft: Raft) {
     let (mut kept, mut kept_at) = (hold(&recall.known).clone(), raft.inner.world.clock.now());
     loop {
         raft.notice_followers();
+        if let Some((cluster, at)) = recall.links.cluster.identity().guard.take_original() {
+            // The reason to stop reaches `refused`.
+            let _ = recall.meet(cluster, at, false);
+        }
         let servers = raft.servers_here();
         hold(&recall.known).retain(|id, _| servers.iter().any(|server| server.id == *id));
         let own = recall.digests.chosen(&recall.published.view());

@@ -51,6 +51,7 @@ impl Cluster {
     /// [`Error::Operator`] if the file cannot be read.
     pub async fn open(world: &World, dir: &Path, node: Uuid) -> Result<Self> {
         let identity = Identity::new(node);
+        identity.guard.serve_as_server();
         if let Some(id) = read_id(world, dir, FILE).await? {
             let _ = identity.cluster.set(id);
         }

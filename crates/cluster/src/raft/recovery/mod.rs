@@ -7,7 +7,7 @@
 //! Start with [`Survivor`]. `state/recovery.rs` says what happens to indexes, sessions and locks.
 
 mod election;
-pub(crate) mod enrollment;
+pub(crate) mod fork;
 mod peers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -96,6 +96,11 @@ impl Survivor {
     /// # Errors
     /// [`Error::Operator`] if the disk fails.
     pub async fn recover(&mut self, world: &World, dir: &Path, cluster: Uuid, own: (Uuid, Member)) -> Result<()> {
+        self.continue_as(world, dir, rpc::successor(cluster, &*world.entropy), own).await
+    }
+
+    /// Makes this server the only member of the cluster with this new id.
+    async fn continue_as(&mut self, world: &World, dir: &Path, cluster: Uuid, own: (Uuid, Member)) -> Result<()> {
         self.view.state.recover_at(world.clock.wall().0)?;
         let last = self.last();
         let term = last.term.max(self.wal.vote().map_or(0, |vote| vote.term)) + 1;
@@ -107,7 +112,7 @@ impl Survivor {
         self.view.membership = StoredMembership::new(self.view.applied, members);
 
         // The id comes first, so that the new data never meets the old cluster.
-        enter_cluster(world, dir, rpc::successor(cluster, &*world.entropy)).await?;
+        enter_cluster(world, dir, cluster).await?;
         probe!("a recovery has stored the new cluster id, and nothing else");
         durable(|done| self.wal.save_vote(vote, done)).await?;
         self.checkpointer.install(&self.view).await;

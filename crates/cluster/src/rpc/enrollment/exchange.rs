@@ -11,6 +11,8 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_rustls::TlsConnector;
 
+use super::endorsements::{is_rebuilt_from, server_in};
+use super::hosts::Hosts;
 use crate::limits;
 use crate::rpc::guard::{ENROLLMENT, Unjudged};
 use crate::rpc::{Guard, Service};
@@ -65,6 +67,31 @@ pub async fn enroll_host(
     exchange(world, Box::pin(connect), request).await
 }
 
+/// Tells a client agent at its gossip port where the servers of this fork are. The agent decides whether it follows them.
+///
+/// # Errors
+/// Why it has not got the invitation.
+pub async fn invite_host(
+    world: &World,
+    own: &HostCertificate,
+    host: SocketAddr,
+    servers: &[SocketAddr],
+) -> Result<(), String> {
+    let invitation = postcard::to_allocvec(servers).map_err(|error| error.to_string())?;
+    // An invitation has no secret, so anybody may get it.
+    enroll_host(world, (own, (Fingerprint::default(), "quorate")), (host, &|_| Ok(())), &invitation).await.map(drop)
+}
+
+/// A client agent takes an invitation only from a server of its roll, or from one that was rebuilt from a backup of it.
+fn take_invitation(hosts: &Hosts, proof: &Proof, invitation: &[u8]) {
+    let Some(roll) = hosts.roll() else { return };
+    if (server_in(&roll, proof).is_some() || is_rebuilt_from(&roll, proof))
+        && let Ok(servers) = postcard::from_bytes(invitation)
+    {
+        hosts.invite(servers);
+    }
+}
+
 async fn exchange(
     world: &World,
     connect: BoxFuture<'_, io::Result<BoxStream>>,
@@ -86,6 +113,13 @@ pub(in crate::rpc) async fn serve(
     mut stream: BoxStream,
 ) -> io::Result<()> {
     let request = receive(&mut stream).await?;
+    if let Some((hosts, proof)) = &unjudged
+        && hosts.is_of_client()
+    {
+        take_invitation(hosts, proof, &request);
+        send(&mut stream, &[]).await?;
+        return stream.shutdown().await;
+    }
     let of_host = unjudged.filter(|(_, proof)| proof.attachment.is_some());
     let federation =
         of_host.as_ref().and_then(|(hosts, proof)| Some((hosts.shared().federation.get()?.upgrade()?, proof)));

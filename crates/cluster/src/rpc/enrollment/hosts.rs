@@ -11,7 +11,9 @@ use quorate_world::internal::enrollment::Proof;
 use tokio::sync::watch;
 use uuid::Uuid;
 
+use super::endorsements::server_in;
 use super::trust::{Exclusion, KnownHosts, Port, Role};
+use crate::limits;
 use crate::state::State;
 
 /// Answers the enrollments of hosts that have proven their keys.
@@ -87,16 +89,26 @@ impl Hosts {
     }
 
     pub fn set_cluster(&self, cluster: Option<Uuid>) {
-        self.change(|known| known.cluster = cluster);
+        self.change(|known| (known.cluster, known.invited_to) = (cluster, Vec::new()));
     }
 
-    /// Where this host has seen the servers of a recovered cluster. They have proven nothing yet.
-    pub fn successors(&self) -> Vec<SocketAddr> {
-        self.0.known.borrow().successors.clone()
+    /// Where the servers of a fork may be. They have proven nothing yet, and this host does not dial them otherwise.
+    pub fn invited_to(&self) -> Vec<SocketAddr> {
+        self.0.known.borrow().invited_to.clone()
     }
 
-    pub fn set_successors(&self, servers: Vec<SocketAddr>) {
-        self.change(|known| known.successors = servers);
+    pub(crate) fn invite(&self, mut servers: Vec<SocketAddr>) {
+        servers.truncate(limits::SEARCHED_SERVERS);
+        self.change(|known| known.invited_to = servers);
+    }
+
+    pub(in crate::rpc) fn is_of_client(&self) -> bool {
+        self.0.known.borrow().keys.is_none()
+    }
+
+    /// Whether the roll from before this fork leads to a peer.
+    pub(in crate::rpc) fn is_server_of_original(&self, id: Uuid, proof: &Proof) -> bool {
+        self.0.known.borrow().before_fork.as_ref().is_some_and(|roll| server_in(roll, proof) == Some(id))
     }
 
     /// [`Roll::recovered_at`] in the state of this server.
@@ -112,11 +124,10 @@ impl Hosts {
     /// Takes the newest state of this server.
     pub fn set_state(&self, state: &State) {
         self.change(|known| {
-            (known.applied, known.keys) = (
-                EnrollmentView::of(state).roll().map(|row| row.roll.clone()),
-                Some(EnrollmentView::of(state).host_keys()),
-            );
-            known.datacenters = EnrollmentView::of(state).datacenters();
+            let view = EnrollmentView::of(state);
+            known.applied = view.roll().map(|row| row.roll.clone());
+            known.before_fork = view.roll().and_then(|row| Some(row.lost.as_ref()?.roll.clone()));
+            (known.keys, known.datacenters) = (Some(view.host_keys()), view.datacenters());
         });
     }
 

@@ -27,10 +27,12 @@ pub(super) struct KnownHosts {
     pub issued: Option<Arc<Roll>>,
     /// The cluster that has issued it.
     pub cluster: Option<Uuid>,
-    /// The servers of the other cluster that this host has last refused to follow.
-    pub successors: Vec<SocketAddr>,
+    /// Where a fork has last told this host that its servers are.
+    pub invited_to: Vec<SocketAddr>,
     /// The roll in the state of this server.
     pub applied: Option<Arc<Roll>>,
+    /// The roll of the original, if that state is of a fork.
+    pub before_fork: Option<Arc<Roll>>,
     /// `None` on a client agent.
     pub keys: Option<HostKeys>,
     pub datacenters: Datacenters,

@@ -14,6 +14,8 @@ pub(in crate::enrollment) enum Request {
     Apply(Application),
     /// To a WAN port. The keys are as [`Keyring::export`](crate::gossip::Keyring::export) makes them.
     Report(Base64Encoded<(Report, Vec<u8>)>),
+    /// To a WAN port. It has no secret, so it can go to a server that is not trusted yet.
+    Identify,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -36,6 +38,15 @@ pub(in crate::enrollment) enum Response {
     Stored,
     /// The receiver of a report has this newer version of the sender's roll.
     Outdated(u64),
+    Identity(ClusterIdentity),
+}
+
+/// Tells a fork from its original, whose servers can have the same keys.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(in crate::enrollment) struct ClusterIdentity {
+    /// As in the roll of the answering server.
+    pub recovered_at: u64,
+    pub is_declared: bool,
 }
 
 pub(in crate::enrollment) fn decode(response: Result<Vec<u8>, String>) -> Result<Response, EnrollError> {

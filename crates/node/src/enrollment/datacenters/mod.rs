@@ -3,9 +3,11 @@
 //! A server with the token of a new datacenter applies at the primary one (`host/founding.rs`, answered by `admission.rs`). The
 //! first such server creates the datacenter, and the others are referred to it. From then on, each leader reports its roll
 //! and the gossip keys to all other datacenters (`reports.rs`). Both exchanges are enrollments: they need only host keys, so
-//! they also work after any time apart. Start with [`OtherDatacenters`].
+//! they also work after any time apart. `following.rs` decides when the fork of a datacenter takes its place.
+//! Start with [`OtherDatacenters`].
 
 mod admission;
+mod following;
 pub(super) mod messages;
 mod reports;
 
@@ -15,10 +17,12 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use quorate_cluster::internal::enrollment::{Federation, GossipExt};
-use quorate_state::internal::enrollment::{DatacenterRow, Datacenters, EnrollmentView};
+use quorate_state::internal::enrollment::{DatacenterRow, Datacenters, EnrollmentView, Report};
+use quorate_state::internal::fork::ForkView;
 use quorate_world::internal::Retry;
 use quorate_world::internal::enrollment::Proof;
 
+use self::following::Follower;
 use self::messages::Request;
 use self::reports::Reporter;
 use super::guards::Guards;
@@ -31,7 +35,6 @@ use crate::store::{ReadOptions, Store};
 use crate::sync::Mutex;
 use crate::wan::Wan;
 use crate::wan::keyring::PoolKeys;
-use crate::world::Instant;
 
 /// A server's part in the exchanges between datacenters.
 pub(super) struct OtherDatacenters {
@@ -41,9 +44,8 @@ pub(super) struct OtherDatacenters {
     guards: Arc<Guards>,
     /// `None` in the primary datacenter.
     primary: Option<String>,
-    /// When each datacenter has last reported, as the cluster that this server knows.
-    heard: Mutex<BTreeMap<String, Instant>>,
-    started: Instant,
+    /// The last report of a fork of each datacenter, until the leader has decided whether to follow it.
+    offers: Mutex<BTreeMap<String, Report>>,
 }
 
 #[async_trait]
@@ -52,6 +54,7 @@ impl Federation for OtherDatacenters {
         let response = match serde_json::from_slice(request).ok()? {
             Request::Apply(application) => self.admit(proof, application).await,
             Request::Report(Base64Encoded((report, keys))) => self.hear(proof, report, &keys).await,
+            Request::Identify => self.identify(proof).await,
         };
         serde_json::to_vec(&response).ok()
     }
@@ -72,8 +75,7 @@ impl OtherDatacenters {
             keyring: keyring.clone(),
             guards: guards.clone(),
             primary,
-            heard: Mutex::default(),
-            started: store.world().clock.now(),
+            offers: Mutex::default(),
         });
         guards.hosts.set_federation(Arc::downgrade(&(datacenters.clone() as Arc<dyn Federation>)));
         datacenters
@@ -82,7 +84,8 @@ impl OtherDatacenters {
     /// Runs until it is dropped.
     pub(super) async fn run(&self, lan: &Gossip) {
         let reports = while_leading(&self.store, Reporter::new(self));
-        tokio::join!(reports, self.join_pool(), self.exclude_revoked(), self.spread_keys(lan));
+        let forks = while_leading(&self.store, Follower(self));
+        tokio::join!(reports, forks, self.join_pool(), self.exclude_revoked(), self.spread_keys(lan));
     }
 
     fn datacenters(&self) -> Datacenters {
@@ -122,12 +125,11 @@ impl OtherDatacenters {
                 }
             };
             retry.succeed();
-            let (members, datacenters) = (pool.members(), self.datacenters());
+            let (members, datacenters) = (pool.members(), self.store.here(callable));
             let is_missing = |row: &&DatacenterRow| {
                 !members.iter().any(|it| it.life == Life::Alive && row.datacenter.roll.servers.contains_key(&it.id))
             };
-            let joins =
-                Vec::from_iter(datacenters.admitted().filter(is_missing).map(|it| pool.join(&it.datacenter.wan)));
+            let joins = Vec::from_iter(datacenters.iter().filter(is_missing).map(|it| pool.join(&it.datacenter.wan)));
             for error in join_all(joins).await.into_iter().filter_map(Result::err) {
                 tracing::debug!(%error, "cannot join another datacenter");
             }
@@ -186,4 +188,10 @@ impl OtherDatacenters {
         }
         names
     }
+}
+
+/// The datacenters that this one may call. A fork waits until they call it, unless it is declared.
+fn callable(state: &State) -> Vec<DatacenterRow> {
+    let all = EnrollmentView::of(state).datacenters();
+    all.admitted().filter(|row| ForkView::of(state).may_call_datacenter(&row.datacenter.name)).cloned().collect()
 }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -17,8 +18,8 @@ use quorate_state::internal::enrollment::{
 use quorate_world::internal::enrollment::Proof;
 use uuid::Uuid;
 
-use super::OtherDatacenters;
 use super::messages::{Request, Response, decode};
+use super::{OtherDatacenters, callable};
 use crate::enrollment::leader::Duty;
 use crate::enrollment::messages::{Base64Encoded, EnrollError};
 use crate::enrollment::server_name;
@@ -26,7 +27,6 @@ use crate::error::{Error, Result};
 use crate::gossip::Life;
 use crate::limits;
 use crate::state::{Command, Reply, State};
-use crate::sync::MutexExt;
 use crate::tls::cluster_ca;
 use crate::world::{Instant, ProblemKind};
 
@@ -81,7 +81,7 @@ impl OtherDatacenters {
         let keys = self.keyring.export()?;
         let (world, state) = (self.store.world(), self.store.here(State::clone));
         let (own, mut due) = (self.describe(&state).await?, Vec::new());
-        for row in EnrollmentView::of(&state).datacenters().admitted() {
+        for row in callable(&state) {
             let (name, now) = (&row.datacenter.name, world.clock.now());
             let request = Request::Report(Base64Encoded((self.report_to(&state, name, own.clone()), keys.clone())));
             let request = serde_json::to_vec(&request).map_err(|error| Error::Bug(error.to_string()))?;
@@ -140,9 +140,10 @@ impl OtherDatacenters {
         let mut addresses = self.addresses_in_pool(&to.roll);
         addresses.extend(to.wan.iter().take(limits::MAX_SERVERS).filter_map(|text| text.parse::<SocketAddr>().ok()));
         let (own, name) = (self.guards.presented(), server_name(&to.name));
-        let check = |proof: &Proof| match server_in(&to.roll, proof) {
-            Some(_) => Ok(()),
-            None => Err(format!("it is no server of {}", to.name)),
+        let has_met_rebuild = AtomicBool::new(false);
+        let check = |proof: &Proof| {
+            has_met_rebuild.fetch_or(is_rebuilt_from(&to.roll, proof), Relaxed);
+            server_in(&to.roll, proof).map(drop).ok_or_else(|| format!("it is no server of {}", to.name))
         };
         let host = (&own.certificate, (to.ca, &*name));
         let calls =
@@ -155,6 +156,10 @@ impl OtherDatacenters {
                 Err(error) => failures.push(format!("{address}: {error}")),
             }
         }
+        // A rebuilt cluster gets no gossip keys yet. But it may report here once it knows that this datacenter dials it.
+        if has_met_rebuild.load(Relaxed) {
+            self.identities(to, &to.wan).await;
+        }
         outcome.ok_or_else(|| match failures.is_empty() {
             true => "its first server has not reported yet".into(),
             false => failures.join("; "),
@@ -163,36 +168,31 @@ impl OtherDatacenters {
 
     pub(super) async fn hear(&self, proof: &Proof, mut report: Report, keys: &[u8]) -> Result<Response, EnrollError> {
         let is_primary = self.primary.as_ref() == Some(&report.sender.name);
-        report.directory.take_if(|_| !is_primary);
+        if !is_primary {
+            report.directory = None;
+        }
+        // The sender must be a server of its datacenter, as far as that is known here. Only the primary one can be rebuilt.
         let state = self.newest_state().await?;
         let known = EnrollmentView::of(&state).datacenters();
-        let refusal = || {
-            let why = "it does not know this server: the server or its datacenter was revoked, or is very new";
-            EnrollError::Rejected(why.into())
-        };
-        let roll = &known.get(&report.sender.name).ok_or_else(refusal)?.datacenter.roll;
-        let now = self.store.world().clock.now();
-        let is_known = server_in(roll, proof).is_some();
-        if !(is_known || (is_primary && is_rebuilt_from(roll, proof))) {
-            return Err(refusal());
+        let Some(roll) = known.get(&report.sender.name).map(|row| &row.datacenter.roll) else { return Err(unknown()) };
+        let is_listed = server_in(roll, proof).is_some();
+        if !(is_listed || (is_primary && is_rebuilt_from(roll, proof))) {
+            return Err(unknown());
         }
-        // A stolen backup can be rebuilt too, and a stolen disk recovered. So both count only once the original is gone.
-        let is_original = is_known && report.sender.roll.recovered_at == roll.recovered_at;
-        let heard = self.heard.locked().get(&report.sender.name).copied().unwrap_or(self.started);
-        if !is_original && now.since(heard) < limits::ORIGINAL_SILENCE {
-            return Err(EnrollError::Unavailable(format!(
-                "it follows a recovered or rebuilt cluster only after the original has been silent for {:?}",
-                limits::ORIGINAL_SILENCE
-            )));
-        }
-        if is_known && report.sender.roll.version < roll.version {
+        // An old roll would bring back revoked servers.
+        if is_listed && report.sender.roll.version < roll.version {
             return Ok(Response::Outdated(roll.version));
         }
-        if is_original {
-            let mut heard = self.heard.locked();
-            heard.retain(|name, _| known.get(name).is_some());
-            heard.insert(report.sender.name.clone(), now);
+        // A stolen backup can be rebuilt too, and a stolen disk recovered. So nothing of a fork counts until it is followed.
+        if !is_listed || report.sender.roll.recovered_at != roll.recovered_at {
+            self.note_offer(report);
+            return Err(EnrollError::Unavailable(
+                "it follows this fork only while no server of the original answers. At new addresses, the fork also needs \
+                 quorate operator declare-successor"
+                    .into(),
+            ));
         }
+        self.note_dialed_by(&report.sender.name).await?;
         if report.is_news(&state) {
             let change = DatacenterChange::Hear { report, seen: Some(roll.version), now: self.now() };
             if self.store.submit(None, Command::from(change)).await?.reply? != Reply::Done(true) {
@@ -202,6 +202,12 @@ impl OtherDatacenters {
         self.keyring.merge(keys).await?;
         Ok(Response::Stored)
     }
+}
+
+pub(super) fn unknown() -> EnrollError {
+    EnrollError::Rejected(
+        "it does not know this server: the server or its datacenter was revoked, or is very new".into(),
+    )
 }
 
 fn subject(datacenter: &str) -> String {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use quorate_cluster::internal::enrollment::Endorsements;
 use quorate_state::internal::enrollment::{OtherCas, Report, Roll};
+use quorate_state::internal::fork::BackupPosition;
 use quorate_world::internal::enrollment::HostKey;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -20,6 +21,9 @@ use crate::state::enrollment::{JoinTokenRow, SecretHash};
 use crate::storage::small;
 use crate::tls::cluster_ca::Fingerprint;
 use crate::world::World;
+
+/// The file with the credentials of the cluster that this host has last left.
+pub(crate) const FORMER_CREDENTIALS: &str = "former-credentials";
 
 /// Stored as JSON. The configuration reads `identity`, `in_place`, `ca` and `fingerprints` too.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,6 +71,8 @@ pub(super) struct Credentials {
     pub used_join_token: Option<SecretHash>,
     /// The rebuild key in PEM, until `-init` has finished.
     pub rebuild_secret: Option<Secret>,
+    /// The backup of `-init-from`, for as long.
+    pub rebuilt_from: Option<BackupPosition>,
     /// Those of an init file, until `-init` has finished.
     #[serde(default)]
     pub first_join_tokens: Vec<JoinTokenRow>,
@@ -101,6 +107,7 @@ impl Credentials {
             agent_token: None,
             used_join_token: None,
             rebuild_secret: None,
+            rebuilt_from: None,
             first_join_tokens: Vec::new(),
             token_addresses: Vec::new(),
         }
@@ -118,8 +125,17 @@ impl Credentials {
     }
 
     pub async fn save(&self, world: &World, dir: &Path) -> Result<()> {
+        self.save_to(world, &dir.join(Managed::CREDENTIALS)).await
+    }
+
+    /// Keeps them beside those of the cluster that this host is about to follow.
+    pub async fn save_as_former(&self, world: &World, dir: &Path) -> Result<()> {
+        self.save_to(world, &dir.join(FORMER_CREDENTIALS)).await
+    }
+
+    async fn save_to(&self, world: &World, path: &Path) -> Result<()> {
         let text = serde_json::to_string(self).map_err(|error| Error::Bug(error.to_string()))?;
-        super::write(world, &dir.join(Managed::CREDENTIALS), text).await
+        super::write(world, path, text).await
     }
 
     pub fn host_key(&self) -> Result<HostKey> {

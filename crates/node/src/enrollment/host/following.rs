@@ -1,17 +1,15 @@
 //! Decides which server may enroll a host, and when the host follows another cluster.
 //!
 //! The host sends its secrets only to a server for which something vouches ([`voucher`]). A stolen disk can be recovered, and a
-//! stolen backup rebuilt. So a host with a roll names its cluster in each request, and a client agent turns to a successor
-//! only if the original does not answer ([`next_step`]). Its gossip then follows the enrollment.
+//! stolen backup rebuilt. So a host with a roll names its cluster in each request, and a client agent turns to a fork
+//! only by the rule of [`ForkSighting::may_follow`] ([`next_step`]). Its gossip then follows the enrollment.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use quorate_cluster::internal::enrollment::{is_rebuilt_from, server_in};
+use quorate_cluster::internal::fork::{ForkSighting, Stay};
 use quorate_state::internal::enrollment::Roll;
 use quorate_world::internal::enrollment::Proof;
-
-use crate::limits;
 
 /// What vouches for a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,7 +52,7 @@ pub(super) fn voucher(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wanted {
     Original,
-    Successor,
+    Fork,
 }
 
 /// What the servers have shown in a round in which none has decided.
@@ -69,9 +67,14 @@ pub(super) struct Round {
 }
 
 impl Round {
-    /// A recovered cluster has newer data than one from a backup.
-    pub fn successors(&self) -> &[SocketAddr] {
-        if self.recovered.is_empty() { &self.rebuilt } else { &self.recovered }
+    /// A recovered cluster comes first, because it has newer data than one from a backup.
+    pub fn forks(&self) -> Vec<SocketAddr> {
+        [&self.recovered[..], &self.rebuilt].concat()
+    }
+
+    /// Whether the host takes the credentials that a fork offers after this round.
+    pub fn may_follow(&self, is_dialed: bool, is_declared: bool) -> Result<(), Stay> {
+        ForkSighting { has_original: self.has_original, is_dialed, is_declared }.may_follow()
     }
 }
 
@@ -82,19 +85,16 @@ pub(super) enum Step {
     Stay,
 }
 
-/// What a host does after a round. `silence` is the time since it has last known of a live server of its cluster.
-pub(super) fn next_step(round: &Round, finished_rounds: u32, is_server: bool, silence: Duration) -> Step {
-    // A server never changes its cluster here, and no host does while its cluster answers.
-    if is_server || round.has_original || round.successors().is_empty() {
-        return Step::Stay;
-    }
-    if !round.recovered.is_empty() && silence < limits::ORIGINAL_SILENCE {
+/// What a host does after a round.
+pub(super) fn next_step(round: &Round, finished_rounds: u32, is_server: bool) -> Step {
+    // A server never changes its cluster, and no host asks a fork while its own cluster answers.
+    if is_server || round.has_original || round.forks().is_empty() {
         return Step::Stay;
     }
     match finished_rounds {
         // The original gets a second round, because a cut of this host may have ended in the middle of the first one.
         1 => Step::Ask(Wanted::Original),
-        2 => Step::Ask(Wanted::Successor),
+        2 => Step::Ask(Wanted::Fork),
         _ => Step::Stay,
     }
 }
@@ -104,22 +104,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_client_agent_whose_cluster_is_silent_follows_a_successor() {
-        let (server, long) = (vec![SocketAddr::from(([127, 0, 0, 1], 8300))], limits::ORIGINAL_SILENCE);
+    fn only_a_client_agent_whose_cluster_does_not_answer_asks_a_fork() {
+        let server = vec![SocketAddr::from(([127, 0, 0, 1], 8300))];
         let recovered = || Round { recovered: server.clone(), ..Round::default() };
         let rebuilt = || Round { rebuilt: server.clone(), ..Round::default() };
         let cases = [
-            ("nobody answers", Round::default(), 1, false, long, Step::Stay),
-            ("the first round", recovered(), 1, false, long, Step::Ask(Wanted::Original)),
-            ("the second round", recovered(), 2, false, long, Step::Ask(Wanted::Successor)),
-            ("the successor does not decide", recovered(), 3, false, long, Step::Stay),
-            ("a short silence", recovered(), 2, false, long / 2, Step::Stay),
-            ("a rebuilt cluster", rebuilt(), 2, false, Duration::ZERO, Step::Ask(Wanted::Successor)),
-            ("the original answers", Round { has_original: true, ..rebuilt() }, 2, false, long, Step::Stay),
-            ("a server", recovered(), 2, true, long, Step::Stay),
+            ("nobody answers", Round::default(), 1, false, Step::Stay),
+            ("the first round", recovered(), 1, false, Step::Ask(Wanted::Original)),
+            ("the second round", recovered(), 2, false, Step::Ask(Wanted::Fork)),
+            ("the fork does not decide", recovered(), 3, false, Step::Stay),
+            ("a rebuilt cluster", rebuilt(), 2, false, Step::Ask(Wanted::Fork)),
+            ("the original answers", Round { has_original: true, ..rebuilt() }, 2, false, Step::Stay),
+            ("a server", recovered(), 2, true, Step::Stay),
         ];
-        for (name, round, finished_rounds, is_server, silence, expected) in cases {
-            assert_eq!(next_step(&round, finished_rounds, is_server, silence), expected, "{name}");
+        for (name, round, finished_rounds, is_server, expected) in cases {
+            assert_eq!(next_step(&round, finished_rounds, is_server), expected, "{name}");
         }
     }
 }

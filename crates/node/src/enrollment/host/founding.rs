@@ -55,7 +55,9 @@ impl Host {
                     error => error,
                 })
             }
-            Response::Stored | Response::Outdated(_) => Err(Error::Bug("an application is no report".into()).into()),
+            Response::Stored | Response::Outdated(_) | Response::Identity(_) => {
+                Err(Error::Bug("an application is no report".into()).into())
+            }
         }
     }
 

@@ -11,14 +11,15 @@ use quorate_base::internal::probe;
 use quorate_cluster::internal::KEYRING_FILE;
 use quorate_cluster::internal::StoreExt;
 use quorate_cluster::internal::enrollment::Endorsements;
-use quorate_state::internal::ROLL_VERSION;
 use quorate_state::internal::enrollment::{EnrollmentView, RollChange};
+use quorate_state::internal::fork::{BackupPosition, ForkChange};
+use quorate_state::internal::{FORK_VERSION, ROLL_VERSION};
 use quorate_world::internal::Retry;
 use quorate_world::internal::enrollment::HostKey;
 
 use super::credentials::Credentials;
 use super::{Host, write};
-use crate::archive::Purpose;
+use crate::archive::{Archive, Purpose};
 use crate::backup::Decoder;
 use crate::config::{Config, HostIdentity, Managed};
 use crate::enrollment::messages::Base64Encoded;
@@ -67,14 +68,15 @@ pub(super) async fn check_no_cluster(world: &World, config: &Config) -> Result<(
 
 pub(super) async fn create_credentials(
     world: &World,
-    settings: &Managed,
+    (settings, datacenter): (&Managed, &str),
     identity: impl Fn(Fingerprint) -> HostIdentity,
 ) -> Result<Credentials> {
     let file = InitFile::of(settings);
-    let (Issued { certificate, key }, rebuild_key) = match &settings.init_from {
-        None if let Some(file) = file => (Issued { certificate: file.ca.clone(), key: file.ca_key.0.clone() }, None),
-        None => (cluster_ca::create(world)?, None),
-        Some(backup) => Box::pin(read_ca(world, backup, settings))
+    let new = |ca| FirstSecrets { ca, rebuild_key: None, backup: None };
+    let FirstSecrets { ca: Issued { certificate, key }, rebuild_key, backup } = match &settings.init_from {
+        None if let Some(file) = file => new(Issued { certificate: file.ca.clone(), key: file.ca_key.0.clone() }),
+        None => new(cluster_ca::create(world)?),
+        Some(backup) => Box::pin(read_secrets(world, backup, settings, datacenter))
             .await
             .map_err(|error| Error::Operator(format!("init_from: {}: {error}", backup.display())))?,
     };
@@ -86,32 +88,57 @@ pub(super) async fn create_credentials(
         ca_key: Some(Secret(key)),
         admin: Some((world.entropy.uuid(), admin)),
         rebuild_secret: Some(Secret(rebuild_key.unwrap_or_else(|| HostKey::generate(world)).pem())),
+        rebuilt_from: backup,
         ..Credentials::new(world, identity)
     })
 }
 
-/// With the key by which the backup's client agents recognize a rebuilt cluster.
-async fn read_ca(world: &World, backup: &Path, settings: &Managed) -> anyhow::Result<(Issued, Option<HostKey>)> {
+/// What a new cluster begins with.
+struct FirstSecrets {
+    ca: Issued,
+    /// The key by which the client agents of a backup recognize a rebuilt cluster.
+    rebuild_key: Option<HostKey>,
+    backup: Option<BackupPosition>,
+}
+
+async fn read_secrets(
+    world: &World,
+    backup: &Path,
+    settings: &Managed,
+    datacenter: &str,
+) -> anyhow::Result<FirstSecrets> {
     let identity = Identity { file: settings.init_identity.as_deref(), option: "-init-identity" };
     let mut reader = BackupReader::open(world, backup, identity).await?;
     let mut decoder = Decoder::new(world, Purpose::Load);
     while let Some(piece) = reader.next().await? {
         decoder.feed(piece).await?;
     }
-    let state = decoder.finish().await?.archive.state;
+    let Archive { meta, state, .. } = decoder.finish().await?.archive;
+    // The hosts have the name in their credentials, so a cluster with another one would get none of them.
+    if let Some(name) = EnrollmentView::of(&state).own_datacenter()
+        && !name.eq_ignore_ascii_case(datacenter)
+    {
+        anyhow::bail!(
+            "it is a backup of the datacenter {name}, and this server would be in {datacenter}: add -datacenter={name}"
+        );
+    }
     if EnrollmentView::of(&state).has_begun_in_place() && has_implied_deny(settings) {
         anyhow::bail!(
             "its cluster has moved to join tokens, and may have allowed by default: set acl.default_policy to \"allow\" or \"deny\""
         );
     }
-    let rebuild_key = |ca: &CaRow| match EnrollmentView::of(&state).roll() {
-        Some(row) => HostKey::from_pem(&row.rebuild_secret.as_ref()?.0),
+    let Some(ca) = state.cluster_ca() else {
+        anyhow::bail!("its cluster was not created with -init: use -init instead, and then restore it");
+    };
+    let rebuild_key = match EnrollmentView::of(&state).roll() {
+        Some(row) => row.rebuild_secret.as_ref().and_then(|secret| HostKey::from_pem(&secret.0)),
         None => Some(leader::rebuild_key_of_ca(&ca.key)),
     };
-    match state.cluster_ca() {
-        Some(ca) => Ok((Issued { certificate: ca.certificate.clone(), key: ca.key.0.clone() }, rebuild_key(ca))),
-        None => anyhow::bail!("its cluster was not created with -init: use -init instead, and then restore it"),
-    }
+    Ok(FirstSecrets {
+        ca: Issued { certificate: ca.certificate.clone(), key: ca.key.0.clone() },
+        rebuild_key,
+        backup: Some(BackupPosition { cluster: meta.own.cluster, revision: meta.own.revision }),
+    })
 }
 
 impl Host {
@@ -151,6 +178,11 @@ impl Host {
             commit(store, RollChange::Identify { name, hash, id: self.id, key }.into()).await?;
             commit(store, RollChange::Start(leader::rebuild_key(&rebuild_key)).into()).await?;
         }
+        if let Some(backup) = self.credentials.rebuilt_from
+            && store.here(State::cluster_version) >= FORK_VERSION
+        {
+            commit(store, ForkChange::BeginRebuild(backup).into()).await?;
+        }
         for token in self.credentials.first_join_tokens.clone() {
             commit(store, Command::Enrollment(Change::CreateToken { token, now: world.clock.wall().0 }.into())).await?;
         }
@@ -177,7 +209,8 @@ impl Host {
             "# This token has all permissions, and no other host has this file. Keep a copy in a safe place.\n";
         write(&self.world, &path, comment.to_owned() + &exports.concat()).await?;
         probe!("the first server has written admin.env, and has not noted that");
-        self.update(|it| (it.admin, it.rebuild_secret, it.first_join_tokens) = Default::default()).await?;
+        self.update(|it| (it.admin, it.rebuild_secret, it.rebuilt_from, it.first_join_tokens) = Default::default())
+            .await?;
         tracing::info!("created the cluster. To add hosts, run: . {} && quorate join-token create", path.display());
         Ok(())
     }

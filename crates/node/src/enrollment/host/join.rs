@@ -35,8 +35,7 @@ struct Claim {
 }
 
 impl Host {
-    /// Enrolls before the node starts, and waits for a server as `retry_max` allows. A recovered cluster that has
-    /// answered is waited for without a limit.
+    /// Enrolls before the node starts, and waits for a server as `retry_max` allows.
     pub(super) async fn join(&mut self, join: &Join) -> Result<()> {
         let world = self.world.clone();
         let encrypt = Encrypt { key: None, accepts_plain: false, connects_plain: false, keyring_file: true };
@@ -48,9 +47,7 @@ impl Host {
             match Box::pin(self.try_to_join(&keyring)).await {
                 Ok(()) => break,
                 Err(EnrollError::Unavailable(why))
-                    if timeout.is_zero()
-                        || world.clock.now().since(started) < timeout
-                        || !self.guards.hosts.successors().is_empty() =>
+                    if timeout.is_zero() || world.clock.now().since(started) < timeout =>
                 {
                     probe!("a joining host finds no server that can enroll it");
                     tracing::warn!("cannot join the cluster yet: {why}");
@@ -67,7 +64,10 @@ impl Host {
     /// version of the roll, or 0.
     pub(super) async fn enroll(&mut self, keyring: &Keyring, via: Via) -> Result<u64, EnrollError> {
         let (Claim { secret, key }, response) = Box::pin(self.authenticate(via)).await?;
-        self.heard = self.world.clock.now();
+        let is_other_cluster = self.credentials.cluster.zip(response.cluster).is_some_and(|(own, new)| own != new);
+        if is_other_cluster && !self.credentials.identity.server {
+            self.credentials.save_as_former(&self.world, &self.settings.dir).await?;
+        }
         let roll = response.roll.clone().map(|roll| roll.0);
         // Before any write, because a full disk must not keep a revoked server trusted.
         if let Some(roll) = &roll {

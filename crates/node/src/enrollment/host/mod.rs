@@ -31,9 +31,10 @@ use quorate_world::internal::enrollment::HostKey;
 use uuid::Uuid;
 
 use self::credentials::Credentials;
+pub(crate) use self::credentials::FORMER_CREDENTIALS;
 pub(crate) use self::init::ADMIN_ENV;
 use super::datacenters::OtherDatacenters;
-use super::guards::Guards;
+use super::guards::{Guards, Inviter};
 use super::issuer::Issuer;
 use super::{leader, messages};
 use crate::config::{Config, HostIdentity, Managed};
@@ -46,7 +47,7 @@ use crate::secret::Secret;
 use crate::storage::small;
 use crate::store::Store;
 use crate::wan::Wan;
-use crate::world::{Instant, World};
+use crate::world::World;
 
 /// This node as an enrolled host, or as one that is about to enroll.
 pub(crate) struct Host {
@@ -60,15 +61,13 @@ pub(crate) struct Host {
     /// The addresses in the configuration, where servers may be.
     retry_join: Vec<String>,
     guards: Arc<Guards>,
-    /// When this process has started, or has last known of a live server of its cluster.
-    heard: Instant,
     /// That of this server, once it runs.
     issuer: Option<Arc<Issuer>>,
     datacenters: Option<Arc<OtherDatacenters>>,
 }
 
 impl Host {
-    /// Creates or obtains what is missing in a locked data directory, and tells the configuration where the servers are.
+    /// Creates or obtains what is missing in a locked data directory.
     /// Only a host without a certificate waits for a server. A host that begins to join gets a new id.
     /// `None` if the host has no join token, and is no host of `-init`.
     ///
@@ -106,7 +105,6 @@ impl Host {
             let mut host = Box::new(Host {
                 world: world.clone(),
                 guards: Guards::new(world, hosts, certificate::presented(&credentials, &chain)?).into(),
-                heard: world.clock.now(),
                 issuer: None,
                 datacenters: None,
                 credentials,
@@ -134,9 +132,22 @@ impl Host {
             if config.backup.as_ref().is_some_and(|backup| backup.dir == host.path(Managed::BACKUPS)) {
                 host.create_dir(Managed::BACKUPS).await?;
             }
-            config.join.retry_join.extend(host.credentials.servers.iter().map(ToString::to_string));
             Ok(Some(host))
         })
+    }
+
+    /// The other servers, as last seen.
+    pub fn known_servers(&self) -> impl Iterator<Item = String> {
+        self.credentials.servers.iter().map(ToString::to_string)
+    }
+
+    /// A fork must not call the servers of its original.
+    pub async fn forget_servers(&mut self) -> Result<()> {
+        self.update(|credentials| credentials.servers.clear()).await
+    }
+
+    pub fn inviter(&self) -> Inviter {
+        Inviter(self.guards.clone())
     }
 
     /// Makes the guards of the port for servers and of gossip admit only hosts. It comes before the ports open.
@@ -259,7 +270,7 @@ async fn open_credentials(world: &World, config: &Config, settings: &Managed, id
         }
         _ if settings.init && !config.read_replica => {
             init::check_no_cluster(world, config).await?;
-            init::create_credentials(world, settings, identity).await?
+            init::create_credentials(world, (settings, &config.datacenter), identity).await?
         }
         _ => return Err(Error::Operator("this host has not joined a cluster yet: give it -join-token".into())),
     };

@@ -52,9 +52,6 @@ impl Host {
         let is_server = self.credentials.identity.server;
         let members = gossip.members();
         let is_isolated = !members.iter().any(|member| member.id != self.id && member.server().is_some());
-        if !is_isolated {
-            self.heard = self.world.clock.now();
-        }
         // The last server forgets those that have left. A client agent keeps them, because new ones may come there.
         let has_left = |member: &Member| member.server_port.is_some() && member.life == Life::Left;
         if !is_isolated || (is_server && members.iter().any(has_left)) {

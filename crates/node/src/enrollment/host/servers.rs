@@ -28,35 +28,31 @@ impl Host {
     ) -> Outcome {
         let own = HostCertificate::new(key, "", &Endorsements::default().encode(), true)?;
         let (mut failures, mut round) = (Vec::new(), Round::default());
-        let mut servers = self.candidates(&mut failures).await;
+        let dialed = self.dialed_addresses(&mut failures).await;
+        let invited = self.guards.hosts.invited_to().into_iter().filter(|server| !dialed.contains(server));
+        let mut servers = Vec::from_iter(dialed.iter().copied().chain(invited));
         servers.sort_by_key(|server| Some(server.ip()) != first);
         let mut step = Step::Ask(Wanted::Original);
         for finished_rounds in 1.. {
             let Step::Ask(wanted) = step else { break };
+            let last = std::mem::take(&mut round);
             request.cluster = self.cluster();
-            if wanted == Wanted::Successor {
-                probe!("a client agent enrolls with the successor of its cluster");
-                (request.cluster, servers) = (None, round.successors().to_vec());
+            if wanted == Wanted::Fork {
+                (request.cluster, servers) = (None, last.forks());
             }
-            round = Round::default();
             for server in &servers {
-                if let Some(response) = self.ask(*server, (&own, &request), wanted, &mut round).await? {
-                    return Ok(response);
+                let Some(response) = self.ask(*server, (&own, &request), wanted, &mut round).await? else { continue };
+                if wanted == Wanted::Fork
+                    && let Err(stay) = last.may_follow(dialed.contains(server), response.is_declared)
+                {
+                    probe!("a client agent does not follow an undeclared fork");
+                    round.failures.push(format!("{server}: {stay}"));
+                    continue;
                 }
+                probe!(wanted == Wanted::Fork, "a client agent enrolls with the successor of its cluster");
+                return Ok(response);
             }
-            let silence = self.world.clock.now().since(self.heard);
-            step = next_step(&round, finished_rounds, self.credentials.identity.server, silence);
-        }
-        if !round.recovered.is_empty() && !self.credentials.identity.server {
-            probe!("a client agent waits until its lost servers are silent");
-            if self.guards.hosts.successors().is_empty() {
-                self.guards.hosts.set_successors(round.recovered.clone());
-            }
-            tracing::warn!(
-                servers = ?round.recovered,
-                "this agent follows a recovered cluster only after the original has been silent for {:?}",
-                limits::ORIGINAL_SILENCE
-            );
+            step = next_step(&round, finished_rounds, self.credentials.identity.server);
         }
         let failures = [failures, round.failures].concat().join("; ");
         Err(EnrollError::Unavailable(format!("{failures}. Check that a server runs there, and that its port is open")))
@@ -120,8 +116,8 @@ impl Host {
         !is_current && self.cluster().zip(response.cluster).is_some_and(|(ours, theirs)| rpc::supersedes(ours, theirs))
     }
 
-    /// The last known servers from a random one on, and then the addresses from the join token, the configuration and gossip.
-    async fn candidates(&self, failures: &mut Vec<String>) -> Vec<SocketAddr> {
+    /// The last known servers from a random one on, and then the addresses from the join token and the configuration.
+    async fn dialed_addresses(&self, failures: &mut Vec<String>) -> Vec<SocketAddr> {
         let mut servers = self.credentials.servers.clone();
         let first = self.world.entropy.below(servers.len().max(1) as u64);
         servers.rotate_left(first as usize);
@@ -132,7 +128,6 @@ impl Host {
                 Err(error) => failures.push(format!("{text}: {error}")),
             }
         }
-        servers.extend(self.guards.hosts.successors());
         let mut seen = BTreeSet::new();
         servers.retain(|server| seen.insert(*server));
         servers

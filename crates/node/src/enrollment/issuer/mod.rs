@@ -15,6 +15,7 @@ use quorate_cluster::internal::StoreExt;
 use quorate_cluster::internal::enrollment::Registrar;
 use quorate_state::internal::ROLL_VERSION;
 use quorate_state::internal::enrollment::{EnrollmentView, OtherCas, PublicKey, RollChange};
+use quorate_state::internal::fork::ForkView;
 use quorate_world::internal::enrollment::succession;
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -140,6 +141,7 @@ impl Issuer {
             attestation,
             agent_token,
             endorsements,
+            is_declared: self.store.here(|state| ForkView::of(state).is_declared()),
         })
     }
 

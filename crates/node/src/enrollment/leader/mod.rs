@@ -24,7 +24,7 @@ use crate::store::Store;
 
 /// Work that a server repeats while it leads.
 #[async_trait]
-pub(super) trait Duty: Send {
+pub(crate) trait Duty: Send {
     /// For the problem that a lasting failure causes.
     const NAME: &'static str;
     const PERIOD: Duration;
@@ -37,7 +37,7 @@ pub(super) trait Duty: Send {
 }
 
 /// Runs until it is dropped.
-pub(super) async fn while_leading<D: Duty>(store: &Store, mut duty: D) {
+pub(crate) async fn while_leading<D: Duty>(store: &Store, mut duty: D) {
     let mut retry = Retry::new(store.world(), D::NAME, D::PERIOD);
     loop {
         store.world().sleep(D::PERIOD).await;

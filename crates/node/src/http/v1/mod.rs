@@ -37,6 +37,7 @@ pub(super) mod session;
 pub(super) mod snapshot;
 pub(super) mod status;
 pub(super) mod stream;
+pub(super) mod successor;
 pub(super) mod summary;
 pub(super) mod txn;
 mod visible;

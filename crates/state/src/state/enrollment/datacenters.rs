@@ -226,7 +226,7 @@ impl State {
         Ok(true)
     }
 
-    fn hear_report(&mut self, report: &Report, seen: Option<u64>, now: u64) -> Result<bool> {
+    pub(in crate::state) fn hear_report(&mut self, report: &Report, seen: Option<u64>, now: u64) -> Result<bool> {
         let known = self.enrollment().datacenters();
         let sender = known.get(&report.sender.name);
         if sender.map(|row| row.datacenter.roll.version) != seen {
@@ -245,6 +245,16 @@ impl State {
         }
         known.changed_by(report).into_iter().for_each(|row| self.set_datacenter(row));
         Ok(true)
+    }
+
+    /// Gives a datacenter an earlier roll again, unless it was revoked or founded anew since.
+    pub(in crate::state) fn put_back_datacenter(&mut self, former: Datacenter) -> bool {
+        let known = self.enrollment().datacenters();
+        let is_same = known.get(&former.name).is_some_and(|row| row.datacenter.founder == former.founder);
+        if is_same {
+            self.set_datacenter(known.replaced(former));
+        }
+        is_same
     }
 
     /// Also the tickets that another datacenter has not received yet.

@@ -113,11 +113,17 @@ pub enum Change {
     Roll(roll::Sealed),
     #[doc(hidden)]
     Rotate(rotation::RotationChange),
+    #[doc(hidden)]
+    Internal(super::internal_command::SealedCommand),
 }
 
 impl Change {
     pub(super) fn first_version(&self) -> u8 {
-        if matches!(self, Change::Roll(_) | Change::Rotate(_)) { super::cluster::ROLL_VERSION } else { VERSION }
+        match self {
+            Change::Internal(command) => command.first_version(),
+            Change::Roll(_) | Change::Rotate(_) => super::cluster::ROLL_VERSION,
+            _ => VERSION,
+        }
     }
 }
 
@@ -207,6 +213,7 @@ impl State {
             Change::Join { token, host, replaces } => self.join_host(token, host, *replaces, None, step)?,
             Change::Roll(change) => self.change_roll(&change.0, step)?,
             Change::Rotate(change) => self.rotate(change, step)?,
+            Change::Internal(command) => command.apply(self)?,
         };
         // No read waits for these tables.
         step.changed |= has_changed;

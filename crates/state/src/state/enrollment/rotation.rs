@@ -16,7 +16,7 @@ use crate::codec::stored;
 use crate::limits::{MAX_FORMER_CAS, ROTATION_NAMES};
 use crate::secret::Secret;
 use crate::state::acl::{self, Token};
-use crate::state::cluster::ROLL_VERSION;
+use crate::state::cluster::{FORK_VERSION, ROLL_VERSION};
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{Restore, Restoring};
 use crate::state::refusal::Result;
@@ -346,8 +346,16 @@ impl State {
     /// A rebuilt cluster continues the overlap of the backup's CAs, because clients may still trust only a former one.
     fn keep_rotation(&mut self, at: &Restoring<'_>) {
         tables(self).rotation = at.own.enrollment.rotation.clone();
-        let (own, mut saved) = (at.own.enrollment().rotation(), at.backup.enrollment().rotation());
-        if at.own.cluster_ca().is_none() || !is_rebuilt(at) || !own.former.is_empty() || saved.former.is_empty() {
+        let (mut own, mut saved) = (at.own.enrollment().rotation(), at.backup.enrollment().rotation());
+        if at.own.cluster_ca().is_none() || !is_rebuilt(at) {
+            return;
+        }
+        // An older backup must not bring back a root of the mesh that this one has replaced.
+        if saved.has_rotated_mesh && at.own.cluster_version() >= FORK_VERSION {
+            own.has_rotated_mesh = true;
+            tables(self).rotation.insert(Key::from(""), own.clone());
+        }
+        if !own.former.is_empty() || saved.former.is_empty() {
             return;
         }
         saved.distrust_stolen_cas();

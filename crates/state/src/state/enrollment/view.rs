@@ -81,6 +81,12 @@ impl<'a> EnrollmentView<'a> {
         host.accessor == accessor || self.key_row_of(host).is_some_and(|key| key.former_token == Some(accessor))
     }
 
+    /// The name of the datacenter, as the ACL tokens of its hosts have it.
+    pub fn own_datacenter(self) -> Option<&'a str> {
+        let mut tokens = self.0.enrolled_hosts().filter_map(|host| self.0.acl.token(host.accessor));
+        tokens.find_map(|row| Some(&*row.token.grants.nodes.first()?.datacenter))
+    }
+
     /// The rotation under way, or the last one. Before the first rotation, it is one that is done.
     pub fn rotation(self) -> RotationRow {
         self.0.enrollment.rotation.get(b"").map(|row| RotationRow::clone(row)).unwrap_or_default()

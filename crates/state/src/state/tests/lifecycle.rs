@@ -128,6 +128,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     };
     let mut backup = empty();
     must(&mut backup, set(mark, "staged"));
+    let [rebuild, dialed, followed] = enrollment::datacenters::tests::fork_commands(mark);
     let [cluster_ca, join_token, host] = enrollment::tests::commands(mark);
     let [host_key, roll] = enrollment::tests::roll_commands(mark);
     vec![
@@ -192,6 +193,9 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         roll,
         enrollment::rotation::tests::command(mark),
         enrollment::datacenters::tests::command(mark),
+        rebuild,
+        dialed,
+        followed,
         (id::POLICIES, acl(Change::SetPolicy { id, new, policy: Policy { name: name.clone(), ..Policy::default() } })),
         (id::ROLES, acl(Change::SetRole { id, new, role: Role { name: name.clone(), ..Role::default() } })),
         (id::AUTH_METHODS, acl(Change::SetAuthMethod(AuthMethod { name: name.clone(), ..AuthMethod::default() }))),
@@ -404,6 +408,8 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::STAGED, "the memory of the smallest server, or MAX_ARCHIVE_DATA"),
     (id::RESTORE_PLAN, "one row"),
     (id::SIZING, "one row"),
+    (id::FORK, "one row"),
+    (id::FOLLOWED, "a row for each other datacenter"),
     (id::JOIN_TOKENS, "MAX_JOIN_TOKENS rows"),
     (id::PROTECTIONS, "MAX_ERASURES rows, and what the source of each replica has"),
     (id::UPLOADS, "MAX_UPLOADS"),

@@ -461,4 +461,11 @@ kinds! {
     TaskFailing, "task_failing", Warning, SUSTAINED,
         "a background task keeps failing",
         "remove the cause that the message names, and look for other problems of the servers; the task tries again";
+
+    /// Within the last day, this client agent or this datacenter has left its cluster for a
+    /// [fork](docs/reference/backups.md#forks) of it. After a recovery or a rebuild, that is what you want. If the fork is a
+    /// drill, [go back](docs/operate/recovery.md#a-host-has-followed-the-wrong-cluster).
+    ClusterChanged, "cluster_changed", Warning, CONDITION,
+        "now follows a recovered or rebuilt cluster",
+        "nothing after a recovery of yours; otherwise stop that cluster, and go back with quorate operator unfollow";
 }

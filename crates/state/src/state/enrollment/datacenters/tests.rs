@@ -3,6 +3,7 @@
 use super::*;
 use crate::secret::Secret;
 use crate::state::ext::StateExt;
+use crate::state::fork::ForkChange;
 use crate::state::{Entry, LogTime, Reply};
 
 fn datacenter(name: &str, version: u64, server: u8) -> Datacenter {
@@ -14,6 +15,16 @@ fn datacenter(name: &str, version: u64, server: u8) -> Datacenter {
 pub(in crate::state) fn command(mark: &str) -> (u8, Command) {
     let report = Report { sender: datacenter(mark, 1, 1), directory: None };
     (table::id::DATACENTERS, DatacenterChange::Hear { report, seen: None, now: 0 }.into())
+}
+
+/// The commands that fill the tables of `state/fork.rs`. They come after [`command`].
+pub(in crate::state) fn fork_commands(mark: &str) -> [(u8, Command); 3] {
+    let report = Report { sender: datacenter(mark, 2, 2), directory: None };
+    [
+        (table::id::FORK, ForkChange::BeginRebuild(Default::default()).into()),
+        (table::id::FORK, ForkChange::DialedBy(mark.into()).into()),
+        (table::id::FOLLOWED, ForkChange::Follow { report, seen: 1, now: 0 }.into()),
+    ]
 }
 
 fn hear(state: &mut State, seen: Option<u64>, others: &[Datacenter], tickets: &[JoinTokenRow]) -> bool {
@@ -49,4 +60,27 @@ fn a_directory_brings_back_no_server_and_revokes_what_it_omits() {
     hear(state, Some(1), &[], &[]);
     assert!(third(state).is_revoked());
     assert_eq!(third(state).former, [2, 4].map(Uuid::from_u128));
+}
+
+#[test]
+fn a_datacenter_goes_back_to_the_cluster_that_it_has_left_unless_that_was_revoked() {
+    let state = &mut State::default();
+    let servers =
+        |state: &State| state.enrollment().datacenters().get("dc1").map(|row| row.datacenter.roll.servers.clone());
+    hear(state, None, &[], &[]);
+    let report = Report { sender: datacenter("dc1", 7, 2), directory: None };
+    let (original, follow) = (servers(state), |seen| ForkChange::Follow { report: report.clone(), seen, now: 0 });
+    let unfollow = ForkChange::Unfollow("dc1".into());
+    assert_eq!(
+        [&unfollow, &follow(0), &follow(1)].map(|change| state.change_fork(change).unwrap()),
+        [false, false, true]
+    );
+    assert_ne!(servers(state), original);
+    assert!(state.change_fork(&unfollow).unwrap() && !state.change_fork(&unfollow).unwrap());
+    assert_eq!(servers(state), original);
+
+    assert!(state.change_fork(&follow(1)).unwrap());
+    state.change_datacenters(&DatacenterChange::Revoke("dc1".into())).unwrap();
+    assert!(!state.change_fork(&unfollow).unwrap());
+    assert_eq!(servers(state), None);
 }

@@ -1,0 +1,17 @@
+//! The body of `/v1/operator/successor`.
+
+use serde::{Deserialize, Serialize};
+
+/// Whether a cluster is a fork, and whom it calls as the successor of its original.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct SuccessorStatus {
+    /// Whether the cluster has started from a recovery, from the copy of an only server, or with `-init-from`.
+    pub fork: bool,
+    /// Whether an administrator has declared it the successor.
+    pub declared: bool,
+    /// The number of agents in the catalog that are no live members of this cluster.
+    pub missing_hosts: usize,
+    /// The other datacenters that have joined with a token.
+    pub datacenters: Vec<String>,
+}

@@ -1,0 +1,81 @@
+//! Decides what a server does when it meets a fork of its cluster, or the original of its own fork.
+//!
+//! The handshake keeps the two clusters apart in any case. But clients can still reach both, and then a lock has two holders.
+//! So the server stops for good where it is certain that the other cluster is the one that counts.
+
+use uuid::Uuid;
+
+use crate::rpc::{is_copy_of, supersedes};
+
+/// This server has met a server of another cluster.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Meeting {
+    pub own_cluster: Uuid,
+    pub other_cluster: Uuid,
+    /// The other server has answered at the address that this cluster's membership has for it.
+    pub is_at_member_address: bool,
+    /// This server is the only member of its cluster.
+    pub is_alone: bool,
+    /// An administrator has declared this cluster the successor of its original.
+    pub is_declared: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Reaction {
+    /// Refuses the other server, and goes on.
+    Refuse,
+    StopAsLost,
+    StopAsCopy,
+}
+
+impl Meeting {
+    pub fn reaction(self) -> Reaction {
+        // An operator has recovered a member in its place, and has left this server off the list. A drill or a stolen disk
+        // can announce any other address.
+        if supersedes(self.other_cluster, self.own_cluster) && self.is_at_member_address {
+            return Reaction::StopAsLost;
+        }
+        // The original runs, and nobody has decided for this copy, by a declaration or by adding servers to it.
+        if is_copy_of(self.own_cluster, self.other_cluster) && self.is_alone && !self.is_declared {
+            return Reaction::StopAsCopy;
+        }
+        Reaction::Refuse
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Reaction::*;
+    use super::*;
+    use crate::rpc::lineage::{copy_of, successor};
+    use crate::world::Entropy;
+
+    struct Ones;
+
+    impl Entropy for Ones {
+        fn fill(&self, buffer: &mut [u8]) {
+            buffer.fill(1);
+        }
+    }
+
+    #[test]
+    fn only_a_lost_server_and_a_lone_undeclared_copy_stop() {
+        let (original, stranger) = (Uuid::from_u128(7 << 90), Uuid::from_u128(9 << 90));
+        let (recovered, copy) = (successor(original, &Ones), copy_of(original, &Ones));
+        // The two clusters, and then: at a member's address, alone, declared.
+        for (name, own_cluster, other_cluster, [is_at_member_address, is_alone, is_declared], expected) in [
+            ("a lost server meets the survivor", original, recovered, [true, false, false], StopAsLost),
+            ("a server meets a drill", original, recovered, [false, false, false], Refuse),
+            ("a server meets an old copy of a member", original, copy, [true, false, false], Refuse),
+            ("a survivor meets a lost server", recovered, original, [true, true, false], Refuse),
+            ("a copy meets its original", copy, original, [false, true, false], StopAsCopy),
+            ("a declared copy does", copy, original, [false, true, true], Refuse),
+            ("a copy with further servers does", copy, original, [false, false, false], Refuse),
+            ("a copy meets a copy of itself", copy, copy_of(copy, &Ones), [false, true, false], Refuse),
+            ("a copy meets a stranger", copy, stranger, [true, true, false], Refuse),
+        ] {
+            let meeting = Meeting { own_cluster, other_cluster, is_at_member_address, is_alone, is_declared };
+            assert_eq!(meeting.reaction(), expected, "{name}");
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! Makes the data of a stopped server the first state of a fork: in a recovery, or because it is the copy of an only server.
+
+use std::path::Path;
+
+use quorate_state::internal::enrollment::recover_roll;
+use quorate_state::internal::fork::{RememberedAddresses, begin_fork};
+use uuid::Uuid;
+
+use super::Survivor;
+use crate::error::Result;
+use crate::raft::types::Member;
+use crate::rpc::lineage::{copy_of, successor};
+use crate::world::World;
+
+pub enum ForkCause {
+    /// An operator has listed these servers in `peers.json`.
+    Recovery(Vec<Uuid>),
+    Copy,
+}
+
+pub struct ForkPlan {
+    pub cause: ForkCause,
+    pub original: Uuid,
+    pub own: (Uuid, Member),
+    pub supported_version: u8,
+    pub remembered: RememberedAddresses,
+}
+
+/// [`Survivor::recover`], which also revokes the servers that do not continue, and records the fork in the state.
+///
+/// # Errors
+/// The same.
+pub async fn fork(survivor: &mut Survivor, world: &World, dir: &Path, plan: ForkPlan) -> Result<()> {
+    let (cluster, kept) = match plan.cause {
+        ForkCause::Recovery(listed) => (successor(plan.original, &*world.entropy), listed),
+        ForkCause::Copy => (copy_of(plan.original, &*world.entropy), vec![plan.own.0]),
+    };
+    recover_roll(&mut survivor.view.state, &kept, world.clock.wall().0)?;
+    begin_fork(&mut survivor.view.state, plan.supported_version, plan.remembered);
+    survivor.continue_as(world, dir, cluster, plan.own).await
+}

@@ -1,0 +1,204 @@
+//! Decides when the fork of another datacenter takes its place here.
+//!
+//! A fork reports only if it is declared, or if this datacenter has called it. The leader then asks the addresses that it dials
+//! for that datacenter which cluster answers there. [`sighting`] says what the answers mean, and
+//! [`ForkSighting::may_follow`] decides, as it does for a client agent.
+
+use std::net::SocketAddr;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use quorate_base::internal::probe;
+use quorate_cluster::internal::StoreExt;
+use quorate_cluster::internal::enrollment::{enroll_host, server_in};
+use quorate_cluster::internal::fork::ForkSighting;
+use quorate_state::internal::FORK_VERSION;
+use quorate_state::internal::enrollment::{Datacenter, DatacenterChange, EnrollmentView, Report, Roll};
+use quorate_state::internal::fork::{ForkChange, ForkView};
+use quorate_world::internal::enrollment::Proof;
+
+use super::OtherDatacenters;
+use super::messages::{ClusterIdentity, Request, Response, decode};
+use super::reports::unknown;
+use crate::enrollment::leader::Duty;
+use crate::enrollment::messages::EnrollError;
+use crate::enrollment::server_name;
+use crate::error::Result;
+use crate::limits;
+use crate::state::{Command, State};
+use crate::sync::MutexExt;
+
+/// A server that has finished its handshake.
+pub(super) struct Answer {
+    proof: Proof,
+    /// `None` if it has not said which cluster it belongs to.
+    identity: Option<ClusterIdentity>,
+}
+
+/// `dialed` are the answers at the known addresses of a datacenter, and `offered` those at the addresses in the fork's report.
+fn sighting(original: &Roll, fork: &Roll, dialed: &[Answer], offered: &[Answer]) -> ForkSighting {
+    // A server with a key of the original counts for it unless it says otherwise, because it may be starting, or old.
+    let is_original = |answer: &Answer| {
+        server_in(original, &answer.proof).is_some()
+            && answer.identity.is_none_or(|it| it.recovered_at == original.recovered_at)
+    };
+    let is_fork = |answer: &Answer| {
+        server_in(fork, &answer.proof).is_some()
+            && answer.identity.is_some_and(|it| it.recovered_at == fork.recovered_at)
+    };
+    ForkSighting {
+        has_original: dialed.iter().any(is_original),
+        is_dialed: dialed.iter().any(is_fork),
+        is_declared: offered.iter().any(|answer| is_fork(answer) && answer.identity.is_some_and(|it| it.is_declared)),
+    }
+}
+
+pub(super) struct Follower<'a>(pub &'a OtherDatacenters);
+
+#[async_trait]
+impl Duty for Follower<'_> {
+    const NAME: &'static str = "following the fork of another datacenter";
+    const PERIOD: Duration = limits::FEDERATION_POLL;
+
+    async fn step(&mut self, term: u64) -> Result<()> {
+        let offers = std::mem::take(&mut *self.0.offers.locked());
+        for report in offers.into_values() {
+            self.0.consider(report, term).await?;
+        }
+        Ok(())
+    }
+
+    /// A fork repeats its report, so a new leader needs no old one.
+    fn resign(&mut self) {
+        self.0.offers.locked().clear();
+    }
+}
+
+impl OtherDatacenters {
+    /// Asking the original can take longer than the fork waits for a response, so the leader does it afterwards.
+    pub(super) fn note_offer(&self, report: Report) {
+        self.offers.locked().insert(report.sender.name.clone(), report);
+    }
+
+    async fn consider(&self, report: Report, term: u64) -> Result<()> {
+        let (known, fork) = (self.datacenters(), &report.sender);
+        let Some(original) = known.get(&fork.name).map(|row| &row.datacenter) else { return Ok(()) };
+        if original.roll == fork.roll {
+            return Ok(()); // It has reported again while it was followed.
+        }
+        let (dialed, offered) =
+            tokio::join!(self.identities(original, &original.wan), self.identities(fork, &fork.wan));
+        if let Err(stay) = sighting(&original.roll, &fork.roll, &dialed, &offered).may_follow() {
+            probe!("a datacenter does not follow the fork of another one");
+            tracing::debug!(datacenter = fork.name, "a fork has reported, and is not followed: {stay}");
+            return Ok(());
+        }
+        probe!("a datacenter follows the fork of another one");
+        tracing::warn!(datacenter = fork.name, addresses = ?fork.wan, "following a recovered or rebuilt cluster");
+        let (seen, now) = (original.roll.version, self.now());
+        let command = match self.store.here(State::cluster_version) >= FORK_VERSION {
+            true => Command::from(ForkChange::Follow { report, seen, now }),
+            false => Command::from(DatacenterChange::Hear { report, seen: Some(seen), now }),
+        };
+        self.store.raft().propose_in(term, command).await.map(drop)
+    }
+
+    /// Asks the WAN ports at these addresses which cluster they belong to.
+    pub(super) async fn identities(&self, datacenter: &Datacenter, addresses: &[String]) -> Vec<Answer> {
+        let addresses = addresses.iter().take(limits::MAX_SERVERS).filter_map(|text| text.parse().ok());
+        let calls = Vec::from_iter(addresses.map(|address| self.identity_at(datacenter, address)));
+        join_all(calls).await.into_iter().flatten().collect()
+    }
+
+    async fn identity_at(&self, datacenter: &Datacenter, address: SocketAddr) -> Option<Answer> {
+        let (own, name, proven) = (self.guards.presented(), server_name(&datacenter.name), OnceLock::new());
+        let note = |proof: &Proof| {
+            proven.get_or_init(|| proof.clone());
+            Ok(())
+        };
+        let request = serde_json::to_vec(&Request::Identify).ok()?;
+        let response =
+            enroll_host(self.store.world(), (&own.certificate, (datacenter.ca, &name)), (address, &note), &request)
+                .await;
+        let identity = match decode(response) {
+            Ok(Response::Identity(identity)) => Some(identity),
+            _ => None,
+        };
+        Some(Answer { proof: proven.into_inner()?, identity })
+    }
+
+    /// Tells a server of another datacenter which cluster this is. It needs no leader.
+    pub(super) async fn identify(&self, proof: &Proof) -> Result<Response, EnrollError> {
+        let (state, known) = (self.store.here(State::clone), self.datacenters());
+        let caller =
+            known.admitted().find(|row| server_in(&row.datacenter.roll, proof).is_some()).ok_or_else(unknown)?;
+        let recovered_at = EnrollmentView::of(&state).roll().ok_or_else(unknown)?.roll.recovered_at;
+        self.note_dialed_by(&caller.datacenter.name).await?;
+        Ok(Response::Identity(ClusterIdentity { recovered_at, is_declared: ForkView::of(&state).is_declared() }))
+    }
+
+    /// From now on, a fork may call this datacenter too.
+    pub(super) async fn note_dialed_by(&self, name: &str) -> Result<(), EnrollError> {
+        if !self.store.here(|state| ForkView::of(state).may_call_datacenter(name)) {
+            self.store.submit(None, Command::from(ForkChange::DialedBy(name.into()))).await?.reply?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_cluster::internal::fork::Stay;
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn a_fork_is_told_from_its_original_although_they_share_a_key() {
+        let roll = |keys: &[u8], recovered_at| Roll {
+            servers: keys.iter().map(|key| (Uuid::from_u128((*key).into()), vec![*key])).collect(),
+            recovered_at,
+            ..Roll::default()
+        };
+        // By the server's key, and what it says.
+        let answer = |key: u8, says: Option<(u64, bool)>| Answer {
+            proof: Proof { key: vec![key], ..Proof::default() },
+            identity: says.map(|(recovered_at, is_declared)| ClusterIdentity { recovered_at, is_declared }),
+        };
+        let (original, recovered, rebuilt) = (roll(&[1, 2], 0), roll(&[1], 9), roll(&[3], 0));
+        let (drill, declared) = (|| vec![answer(1, Some((9, false)))], || vec![answer(1, Some((9, true)))]);
+        let cases = [
+            ("a drill, while the original is down", &recovered, vec![], drill(), Err(Stay::Undeclared)),
+            ("a recovery at an old address", &recovered, drill(), drill(), Ok(())),
+            ("a rebuild at an old address", &rebuilt, vec![answer(3, Some((0, false)))], vec![], Ok(())),
+            ("a declared recovery elsewhere", &recovered, vec![], declared(), Ok(())),
+            (
+                "the same key still serves",
+                &recovered,
+                vec![answer(1, Some((0, false)))],
+                declared(),
+                Err(Stay::OriginalAnswers),
+            ),
+            ("an original is starting", &recovered, vec![answer(2, None)], declared(), Err(Stay::OriginalAnswers)),
+            (
+                "a stranger has the old address",
+                &rebuilt,
+                vec![answer(4, Some((0, true)))],
+                vec![],
+                Err(Stay::Undeclared),
+            ),
+            (
+                "the fork names a declared stranger",
+                &rebuilt,
+                vec![],
+                vec![answer(4, Some((0, true)))],
+                Err(Stay::Undeclared),
+            ),
+        ];
+        for (name, fork, dialed, offered, expected) in cases {
+            assert_eq!(sighting(&original, fork, &dialed, &offered).may_follow(), expected, "{name}");
+        }
+    }
+}

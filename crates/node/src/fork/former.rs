@@ -1,0 +1,65 @@
+//! The cluster that a client agent or a datacenter has left for a fork: the notice about it, and an agent's way back.
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use quorate_cluster::internal::fork::FormerCluster;
+use quorate_state::internal::fork::ForkView;
+use uuid::Uuid;
+
+use super::LAN_MEMBERS;
+use crate::api::time::date;
+use crate::config::Managed;
+use crate::enrollment::FORMER_CREDENTIALS;
+use crate::error::{Error, Result};
+use crate::state::State;
+use crate::world::World;
+use crate::{limits, storage};
+
+fn is_recent(world: &World, time: u64) -> bool {
+    Duration::from_millis(world.clock.wall().0.saturating_sub(time)) < limits::CLUSTER_CHANGE_NOTICE
+}
+
+/// The subject and the cause of `cluster_changed` on a client agent.
+pub(crate) async fn change_of_agent(world: &World, dir: &Path) -> Option<(String, String)> {
+    let former = FormerCluster::load(world, dir).await.ok()??;
+    let cause = format!("at {}, this agent has left the cluster {}", date(former.left / 1000), former.id);
+    is_recent(world, former.left).then(|| ("this agent".into(), cause))
+}
+
+/// The same on a server, for the other datacenters.
+pub(crate) fn changes_of_datacenters(world: &World, state: &State) -> Vec<(String, String)> {
+    let recent = ForkView::of(state).followed().filter(|row| is_recent(world, row.time));
+    Vec::from_iter(recent.map(|row| {
+        let (time, addresses) = (date(row.time / 1000), row.former.wan.join(", "));
+        (
+            format!("datacenter {}", row.former.name),
+            format!("at {time}, this datacenter has left the cluster at {addresses}"),
+        )
+    }))
+}
+
+/// Makes a stopped client agent start in the cluster that it has last left, and returns the id of that.
+///
+/// Only access to the data directory can authorize this. The fork may be gone, and the original's servers may be stolen.
+///
+/// # Errors
+/// [`Error::Operator`] if the agent runs, has left no cluster, or the disk fails. It is safe to do this again.
+pub async fn unfollow(world: &World, dir: &Path) -> Result<Uuid> {
+    let failed = |error| Error::io(format!("cannot use {}", dir.display()), &error);
+    let Some(former) = FormerCluster::load(world, dir).await.map_err(failed)? else {
+        return Err(Error::Operator(format!(
+            "{} is not of a client agent that has left a cluster: check -data-dir",
+            dir.display()
+        )));
+    };
+    let _lock = storage::lock(world, dir).await?;
+    match world.disk.rename(&dir.join(FORMER_CREDENTIALS), &dir.join(Managed::CREDENTIALS)).await {
+        // The agent has no join token, or an earlier attempt has come this far.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        renamed => renamed.map_err(failed)?,
+    }
+    former.put_back(world, &dir.join(LAN_MEMBERS)).await.map_err(failed)?;
+    Ok(former.id)
+}

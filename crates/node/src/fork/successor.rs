@@ -1,0 +1,100 @@
+//! The leader of a declared successor calls the hosts and the datacenters of its original, so that they learn its address.
+//!
+//! A call only invites. Each of them decides for itself whether it follows.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use quorate_base::internal::probe;
+use quorate_cluster::internal::fork::set_declared;
+use quorate_state::internal::fork::{ForkRow, ForkView};
+
+use crate::enrollment::{Duty, Inviter, while_leading};
+use crate::error::Result;
+use crate::gossip::{Gossip, Life, Member};
+use crate::limits;
+use crate::serve::missing::missing_agents;
+use crate::state::State;
+use crate::store::Store;
+use crate::wan::Wan;
+
+pub(crate) struct Caller {
+    store: Store,
+    gossip: Gossip,
+    wan: Wan,
+    /// `None` without join tokens.
+    inviter: Option<Inviter>,
+    /// The last address that was called. Each step continues behind it.
+    cursor: Option<SocketAddr>,
+}
+
+/// Runs on every server until it is dropped.
+pub(crate) async fn run(store: Store, gossip: Gossip, wan: Wan, inviter: Option<Inviter>) {
+    while !store.here(|state| ForkView::of(state).is_declared()) {
+        store.world().sleep(limits::SUCCESSOR_POLL).await;
+    }
+    set_declared(&gossip);
+    while_leading(&store.clone(), Caller { store, gossip, wan, inviter, cursor: None }).await;
+}
+
+#[async_trait]
+impl Duty for Caller {
+    const NAME: &'static str = "calls to the hosts of the original cluster";
+    const PERIOD: Duration = limits::SUCCESSOR_POLL;
+
+    async fn step(&mut self, _: u64) -> Result<()> {
+        let state = self.store.here(State::clone);
+        let Some(row @ ForkRow { declared: Some(declared), .. }) = ForkView::of(&state).row() else { return Ok(()) };
+        let now = self.store.raft().world_with_cluster_time().clock.wall().0;
+        if Duration::from_millis(now.saturating_sub(*declared)) > limits::SUCCESSOR_SEARCH {
+            return Ok(());
+        }
+        let hosts = self.next_hosts(&state, row);
+        tokio::join!(self.call_hosts(&hosts), self.call_datacenters(row));
+        Ok(())
+    }
+}
+
+impl Caller {
+    /// The gossip addresses of some hosts that have not followed. The catalog has no ports, so they are taken to be this server's.
+    fn next_hosts(&mut self, state: &State, row: &ForkRow) -> Vec<SocketAddr> {
+        let (members, port) = (self.gossip.members(), self.gossip.address().port());
+        let alive = BTreeSet::from_iter(members.iter().filter(|it| it.life == Life::Alive).map(|it| it.address));
+        let listed =
+            missing_agents(state, &members).filter_map(|address| Some(SocketAddr::new(address.parse().ok()?, port)));
+        let mut missing = BTreeSet::from_iter(listed.chain(row.remembered.lan.iter().filter_map(|it| it.parse().ok())));
+        missing.retain(|address| !alive.contains(address));
+        let later = missing.iter().copied().filter(|address| self.cursor < Some(*address));
+        let hosts = Vec::from_iter(later.take(limits::SUCCESSOR_CALLS));
+        self.cursor = if hosts.len() == limits::SUCCESSOR_CALLS { hosts.last().copied() } else { None };
+        hosts
+    }
+
+    async fn call_hosts(&self, hosts: &[SocketAddr]) {
+        if hosts.is_empty() {
+            return;
+        }
+        probe!("a declared successor calls the hosts of its original");
+        if let Some(inviter) = &self.inviter {
+            let servers = Vec::from_iter(self.gossip.members().iter().filter_map(Member::server));
+            join_all(Vec::from_iter(hosts.iter().map(|host| inviter.invite(*host, &servers)))).await;
+        }
+        // An agent without a roll refuses this attempt, and calls back.
+        let _ = Box::pin(self.gossip.join(&Vec::from_iter(hosts.iter().map(ToString::to_string)))).await;
+    }
+
+    /// Datacenters with join tokens get reports as well (`enrollment/datacenters`).
+    async fn call_datacenters(&self, row: &ForkRow) {
+        let Some(pool) = self.wan.pool() else { return };
+        set_declared(&pool);
+        let members = pool.members();
+        let is_missing = |address: &&String| !members.iter().any(|member| member.address.to_string() == **address);
+        let missing = Vec::from_iter(row.remembered.wan.iter().filter(is_missing).cloned());
+        if !missing.is_empty() {
+            let _ = Box::pin(pool.join(&missing)).await;
+        }
+    }
+}

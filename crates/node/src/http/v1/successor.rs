@@ -1,0 +1,89 @@
+//! `/v1/operator/successor`: declares a fork the successor of its original, and takes a datacenter back from a fork.
+
+use http::{HeaderMap, Method, StatusCode};
+use quorate_api::internal::SuccessorStatus;
+use quorate_state::internal::enrollment::EnrollmentView;
+use quorate_state::internal::fork::{ForkChange, ForkView};
+
+use crate::acl::Authorizer;
+use crate::api::json;
+use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::server::reply::{self, Failure};
+use crate::http::server_call::no_state;
+use crate::http::{Outcome, ServerCall, extract};
+use crate::serve::missing::missing_agents;
+use crate::state::{Reply, State};
+use crate::store::ReadOptions;
+
+const WRITE: &[Right] = &[Right::Acl(Access::Write)];
+
+pub static ROUTES: &[Route] = &[
+    Route::summary(
+        "/v1/operator/successor",
+        "Returns whether this cluster is a fork, and whom it calls as the successor of its original.",
+        &[],
+        &[Right::Acl(Access::Read)],
+        |call, _| boxed(show(call)),
+    ),
+    Route {
+        method: Method::PUT,
+        path: "/v1/operator/successor",
+        docs: "Declares this fork the successor of its original, whose hosts and datacenters then follow it.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(declare(call))),
+    },
+    Route {
+        method: Method::DELETE,
+        path: "/v1/operator/successor/{*name}",
+        docs: "Takes this datacenter back from the fork of another one, to the cluster that it has followed before.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: WRITE,
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(unfollow(call))),
+    },
+];
+
+async fn describe(call: &ServerCall) -> Result<SuccessorStatus, Failure> {
+    let snapshot = call.glance(&ReadOptions::default(), |state: &State, _: &Authorizer| Ok(state.clone())).await?;
+    let state = snapshot.value.ok_or_else(no_state)?;
+    let members = call.edge.node.gossip.as_ref().map(|gossip| gossip.members()).unwrap_or_default();
+    let datacenters = EnrollmentView::of(&state).datacenters();
+    Ok(SuccessorStatus {
+        fork: ForkView::of(&state).row().is_some(),
+        declared: ForkView::of(&state).is_declared(),
+        missing_hosts: missing_agents(&state, &members).count(),
+        datacenters: datacenters.admitted().map(|row| row.datacenter.name.clone()).collect(),
+    })
+}
+
+async fn show(call: ServerCall) -> Outcome {
+    let status = describe(&call).await?;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&status, call.style())))
+}
+
+async fn declare(call: ServerCall) -> Outcome {
+    if !describe(&call).await?.fork {
+        return Err(Failure::new(
+            StatusCode::CONFLICT,
+            "This cluster has not started from a recovery, a copy or -init-from, so it has no original. To move an agent to \
+             it, run quorate join on that agent",
+        ));
+    }
+    call.write(ForkChange::Declare { now: call.edge.access.time() }.into()).await?;
+    show(call).await
+}
+
+async fn unfollow(call: ServerCall) -> Outcome {
+    let name = extract::rest(&call.head.uri, "/v1/operator/successor/")?.to_ascii_lowercase();
+    match call.write(ForkChange::Unfollow(name).into()).await? {
+        Reply::Done(true) => Ok(reply::done(true)),
+        _ => Err(Failure::new(
+            StatusCode::NOT_FOUND,
+            "This datacenter has followed no fork of that one. Without join tokens, stop the fork and restart the servers here",
+        )),
+    }
+}

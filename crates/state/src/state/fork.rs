@@ -1,0 +1,233 @@
+//! What a *fork* knows of itself, and which forks of other datacenters this one has followed.
+//!
+//! A fork is a cluster that has started from a recovery, from the copy of an only server, or with `-init-from`. Its original
+//! may still run, so it calls nobody whom it only remembers, until an administrator declares it the successor. Start with
+//! [`ForkRow`].
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::cluster::FORK_VERSION;
+use super::declared::Rows;
+use super::enrollment::datacenters::{Datacenter, Report};
+use super::internal_command::InternalCommand;
+use super::lifecycle::{Lifecycle, Restore};
+use super::refusal::Result;
+use super::table::{self, Row, Table};
+use super::{Command, Key, State};
+use crate::codec::stored;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForkRow {
+    /// When an administrator has declared it the successor, in milliseconds since 1970.
+    pub declared: Option<u64>,
+    /// The other datacenters that have called it, and that it may therefore call.
+    pub dialed_by: BTreeSet<String>,
+    pub remembered: RememberedAddresses,
+    /// The backup of `-init-from`.
+    pub rebuilt_from: Option<BackupPosition>,
+}
+
+/// Where and when a backup was made.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupPosition {
+    pub cluster: Uuid,
+    pub revision: u64,
+}
+
+/// The gossip addresses that the first server of a fork had stored.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RememberedAddresses {
+    pub lan: Vec<String>,
+    pub wan: Vec<String>,
+}
+
+/// Another datacenter as it was before this one followed its fork.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FollowedRow {
+    pub former: Datacenter,
+    /// In milliseconds since 1970.
+    pub time: u64,
+}
+
+/// The reply is `false` if a change does not apply. Add new changes at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ForkChange {
+    /// Makes a new cluster the fork of this backup.
+    BeginRebuild(BackupPosition),
+    Declare {
+        now: u64,
+    },
+    DialedBy(String),
+    /// Takes the sender of a report for its datacenter, if that still has this version of its roll here.
+    Follow {
+        report: Report,
+        seen: u64,
+        now: u64,
+    },
+    /// Undoes that for the datacenter with this name.
+    Unfollow(String),
+}
+
+impl From<ForkChange> for Command {
+    fn from(change: ForkChange) -> Command {
+        InternalCommand::Fork(change).into()
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Default)]
+pub(super) struct Tables {
+    /// At most one row, with the empty key.
+    own: Table<ForkRow>,
+    /// By the name of the datacenter.
+    followed: Table<FollowedRow>,
+}
+
+/// Reads these tables.
+#[derive(Clone, Copy)]
+pub struct ForkView<'a>(&'a State);
+
+impl<'a> ForkView<'a> {
+    pub fn of(state: &'a State) -> Self {
+        ForkView(state)
+    }
+
+    /// `None` unless this cluster is a fork.
+    pub fn row(self) -> Option<&'a ForkRow> {
+        self.0.fork.own.get(b"").map(|row| &**row)
+    }
+
+    pub fn is_declared(self) -> bool {
+        self.row().is_some_and(|row| row.declared.is_some())
+    }
+
+    /// Whether this cluster may call the hosts in its catalog that have not called it.
+    pub fn may_call_hosts(self) -> bool {
+        self.row().is_none() || self.is_declared()
+    }
+
+    pub fn may_call_datacenter(self, name: &str) -> bool {
+        self.may_call_hosts() || self.row().is_some_and(|row| row.dialed_by.contains(name))
+    }
+
+    pub fn followed(self) -> impl Iterator<Item = &'a FollowedRow> {
+        self.0.fork.followed.prefix(b"", None).map(|(_, row)| &**row)
+    }
+
+    /// Whether a restore of this backup would lose revocations or rotations that the backup of `-init-from` has. After that
+    /// backup, the cluster has them itself, and keeps them through any other.
+    pub fn would_forget_secrets(self, backup: BackupPosition) -> bool {
+        let Some(source) = self.row().and_then(|row| row.rebuilt_from) else { return false };
+        self.0.epoch() == 0 && (backup.cluster != source.cluster || backup.revision < source.revision)
+    }
+}
+
+/// Makes the state of a stopped server that of a fork. Its first leader would raise the cluster version anyway, because it
+/// is alone. It is safe to do this again.
+pub fn begin_fork(state: &mut State, supported_version: u8, remembered: RememberedAddresses) {
+    if supported_version < FORK_VERSION {
+        return;
+    }
+    state.upgrade(FORK_VERSION, false);
+    let earlier = ForkView::of(state).row().cloned().unwrap_or_default();
+    // The fork of a fork that has met nobody still knows where the hosts of the first cluster were.
+    let newest = |now: Vec<String>, before| if now.is_empty() { before } else { now };
+    let remembered = RememberedAddresses {
+        lan: newest(remembered.lan, earlier.remembered.lan),
+        wan: newest(remembered.wan, earlier.remembered.wan),
+    };
+    state.set_fork(ForkRow { remembered, ..ForkRow::default() });
+}
+
+fn tables(state: &mut State) -> &mut Tables {
+    Arc::make_mut(&mut state.fork)
+}
+
+impl State {
+    fn set_fork(&mut self, row: ForkRow) {
+        tables(self).own.insert(Key::from(""), row);
+    }
+
+    pub(super) fn change_fork(&mut self, change: &ForkChange) -> Result<bool> {
+        match (change, ForkView::of(self).row().cloned()) {
+            (ForkChange::BeginRebuild(backup), None) => {
+                self.set_fork(ForkRow { rebuilt_from: Some(*backup), ..ForkRow::default() });
+            }
+            (ForkChange::Declare { now }, Some(row)) => self.set_fork(ForkRow { declared: Some(*now), ..row }),
+            (ForkChange::DialedBy(name), Some(mut row)) => {
+                row.dialed_by.insert(name.clone());
+                let known = self.enrollment().datacenters();
+                row.dialed_by.retain(|name| known.get(name).is_some());
+                self.set_fork(row);
+            }
+            (ForkChange::Follow { report, seen, now }, _) => return self.follow_datacenter(report, *seen, *now),
+            (ForkChange::Unfollow(name), _) => return Ok(self.unfollow_datacenter(name)),
+            (ForkChange::BeginRebuild(_), Some(_)) | (ForkChange::Declare { .. } | ForkChange::DialedBy(_), None) => {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn follow_datacenter(&mut self, report: &Report, seen: u64, now: u64) -> Result<bool> {
+        let known = self.enrollment().datacenters();
+        let Some(former) = known.get(&report.sender.name).map(|row| row.datacenter.clone()) else { return Ok(false) };
+        if !self.hear_report(report, Some(seen), now)? {
+            return Ok(false);
+        }
+        // The rows of revoked datacenters go now, which bounds the table.
+        for (name, row) in self.fork.followed.clone().prefix(b"", None) {
+            if known.get(&row.former.name).is_none() {
+                tables(self).followed.remove(name.as_bytes());
+            }
+        }
+        tables(self).followed.insert(Key::from(&*former.name), FollowedRow { former, time: now });
+        Ok(true)
+    }
+
+    /// A datacenter that was revoked since stays revoked.
+    fn unfollow_datacenter(&mut self, name: &str) -> bool {
+        let Some(row) = self.fork.followed.get(name.as_bytes()).cloned() else { return false };
+        let is_back = self.put_back_datacenter(row.former.clone());
+        if is_back {
+            tables(self).followed.remove(name.as_bytes());
+        }
+        is_back
+    }
+}
+
+stored!(ForkRow, "fork row", version FORK_VERSION);
+stored!(FollowedRow, "followed datacenter", version FORK_VERSION);
+
+impl Row for ForkRow {
+    const TABLE: u8 = table::id::FORK;
+}
+
+impl Row for FollowedRow {
+    const TABLE: u8 = table::id::FOLLOWED;
+}
+
+pub(super) static FORK: Rows<ForkRow> = Rows {
+    name: "declaration of a fork",
+    kind: "Fork",
+    of: |state| &state.fork.own,
+    load: |state, key, row| drop(tables(state).own.insert(key, row)),
+    lifecycle: Lifecycle::unsaved(
+        |state| tables(state).own = Table::default(),
+        Restore::Keep(|state, at| tables(state).own = at.own.fork.own.clone()),
+    ),
+};
+
+pub(super) static FOLLOWED: Rows<FollowedRow> = Rows {
+    name: "former clusters of other datacenters",
+    kind: "FollowedDatacenter",
+    of: |state| &state.fork.followed,
+    load: |state, key, row| drop(tables(state).followed.insert(key, row)),
+    lifecycle: Lifecycle::unsaved(
+        |state| tables(state).followed = Table::default(),
+        Restore::Keep(|state, at| tables(state).followed = at.own.fork.followed.clone()),
+    ),
+};
