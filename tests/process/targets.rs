@@ -142,6 +142,7 @@ fn command_lines(agent: &Agent, dir: &TempDir) -> Vec<(String, Vec<String>)> {
             ["exec"] => &["true"],
             ["force-leave" | "rtt"] | ["context", "add"] | ["kv", "get" | "put" | "delete"] => &["a"],
             ["join"] => &["127.0.0.1:1"],
+            ["operator", "unfollow"] => &["dc2"],
             ["join-token", "revoke"] => &["-host=a"],
             ["keyring"] => &["-list"],
             ["kv", "import"] => &[r#"[{"key": "a", "value": ""}]"#],

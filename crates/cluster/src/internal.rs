@@ -34,7 +34,7 @@ pub mod enrollment {
     pub use crate::gossip::keyring::adopt_keys;
     pub use crate::rpc::enrollment::endorsements::{Endorsements, is_rebuilt_from, server_in};
     pub use crate::rpc::enrollment::exchange::{ServerCheck, enroll_host, invite_host};
-    pub use crate::rpc::enrollment::hosts::{Federation, Hosts, Notice, Registrar};
+    pub use crate::rpc::enrollment::hosts::{Federation, Hosts, Invitation, Notice, Registrar};
     pub use crate::rpc::guard::{GuardExt, InPlace};
 }
 

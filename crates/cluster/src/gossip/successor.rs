@@ -123,7 +123,7 @@ impl Inner {
     pub(super) fn require_enrollment(&self, cluster: Uuid, members: &[Known]) -> Result<()> {
         let Some(own) = self.enrolled_elsewhere(cluster) else { return Ok(()) };
         if is_related(cluster, own) {
-            self.note_successors(members);
+            self.note_successors(members, false);
         }
         Err(Error::Operator(format!(
             "it belongs to the cluster {cluster}, and this agent has enrolled in the cluster {own}"
@@ -131,14 +131,14 @@ impl Inner {
     }
 
     /// Tells the enrollment where the servers of a fork are, because they may have new addresses.
-    fn note_successors(&self, members: &[Known]) {
+    fn note_successors(&self, members: &[Known], is_named: bool) {
         let live = members.iter().filter(|member| swim::lives(member)).map(Known::id);
         let servers = live.filter_map(|card| Some(SocketAddr::new(card.address.ip(), card.server_port?)));
         let servers = Vec::from_iter(servers);
         if !servers.is_empty()
             && let Some(hosts) = self.identity.guard.hosts()
         {
-            hosts.invite(servers);
+            hosts.invite(servers, is_named);
         }
     }
 
@@ -170,7 +170,7 @@ impl Inner {
             if is_related(cluster, old)
                 && let Ok(known) = self.peek(at, Some(cluster)).await
             {
-                self.note_successors(&known.members);
+                self.note_successors(&known.members, configured);
             }
             return false;
         }

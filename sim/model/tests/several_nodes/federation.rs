@@ -20,7 +20,7 @@ impl Cluster<'_> {
     }
 
     /// Starts all its servers at once, with nothing but one token.
-    async fn add_datacenter(&self, name: &str, servers: &[&'static str]) -> Checked {
+    pub async fn add_datacenter(&self, name: &str, servers: &[&'static str]) -> Checked {
         let token = self.token_for(name, servers.len()).await?;
         servers.iter().for_each(|server| self.t.forget_addresses(server));
         let settings = [&*token];
@@ -50,7 +50,7 @@ impl Cluster<'_> {
     }
 
     /// A new global token arrives in the copy of a secondary datacenter.
-    async fn replicates(&self, from: &'static str, to: &'static str) -> Checked {
+    pub async fn replicates(&self, from: &'static str, to: &'static str) -> Checked {
         let created = self.at(from).put("/v1/acl/token", json!({})).await?;
         let line = format!("GET /v1/acl/token/{}", text(&created["AccessorID"]));
         self.at(to).soon(60.0, &line, ok(json!({"SecretID": created["SecretID"]}))).await?;

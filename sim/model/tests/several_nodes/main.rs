@@ -18,6 +18,7 @@ mod client;
 mod contender;
 mod diversion;
 mod federation;
+mod fork;
 mod forward;
 mod growth;
 mod health;
@@ -135,6 +136,9 @@ cases! {
     chunks: lists_in_chunks;
     diversion: clients_of_a_full_disk clients_of_a_stalled_disk clients_behind_a_cut clients_in_an_election
         clients_without_any_leader;
+    fork: drill_gets_nobody_until_it_is_declared copy_without_join_tokens_gets_nobody_until_it_is_declared
+        old_copy_of_the_first_server_grants_no_lock_and_stops old_copy_without_join_tokens_stops
+        rebuild_keeps_its_revocations_and_its_name;
     forward: requests_leave_a_bad_server lost_responses rolling_restart queries_survive_crashes
         relayed_requests relayed_waits
         streamed_bodies;
@@ -185,9 +189,9 @@ cases! {
     settings: key_lists turning_access_control_off query_times ageing_root first_token least_rights waits_of_summaries;
     strangers: requests_without_a_token handshakes_without_a_token hidden_keys_in_transactions writes_without_an_entry;
     successor: recovered_copy_enrolls_no_server_of_the_original
-        agents_follow_a_recovery_once_the_original_is_silent agent_behind_a_long_cut_follows_a_copy_alone
-        restarted_agents_follow_a_recovery_one_by_one retry_max_lets_an_agent_wait_for_a_recovery
-        agent_without_its_last_cluster_id_waits_too
+        agents_follow_a_recovery_at_a_known_address_or_a_declared_one agent_behind_a_long_cut_follows_a_copy_alone
+        restarted_agents_follow_a_recovery_together retry_max_lets_an_agent_wait_for_a_recovery
+        agent_without_its_last_cluster_id_stays_too
         copy_at_an_announced_address_stops_no_server;
     upgrade: features_wait_for_their_version backups_of_releases;
     views: views_have_the_bytes_of_servers watchers_share_a_delta delayed_deltas permissions_in_a_view

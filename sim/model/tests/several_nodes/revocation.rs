@@ -333,7 +333,6 @@ pub async fn recovery_from_a_survivor_that_missed_revocations(t: &Testbed) -> Ch
     ensure!(is_reported().await?, "doctor does not report the loss")?;
 
     t.failure("s4").await?;
-    // The roll of `a1` still has this server, so that agent follows only a minute after its end.
     t.kill("s4").await;
     cluster.add_through("s3", "a1").await?;
     cluster.at("a1").soon(120.0, READ, status(200)).await?;

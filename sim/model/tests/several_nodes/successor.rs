@@ -1,4 +1,4 @@
-//! A recovered copy of a server gets no host while the original cluster answers. A true recovery gets all client agents.
+//! A recovered server gets no host while the original cluster answers. A true recovery gets all client agents.
 
 use quorate_model::status;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use crate::testbed::{Testbed, ip};
 use crate::{Checked, ensure};
 
 /// Only the copy has this key.
-const MARK: &str = "GET /v1/kv/copy?stale";
+pub const MARK: &str = "GET /v1/kv/copy?stale";
 const ORIGINAL: [&str; 2] = ["s1", "s2"];
 
 impl Cluster<'_> {
@@ -22,7 +22,7 @@ impl Cluster<'_> {
     }
 
     /// The agent has stored the cluster id of this server, and forwards to it.
-    async fn has_followed(&self, agent: &'static str, server: &'static str) -> Checked {
+    pub async fn has_followed(&self, agent: &'static str, server: &'static str) -> Checked {
         let id = self.t.read_file(server, "cluster-id").await;
         for _ in 0..120 {
             if self.t.read_file(agent, "last-cluster-id").await.trim() == id.trim() {
@@ -33,7 +33,7 @@ impl Cluster<'_> {
         Err(format!("{agent} does not follow {server}"))
     }
 
-    async fn is_with_original(&self, host: &'static str) -> Checked {
+    pub async fn is_with_original(&self, host: &'static str) -> Checked {
         self.at(host).soon(30.0, MARK, status(404)).await.map(drop)
     }
 }
@@ -44,26 +44,14 @@ pub async fn recovered_copy_takes_no_agent_of_a_running_cluster(t: &Testbed) -> 
     t.sleep(80.0).await;
     cluster.is_with_original("a1").await?;
 
-    // A short cut is no silence, whether the agent runs or has been off.
-    for is_restarted in [false, true] {
-        t.cut(&["a1"], &ORIGINAL);
-        if is_restarted {
-            t.start("a1", &[&format!("retry_join = [\"{}\"]", ip("s3"))]).await?;
-        }
-        t.sleep(40.0).await;
-        t.heal();
-        t.cut(&["s3"], &ORIGINAL);
-        cluster.is_with_original("a1").await?;
-    }
-
-    // Neither is a lost quorum.
+    // Servers without a quorum still answer.
     t.kill("s2").await;
     t.start("a1", &[]).await?;
     t.sleep(90.0).await;
     t.start("s2", &[]).await?;
     cluster.is_with_original("a1").await?;
 
-    // The revocation reaches the agent, and then no silence helps the copy.
+    // The revocation reaches the agent, and then the copy gets it no more.
     cluster.at("s1").soon(30.0, "DELETE /v1/operator/host/s3", status(200)).await?;
     t.sleep(10.0).await;
     t.cut(&["a1"], &ORIGINAL);
@@ -92,8 +80,8 @@ pub async fn recovered_copy_enrolls_no_server_of_the_original(t: &Testbed) -> Ch
     cluster.is_with_original("s4").await
 }
 
-/// `a2` was off before the survivor joined, so only `a1` can tell it the address.
-pub async fn agents_follow_a_recovery_once_the_original_is_silent(t: &Testbed) -> Checked {
+/// `a2` was off before the survivor joined, so it does not dial that address.
+pub async fn agents_follow_a_recovery_at_a_known_address_or_a_declared_one(t: &Testbed) -> Checked {
     let cluster = Cluster::with_hosts(t, &["s2", "a1", "a2"]).await?;
     t.kill("a2").await;
     cluster.add("s3").await?;
@@ -102,15 +90,18 @@ pub async fn agents_follow_a_recovery_once_the_original_is_silent(t: &Testbed) -
         t.destroy(server).await;
     }
     cluster.recover_copy().await?;
-    cluster.at("a1").soon(100.0, MARK, status(200)).await?;
+    cluster.at("a1").soon(40.0, MARK, status(200)).await?;
     t.start("a2", &[]).await?;
-    cluster.at("a2").soon(100.0, MARK, status(200)).await?;
+    t.sleep(70.0).await;
+    ensure!(cluster.at("a2").send(MARK, Value::Null).await.status != 200, "a2 follows a fork at a new address")?;
+    cluster.at("s3").put("/v1/operator/successor", Value::Null).await?;
+    cluster.at("a2").soon(30.0, MARK, status(200)).await?;
     t.sleep(5.0).await;
     t.start("a2", &[]).await?;
     cluster.at("a2").soon(15.0, MARK, status(200)).await.map(drop)
 }
 
-/// The agent would give up after ten seconds, and each new start would begin its minute again.
+/// The agent would give up after ten seconds.
 pub async fn retry_max_lets_an_agent_wait_for_a_recovery(t: &Testbed) -> Checked {
     let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1"]).await?;
     for host in ["a1", "s1", "s2"] {
@@ -124,16 +115,13 @@ pub async fn retry_max_lets_an_agent_wait_for_a_recovery(t: &Testbed) -> Checked
     cluster.has_followed("a1", "s3").await
 }
 
-pub async fn agent_without_its_last_cluster_id_waits_too(t: &Testbed) -> Checked {
+pub async fn agent_without_its_last_cluster_id_stays_too(t: &Testbed) -> Checked {
     let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1"]).await?;
     t.kill("a1").await;
     t.remove_file("a1", "last-cluster-id").await;
     cluster.recover_copy().await?;
-    t.cut(&["a1"], &ORIGINAL);
     t.start("a1", &[&format!("retry_join = [\"{}\"]", ip("s3"))]).await?;
     t.sleep(20.0).await;
-    t.heal();
-    t.cut(&["s3"], &ORIGINAL);
     cluster.is_with_original("a1").await
 }
 
@@ -149,17 +137,14 @@ pub async fn agent_behind_a_long_cut_follows_a_copy_alone(t: &Testbed) -> Checke
     cluster.is_with_original("a2").await?;
 
     // The cure of the manual.
-    for host in ["s3", "a1"] {
-        cluster.at("s1").delete(&format!("/v1/operator/host/{host}")).await?;
-    }
-    t.destroy("a1").await;
-    cluster.add("a1").await?;
+    t.kill("s3").await;
+    t.unfollow("a1").await?;
     cluster.is_with_original("a1").await
 }
 
 /// After a power failure, the agents meet each other before any cluster. The first one to follow must not show the other
 /// a live server, which that one would take for the original.
-pub async fn restarted_agents_follow_a_recovery_one_by_one(t: &Testbed) -> Checked {
+pub async fn restarted_agents_follow_a_recovery_together(t: &Testbed) -> Checked {
     let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1", "a2"]).await?;
     t.sleep(10.0).await;
     for host in ["a1", "a2", "s1", "s2"] {
@@ -167,13 +152,9 @@ pub async fn restarted_agents_follow_a_recovery_one_by_one(t: &Testbed) -> Check
     }
     cluster.recover_copy().await?;
     t.start("a1", &[]).await?;
-    t.sleep(40.0).await;
     t.start("a2", &[]).await?;
     cluster.has_followed("a1", "s3").await?;
-    t.sleep(5.0).await;
-    let early = cluster.at("a2").send(MARK, Value::Null).await.status;
-    cluster.has_followed("a2", "s3").await?;
-    ensure!(early != 200, "a2 has used the recovered cluster before its own minute was over")
+    cluster.has_followed("a2", "s3").await
 }
 
 /// Two recoveries from the same data get their ids in a random order. The second one here also has a new address.

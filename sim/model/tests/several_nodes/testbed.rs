@@ -292,6 +292,37 @@ impl Testbed {
         (new.world.disk, new.checkpoints) = (old.world.disk.clone(), old.checkpoints.clone());
     }
 
+    /// Copies the files of a stopped node to a machine that has not started yet. The node must have no checkpoint yet.
+    pub async fn copy_disk(&self, from: &'static str, to: &'static str) {
+        self.host(to).settings.borrow_mut().push(format!("node_name = \"{from}\""));
+        let (source, target) = (self.host(from).world.disk.clone(), self.host(to).world.disk.clone());
+        for folder in ["", "tls/", "raft/wal/"] {
+            let path = Path::new("/data").join(folder);
+            let Ok(names) = source.list(&path).await else { continue };
+            target.create_dir_all(&path).await.unwrap();
+            for name in names
+                .iter()
+                .filter(|name| !["lock", "raft", "tls", "agent", "backups", "original"].contains(&name.as_str()))
+            {
+                self.copy_file(from, to, &format!("{folder}{name}")).await;
+            }
+        }
+        // A disk in memory has no times of creation, so the mark of the log gets one that differs.
+        #[derive(serde::Serialize, serde::Deserialize)]
+        struct Created(Option<u64>);
+        quorate_node::codec::stored!(Created, "time at which a file was created", version 1);
+        self.write_bytes(to, "raft/wal/original", quorate_node::codec::seal(&Created(Some(1))).unwrap()).await;
+    }
+
+    /// Restarts a client agent in the cluster that it has last left.
+    pub async fn unfollow(&self, name: &'static str) -> Checked {
+        self.stop(name).await;
+        let world = self.host(name).world.clone();
+        let outcome = world.enter(quorate_node::internal::unfollow(&world, Path::new("/data"))).await;
+        outcome.map_err(|error| format!("{name} does not go back: {error}"))?;
+        self.start(name, &[]).await
+    }
+
     /// A file below the data directory.
     pub async fn read_file(&self, name: &'static str, path: &str) -> String {
         String::from_utf8(self.read_bytes(name, path).await).unwrap()

@@ -88,7 +88,7 @@ fn take_invitation(hosts: &Hosts, proof: &Proof, invitation: &[u8]) {
     if (server_in(&roll, proof).is_some() || is_rebuilt_from(&roll, proof))
         && let Ok(servers) = postcard::from_bytes(invitation)
     {
-        hosts.invite(servers);
+        hosts.invite(servers, false);
     }
 }
 

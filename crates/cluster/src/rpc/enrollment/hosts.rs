@@ -36,6 +36,14 @@ pub struct Notice {
     pub sender: IpAddr,
 }
 
+/// Where this host has last heard that the servers of a fork are. They have proven nothing yet.
+#[derive(Debug, Clone, Default)]
+pub struct Invitation {
+    pub servers: Vec<SocketAddr>,
+    /// Whether it has heard that at an address which an operator has named, in `retry_join` or with `quorate join`.
+    pub is_named: bool,
+}
+
 /// Clones share what they know.
 #[derive(Clone, Default)]
 pub struct Hosts(Arc<Shared>, Port);
@@ -89,17 +97,19 @@ impl Hosts {
     }
 
     pub fn set_cluster(&self, cluster: Option<Uuid>) {
-        self.change(|known| (known.cluster, known.invited_to) = (cluster, Vec::new()));
+        self.change(|known| (known.cluster, known.invitation) = (cluster, Invitation::default()));
     }
 
-    /// Where the servers of a fork may be. They have proven nothing yet, and this host does not dial them otherwise.
-    pub fn invited_to(&self) -> Vec<SocketAddr> {
-        self.0.known.borrow().invited_to.clone()
+    pub fn invitation(&self) -> Invitation {
+        self.0.known.borrow().invitation.clone()
     }
 
-    pub(crate) fn invite(&self, mut servers: Vec<SocketAddr>) {
+    pub(crate) fn invite(&self, mut servers: Vec<SocketAddr>, is_named: bool) {
         servers.truncate(limits::SEARCHED_SERVERS);
-        self.change(|known| known.invited_to = servers);
+        self.change(|known| {
+            let is_named = is_named || (known.invitation.is_named && known.invitation.servers == servers);
+            known.invitation = Invitation { servers, is_named };
+        });
     }
 
     pub(in crate::rpc) fn is_of_client(&self) -> bool {

@@ -4,7 +4,6 @@
 //! That is why a revoked server cannot vote: its connections end, and no new one is admitted. Start with
 //! [`KnownHosts::judge_at`].
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use quorate_state::internal::enrollment::{Datacenters, HostKeys, Roll};
@@ -12,6 +11,7 @@ use quorate_world::internal::enrollment::Proof;
 use uuid::Uuid;
 
 use super::endorsements::server_in;
+use super::hosts::Invitation;
 
 /// The pool of nodes to which a connection belongs.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -27,8 +27,7 @@ pub(super) struct KnownHosts {
     pub issued: Option<Arc<Roll>>,
     /// The cluster that has issued it.
     pub cluster: Option<Uuid>,
-    /// Where a fork has last told this host that its servers are.
-    pub invited_to: Vec<SocketAddr>,
+    pub invitation: Invitation,
     /// The roll in the state of this server.
     pub applied: Option<Arc<Roll>>,
     /// The roll of the original, if that state is of a fork.

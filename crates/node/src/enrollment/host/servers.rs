@@ -29,7 +29,8 @@ impl Host {
         let own = HostCertificate::new(key, "", &Endorsements::default().encode(), true)?;
         let (mut failures, mut round) = (Vec::new(), Round::default());
         let dialed = self.dialed_addresses(&mut failures).await;
-        let invited = self.guards.hosts.invited_to().into_iter().filter(|server| !dialed.contains(server));
+        let invitation = self.guards.hosts.invitation();
+        let invited = invitation.servers.into_iter().filter(|server| !dialed.contains(server));
         let mut servers = Vec::from_iter(dialed.iter().copied().chain(invited));
         servers.sort_by_key(|server| Some(server.ip()) != first);
         let mut step = Step::Ask(Wanted::Original);
@@ -43,7 +44,8 @@ impl Host {
             for server in &servers {
                 let Some(response) = self.ask(*server, (&own, &request), wanted, &mut round).await? else { continue };
                 if wanted == Wanted::Fork
-                    && let Err(stay) = last.may_follow(dialed.contains(server), response.is_declared)
+                    && let Err(stay) =
+                        last.may_follow(invitation.is_named || dialed.contains(server), response.is_declared)
                 {
                     probe!("a client agent does not follow an undeclared fork");
                     round.failures.push(format!("{server}: {stay}"));
