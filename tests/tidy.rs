@@ -42,6 +42,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "crates/cluster",
         &[
             "limits",
+            "busy",
             "budget",
             "turns",
             "storage",
@@ -225,55 +226,16 @@ fn only_the_real_world_touches_the_operating_system() {
     assert!(wrong.is_empty(), "ask World instead:\n{}", wrong.join("\n"));
 }
 
-/// An `Error::Busy` is only a text, so no `match` can tell a client's own excess from an overload that hits everybody.
+/// The functions of `busy` say whether a refusal for load is a client's own excess, or a problem of the node.
 #[test]
-fn each_refusal_for_load_is_reported_or_is_the_fault_of_its_client() {
-    let reported = [
-        "agent/context/token_cache.rs",
-        "cluster/budget/mod.rs",
-        "cluster/raft/pressure.rs",
-        "cluster/store/authorized/write.rs",
-        "cluster/store/await_restore.rs",
-        "cluster/store/await_restore.rs",
-        "node/http/server/document.rs",
-        "node/serve/backups.rs",
-        "node/serve/passwords.rs",
-        // By `raft/obstacles.rs`.
-        "cluster/raft/admission.rs",
-        "cluster/raft/backlog.rs",
-        "cluster/raft/room.rs",
-        // As `connection_closed`.
-        "cluster/store/zookeeper/admission.rs",
-        "cluster/store/zookeeper/mod.rs",
-        "cluster/store/zookeeper/session.rs",
-        "cluster/store/zookeeper/session.rs",
-        "cluster/store/zookeeper/watches.rs",
-        // As `limit_near`, `limit_reached` and `wrong_password`.
-        "cluster/store/watch.rs",
-        "node/serve/view.rs",
-        "node/serve/logins.rs",
-    ];
-    let own_fault = [
-        "agent/forward/remote.rs",
-        "agent/telemetry/readers.rs",
-        "cluster/store/authorized/validate.rs",
-        "cluster/store/etcd/mod.rs",
-        "cluster/store/restore.rs",
-        "node/http/server/offload.rs",
-        "node/serve/backups.rs",
-    ];
-    let passed_on = ["agent/agent/http_fallback.rs", "agent/forward/retry.rs", "cluster/rpc/error.rs"];
-    let mut undecided = Vec::new();
-    for (file, text) in ["crates/agent", "crates/cluster", "crates/node"].iter().flat_map(|dir| files(dir, ".rs")) {
-        let product = text.split("#[cfg(test)]\nmod tests {").next().filter(|_| !file.contains("/tests")).unwrap_or("");
-        let is_pattern = |rest: &&str| rest.starts_with("_)") || rest.starts_with("text) =>");
-        let found = product.split("Error::Busy(").skip(1).filter(|rest| !is_pattern(rest)).count();
-        let name = file.replace("crates/", "").replace("src/", "");
-        if found != reported.iter().chain(&own_fault).chain(&passed_on).filter(|listed| **listed == name).count() {
-            undecided.push(file);
-        }
-    }
-    assert!(undecided.is_empty(), "list each Error::Busy here, and report it if it can hit others: {undecided:#?}");
+fn only_one_module_refuses_for_load() {
+    let makes_one = |(file, text): &(String, String)| {
+        let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or("");
+        let is_pattern = |rest: &str| rest.starts_with("_)") || rest.starts_with("text) =>");
+        !file.contains("/tests") && !product.split("Error::Busy(").skip(1).all(is_pattern)
+    };
+    let all = ["crates/agent", "crates/cluster", "crates/node"].into_iter().flat_map(|dir| files(dir, ".rs"));
+    assert_eq!(Vec::from_iter(all.filter(makes_one).map(|(file, _)| file)), ["crates/cluster/src/busy.rs"]);
 }
 
 /// A server that lags has an old version, and would drop what a newer one allows.

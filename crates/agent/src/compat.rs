@@ -1,10 +1,14 @@
 //! The functions of earlier releases, as adapters. The product never calls them.
 
+use std::marker::PhantomData;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
+use bytes::Bytes;
+use quorate_cluster::internal::{CallType, StreamType, TypedCall};
 
 use crate::acl::Named;
 use crate::agent::watches::Watches;
@@ -12,11 +16,14 @@ use crate::agent::{Agent, Cluster, Defined, NodeView, Seen, Servers, Setup, Sync
 use crate::client::address::Address;
 use crate::coordinate::Coordinate;
 use crate::error::Error;
+use crate::forward::calls::ForwarderExt;
+use crate::forward::{Forwarder, Retry};
 use crate::gossip::Gossip;
 use crate::limits;
+use crate::rpc::{Call, Receiver, Sender, StreamKind};
 use crate::secret::Secret;
 use crate::state::catalog::Node;
-use crate::state::{Command, Reply};
+use crate::state::{Command, Reply, RequestId};
 use crate::tokens::Tokens;
 use crate::world::World;
 
@@ -54,6 +61,60 @@ impl Watches {
     /// Starts without watches. `agent` has the HTTP addresses of the agent.
     pub fn new(world: &World, agent: &[SocketAddr]) -> Watches {
         Watches::through(world, agent.first().map(|agent| (world.clone(), Address::of(agent))))
+    }
+}
+
+impl Forwarder {
+    /// Sends a call to a server and returns its response. Each server has `timeout` for it.
+    ///
+    /// # Errors
+    /// [`Error::Unknown`] if a server may have executed it. Otherwise the error of the last server.
+    pub async fn request<C: Call>(
+        &self,
+        request: &C::Request,
+        timeout: Duration,
+        retry: Retry,
+    ) -> Result<C::Response, Error> {
+        self.invoke::<Released<C>>(request, timeout, retry).await
+    }
+
+    /// Sends a call that may be repeated with a request id. `request` puts the id into it, if there is one. `is_done`
+    /// tells success from a refusal, which says nothing about another copy.
+    ///
+    /// # Errors
+    /// As [`Forwarder::request`].
+    pub async fn write<C: Call>(
+        &self,
+        request: impl FnOnce(Option<RequestId>) -> C::Request,
+        is_done: fn(&C::Response) -> bool,
+        timeout: Duration,
+    ) -> Result<C::Response, Error> {
+        self.invoke_write::<Released<C>>(request, is_done, timeout).await
+    }
+
+    /// Opens a stream to the healthiest server.
+    ///
+    /// # Errors
+    /// [`Error::Retry`] if none can be reached.
+    pub async fn stream(&self, kind: StreamKind) -> Result<(Sender, Receiver), Error> {
+        self.open_stream(StreamType::from_number(kind.number()).expect("the table keeps its rows")).await
+    }
+}
+
+/// A call of the released trait.
+struct Released<C>(PhantomData<fn() -> C>);
+
+impl<C: Call> TypedCall for Released<C> {
+    const TYPE: CallType = CallType::from_number(C::KIND.number()).expect("the table keeps its rows");
+    type Request = C::Request;
+    type Response = C::Response;
+
+    fn encode_request(request: &C::Request) -> Result<Bytes, Error> {
+        C::encode_request(request)
+    }
+
+    fn decode_response(body: &[u8]) -> Result<C::Response, Error> {
+        C::decode_response(body)
     }
 }
 

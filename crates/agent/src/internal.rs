@@ -12,6 +12,7 @@ pub use crate::config::recipients::{RecipientError, Recipients};
 pub use crate::config::rules::datacenter_name;
 pub use crate::config::secrets::has_met_others;
 pub use crate::forward::cache::AnswerCacheExt;
+pub use crate::forward::calls::ForwarderExt;
 pub use crate::login::attempt::LoginAttempt;
 pub use crate::login::unbound::why_unbound;
 pub use crate::telemetry::escape::{is_unsafe, push_escaped};

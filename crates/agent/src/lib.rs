@@ -31,6 +31,7 @@ pub mod wan;
 use quorate_api::{api, filter, hcl};
 use quorate_base::{backoff, codec, coordinate, error, identity, lru, meter, opaque, secret, sync};
 use quorate_client as client;
+use quorate_cluster::internal::busy;
 use quorate_cluster::{budget, gossip, raft, rpc, storage, store};
 use quorate_state::{acl, archive, convert, import, prepared_query, state};
 use quorate_world::{tls, world};

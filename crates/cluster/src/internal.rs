@@ -8,6 +8,8 @@ pub use crate::budget::eviction::{KeptView, evicted, on_pressure};
 pub use crate::budget::ext::AccountExt;
 pub use crate::gossip::keyring::KEYRING_FILE;
 pub use crate::raft::membership::cluster::NODE_ID_FILE;
+pub use crate::rpc::call::TypedCall;
+pub use crate::rpc::table::{CallType, StreamType};
 pub use crate::store::authorized::{AuthorizedStoreExt, AuthorizedStreamExt, Writer};
 pub use crate::store::etcd::ext::EtcdStoreExt;
 pub use crate::store::etcd::lease::LeaseLeft;
@@ -19,6 +21,11 @@ pub use crate::store::stream::{LongChanges, ScanBudget, Scanned};
 pub use crate::store::zookeeper::inspect::ZooKeeperStoreExt;
 pub use crate::store::zookeeper::session::ZooKeeperSessionExt;
 pub use crate::turns::{Turn, Turns};
+
+/// The refusals for load.
+pub mod busy {
+    pub use crate::busy::{client_excess, limit_reached, overload, relayed, reported_as};
+}
 
 /// The certificates and the backups of the members.
 pub mod details {

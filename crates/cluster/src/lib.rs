@@ -5,6 +5,7 @@
 
 mod backstop;
 pub mod budget;
+mod busy;
 mod compat;
 pub mod gossip;
 #[doc(hidden)]

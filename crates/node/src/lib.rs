@@ -26,6 +26,7 @@ pub use serve::dial::dial;
 
 use quorate_agent::{agent, backup, context, forward, login, replication, telemetry, tokens, wan};
 use quorate_base::{backoff, coordinate, lru, meter, opaque, seats, secret, sync};
+use quorate_cluster::internal::busy;
 use quorate_cluster::{budget, leader};
 use quorate_state::{convert, prepared_query};
 

@@ -1,5 +1,6 @@
 //! The calls with which a client agent syncs with a server. `distant.rs` sends them, and `sync_service.rs` answers them.
 
+use quorate_cluster::internal::{CallType, TypedCall};
 use serde::{Deserialize, Serialize};
 
 use super::cluster::Seen;
@@ -7,7 +8,6 @@ use super::servers::{NodeView, SyncError};
 use crate::codec::{Grown, Stored};
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
-use crate::rpc::{Call, CallKind};
 use crate::secret::Secret;
 use crate::state::catalog::{CheckRow, NodeDelta, NodeRow, ServiceRow};
 use crate::state::{Catalog, Command, GROWN, RequestId};
@@ -16,8 +16,8 @@ macro_rules! calls {
     ($($name:ident: $request:ty => $response:ty;)+) => {
         $(pub(super) struct $name;
 
-        impl Call for $name {
-            const KIND: CallKind = CallKind::$name;
+        impl TypedCall for $name {
+            const TYPE: CallType = CallType::$name;
             type Request = $request;
             type Response = $response;
         })+

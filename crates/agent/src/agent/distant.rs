@@ -1,6 +1,7 @@
 //! Reads and writes the catalog from a client agent, by calls to any server.
 
 use async_trait::async_trait;
+use quorate_cluster::internal::TypedCall;
 
 use super::calls::{NodePage, ReadNode, ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeRequest, Response, Sender};
 use super::calls::{SyncCatalog, SyncRequest, UpdateCoordinate, UpdateCoordinateRequest};
@@ -9,9 +10,9 @@ use super::http_fallback::HttpFallback;
 use super::servers::{NodeView, Servers, SyncError};
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
+use crate::forward::calls::ForwarderExt;
 use crate::forward::{Forwarder, Retry};
 use crate::limits;
-use crate::rpc::Call;
 use crate::secret::Secret;
 use crate::state::{Catalog, Command, Reply};
 
@@ -40,7 +41,7 @@ impl Distant {
         for _ in 0..limits::MAX_NODE_ANSWER / limits::NODE_PAGE {
             let wait = if request.index == 0 { Default::default() } else { limits::LOOK_INTERVAL };
             let timeout = wait + limits::SYNC_TIMEOUT;
-            let response = self.forwarder.request::<ReadNode>(&request, timeout, Retry::UntilLeaderWait).await;
+            let response = self.forwarder.invoke::<ReadNode>(&request, timeout, Retry::UntilLeaderWait).await;
             if is_unknown::<ReadNode>(&response) {
                 return self.fallback.read_node(node, index, token).await;
             }
@@ -61,8 +62,8 @@ impl Distant {
 }
 
 /// Whether a server of an earlier release has refused the call.
-fn is_unknown<C: Call>(response: &Result<C::Response>) -> bool {
-    response.as_ref().is_err_and(|error| C::KIND.is_refused_as_unknown(error))
+fn is_unknown<C: TypedCall>(response: &Result<C::Response>) -> bool {
+    response.as_ref().is_err_and(|error| C::TYPE.is_refused_as_unknown(error))
 }
 
 #[async_trait]
@@ -70,7 +71,7 @@ impl Servers for Distant {
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError> {
         let request = |id| SyncRequest { sender: self.sender(token), id, command: command.clone() };
         let is_done = |response: &Response<()>| *response == Response::Done(());
-        let response = self.forwarder.write::<SyncCatalog>(request, is_done, limits::SYNC_TIMEOUT).await;
+        let response = self.forwarder.invoke_write::<SyncCatalog>(request, is_done, limits::SYNC_TIMEOUT).await;
         if is_unknown::<SyncCatalog>(&response) {
             return self.fallback.sync(command, token).await;
         }
@@ -88,7 +89,7 @@ impl Servers for Distant {
     async fn refresh_node(&self, node: &str, copy: &Seen, stale: bool, token: &Secret) -> Result<NodeView, SyncError> {
         let request = ReadNodeDeltaRequest::new(self.sender(token), node, copy, stale);
         let timeout = if stale { limits::SYNC_TIMEOUT } else { limits::LOOK_INTERVAL + limits::SYNC_TIMEOUT };
-        let response = self.forwarder.request::<ReadNodeDelta>(&request, timeout, Retry::UntilLeaderWait).await;
+        let response = self.forwarder.invoke::<ReadNodeDelta>(&request, timeout, Retry::UntilLeaderWait).await;
         let index = if is_unknown::<ReadNodeDelta>(&response) {
             copy.index
         } else if let Some(view) = Response::result(response)?.apply(node, copy) {
@@ -102,7 +103,7 @@ impl Servers for Distant {
     async fn update_coordinate(&self, node: &str, at: Coordinate, token: &Secret) -> Result<(), SyncError> {
         let request = UpdateCoordinateRequest { sender: self.sender(token), node: node.into(), coordinate: at };
         let response =
-            self.forwarder.request::<UpdateCoordinate>(&request, limits::SYNC_TIMEOUT, Retry::UntilLeaderWait).await;
+            self.forwarder.invoke::<UpdateCoordinate>(&request, limits::SYNC_TIMEOUT, Retry::UntilLeaderWait).await;
         if is_unknown::<UpdateCoordinate>(&response) {
             return self.fallback.update_coordinate(node, at, token).await;
         }

@@ -16,6 +16,7 @@ use super::servers::{NodeView, SyncError};
 use crate::api::coordinate::Place;
 use crate::api::decode::{self, Unknown};
 use crate::api::register::{NewCheck, NewNode, NewService};
+use crate::busy;
 use crate::convert::{to_api, to_state};
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
@@ -82,7 +83,7 @@ impl HttpFallback {
             status if status.is_success() => Ok(answer),
             _ if answer.headers().contains_key(ELSEWHERE) => Err(Error::Retry(text(&answer)).into()),
             StatusCode::GATEWAY_TIMEOUT => Err(Error::Unknown(text(&answer)).into()),
-            StatusCode::SERVICE_UNAVAILABLE => Err(Error::Busy(text(&answer)).into()),
+            StatusCode::SERVICE_UNAVAILABLE => Err(busy::relayed(text(&answer)).into()),
             StatusCode::FORBIDDEN => Err(SyncError::Denied(text(&answer))),
             _ => Err(SyncError::Refused(text(&answer))),
         }

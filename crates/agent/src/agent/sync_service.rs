@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures_util::future::select;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_base::internal::probe;
-use quorate_cluster::internal::AuthorizedStoreExt;
+use quorate_cluster::internal::{AuthorizedStoreExt, TypedCall};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::calls::{Cursor, NodePage, ReadNode, ReadNodeRequest, Response, Sender};
@@ -33,7 +33,6 @@ use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Lag;
-use crate::rpc::Call;
 use crate::secret::Secret;
 use crate::state::catalog::NodeDelta;
 use crate::state::{Catalog, Command, Reply, State};
@@ -136,7 +135,7 @@ impl SyncService {
 
     /// Looks at the size first, because a decoded request takes several times the memory. The exact limit comes later,
     /// when the audit log can name the agent.
-    fn decode<C: Call>(&self, body: &[u8]) -> Result<C::Request> {
+    fn decode<C: TypedCall>(&self, body: &[u8]) -> Result<C::Request> {
         if body.len() > self.max_request.saturating_add(limits::MAX_HEAD) {
             return Err(self.too_large(body.len()));
         }

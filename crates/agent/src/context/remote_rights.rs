@@ -4,33 +4,34 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_base::internal::probe;
+use quorate_cluster::internal::{CallType, TypedCall};
 use serde::{Deserialize, Serialize};
 
 use crate::acl::{Resolution, Rights};
 use crate::codec::{Grown, Stored, stored};
 use crate::error::{Error, Result};
+use crate::forward::calls::ForwarderExt;
 use crate::forward::{Forwarder, Retry};
 use crate::limits;
-use crate::rpc::{Call, CallKind};
 use crate::secret::Secret;
 use crate::state::State;
 use crate::store::{AuthorizedStore, ReadOptions};
 
 /// The number of the call that waits for a leader. Servers of all versions know it.
-pub const CALL: u8 = CallKind::Rights.number();
+pub const CALL: u8 = CallType::Rights.number();
 
 struct RightsCall;
 
-impl Call for RightsCall {
-    const KIND: CallKind = CallKind::Rights;
+impl TypedCall for RightsCall {
+    const TYPE: CallType = CallType::Rights;
     type Request = Question;
     type Response = Answer;
 }
 
 struct ResolveToken;
 
-impl Call for ResolveToken {
-    const KIND: CallKind = CallKind::ResolveToken;
+impl TypedCall for ResolveToken {
+    const TYPE: CallType = CallType::ResolveToken;
     type Request = ResolveTokenRequest;
     type Response = ResolveTokenResponse;
 }
@@ -101,7 +102,7 @@ pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<Resolution>
     }
     // The servers are of an older version, slow, or still starting.
     let Answer(rights) =
-        forwarder.request::<RightsCall>(&Question(secret), limits::LEADER_WAIT, Retry::EachServerOnce).await?;
+        forwarder.invoke::<RightsCall>(&Question(secret), limits::LEADER_WAIT, Retry::EachServerOnce).await?;
     Ok(rights.into())
 }
 
@@ -109,7 +110,7 @@ pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<Resolution>
 pub(super) async fn resolve_for(datacenter: String, primary: Forwarder, secret: Secret) -> Result<Resolution> {
     let request = ResolveTokenRequest { secret, stale: false, life: true, datacenter: Some(datacenter) };
     let ResolveTokenResponse { rights, life, .. } =
-        primary.request::<ResolveToken>(&request, limits::LEADER_WAIT, Retry::EachServerOnce).await?;
+        primary.invoke::<ResolveToken>(&request, limits::LEADER_WAIT, Retry::EachServerOnce).await?;
     Ok(Resolution { rights, life })
 }
 
@@ -123,7 +124,7 @@ pub(super) async fn is_enforced(forwarder: &Forwarder) -> Result<bool> {
 }
 
 async fn call(forwarder: &Forwarder, request: ResolveTokenRequest) -> Result<ResolveTokenResponse> {
-    forwarder.request::<ResolveToken>(&request, limits::TOKEN_CALL_TIMEOUT, Retry::EachServerOnce).await
+    forwarder.invoke::<ResolveToken>(&request, limits::TOKEN_CALL_TIMEOUT, Retry::EachServerOnce).await
 }
 
 /// An agent or another datacenter would cache that a token is unknown, although the awaited backup may have it.
@@ -144,7 +145,7 @@ pub async fn answer(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
     RightsCall::encode_response(&Answer(rights.value.flatten()))
 }
 
-/// Answers [`CallKind::ResolveToken`].
+/// Answers [`CallType::ResolveToken`].
 pub async fn resolve_here(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
     let ResolveTokenRequest { secret: Secret(secret), stale, life, datacenter } =
         ResolveToken::decode_request(request)?;

@@ -13,11 +13,12 @@ use tokio::sync::watch;
 
 use crate::acl::{Access, Bearer, Rights, Rules};
 use crate::acl::{DownPolicy, Resolution, UnknownToken};
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::store::AccessError;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
-use crate::world::{FaultPoint, Instant, ProblemKind, World};
+use crate::world::{FaultPoint, Instant, World};
 
 type Resolved = Result<Resolution>;
 
@@ -165,9 +166,8 @@ impl TokenCache {
             return Ok(lookup.clone());
         }
         if tables.pending.len() >= limits::RIGHTS_KEPT && !tables.cached.contains_key(secret) {
-            let busy = Error::Busy("This agent is resolving too many tokens; repeat the request later".into());
-            self.world.problems().report(ProblemKind::Overloaded, "tokens", &busy);
-            return Err(busy);
+            let why = "This agent is resolving too many tokens; repeat the request later";
+            return Err(busy::overload(&self.world, "tokens", why));
         }
         debug_assert_eq!(
             tables.cached.len(),

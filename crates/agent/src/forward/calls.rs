@@ -3,47 +3,60 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_cluster::internal::TypedCall;
 
 use super::repetition::Outcome;
 use super::retry::{Retry, Rule};
 use super::suspects::Risk;
 use super::{Forwarder, Server};
 use crate::error::{Error, Result};
-use crate::rpc::{Call, Repeat, RpcError};
+use crate::rpc::{Repeat, RpcError};
 use crate::state::RequestId;
 
 /// Whether an encoded response is a success.
 type IsDone<'a> = &'a (dyn Fn(&[u8]) -> bool + Sync);
 
-impl Forwarder {
+/// The typed calls that other crates send.
+pub trait ForwarderExt {
     /// Sends a call to a server and returns its response. Each server has `timeout` for it.
     ///
     /// # Errors
     /// [`Error::Unknown`] if a server may have executed it. Otherwise the error of the last server.
-    pub async fn request<C: Call>(&self, request: &C::Request, timeout: Duration, retry: Retry) -> Result<C::Response> {
-        let rule = self.rule(C::KIND.repeat() == Repeat::Always, retry);
+    fn invoke<C: TypedCall>(
+        &self,
+        request: &C::Request,
+        timeout: Duration,
+        retry: Retry,
+    ) -> impl Future<Output = Result<C::Response>>;
+}
+
+impl ForwarderExt for Forwarder {
+    async fn invoke<C: TypedCall>(&self, request: &C::Request, timeout: Duration, retry: Retry) -> Result<C::Response> {
+        let rule = self.rule(C::TYPE.repeat() == Repeat::Always, retry);
         C::decode_response(
-            &self.forward(C::KIND.number(), C::encode_request(request)?, timeout, rule, &|_| true).await?,
+            &self.forward(C::TYPE.number(), C::encode_request(request)?, timeout, rule, &|_| true).await?,
         )
     }
+}
 
+impl Forwarder {
     /// Sends a call that may be repeated with a request id. `request` puts the id into it, if there is one. `is_done`
     /// tells success from a refusal, which says nothing about another copy.
     ///
     /// # Errors
-    /// As [`Forwarder::request`].
-    pub async fn write<C: Call>(
+    /// As [`ForwarderExt::invoke`].
+    pub(crate) async fn invoke_write<C: TypedCall>(
         &self,
         request: impl FnOnce(Option<RequestId>) -> C::Request,
         is_done: fn(&C::Response) -> bool,
         timeout: Duration,
     ) -> Result<C::Response> {
-        const { assert!(matches!(C::KIND.repeat(), Repeat::WithId)) };
+        const { assert!(matches!(C::TYPE.repeat(), Repeat::WithId)) };
         let write = self.inner.open_write();
         let body = C::encode_request(&request(write.as_ref().map(|write| write.id)))?;
         let rule = Rule { has_id: write.is_some(), ..self.rule(false, Retry::UntilLeaderWait) };
         let is_done = |body: &[u8]| C::decode_response(body).is_ok_and(|response| is_done(&response));
-        C::decode_response(&self.forward(C::KIND.number(), body, timeout, rule, &is_done).await?)
+        C::decode_response(&self.forward(C::TYPE.number(), body, timeout, rule, &is_done).await?)
     }
 
     /// Sends a call that changes nothing to a server, and returns its answer.

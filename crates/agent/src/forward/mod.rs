@@ -14,7 +14,7 @@
 
 mod attempts;
 pub(crate) mod cache;
-mod calls;
+pub(crate) mod calls;
 mod generation;
 mod health;
 pub(crate) mod line;
@@ -45,6 +45,7 @@ use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper::rt::Executor;
 use hyper_util::rt::TokioIo;
+use quorate_cluster::internal::StreamType;
 use tokio::sync::{Mutex as AsyncMutex, watch};
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
@@ -53,7 +54,7 @@ use crate::error::{Error, Result};
 use crate::gossip::{Gossip, Members};
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::rpc::{self, Pool, StreamKind};
+use crate::rpc::{self, Pool};
 use crate::store::Store;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{CallFault, FaultPoint, Instant, Task, World};
@@ -78,7 +79,7 @@ pub use streams::Streams;
 const FORWARDED_REQUEST: u8 = u8::MAX;
 
 /// The kind of the [`rpc`] stream that carries requests.
-pub const STREAM: u8 = StreamKind::Http.number();
+pub const STREAM: u8 = StreamType::Http.number();
 /// The header with the name of the agent that the client asked.
 pub const AGENT: HeaderName = HeaderName::from_static("x-quorate-agent");
 /// The header with the address of the client, as this agent sees it.

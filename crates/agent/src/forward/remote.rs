@@ -5,14 +5,16 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate_base::internal::{expensive_check, probe};
+use quorate_cluster::internal::StreamType;
 
 use super::health::Status;
 use super::{Content, Forwarder, Inner, Servers};
 use crate::budget::Client;
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::gossip::Datacenter;
 use crate::limits;
-use crate::rpc::{Receiver, Sender, StreamKind};
+use crate::rpc::{Receiver, Sender};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{ProblemKind, World};
 
@@ -56,7 +58,7 @@ impl Remote {
         let own = queued.by_client.get(&client).copied().unwrap_or(0);
         if own + bytes > (limits::WAN_QUEUE_BYTES - (queued.all - own)) / 4 * 3 {
             let name = &self.datacenter;
-            return Err(Error::Busy(format!("Too many requests wait for datacenter {name}; repeat it later")));
+            return Err(busy::client_excess(format!("Too many requests wait for datacenter {name}; repeat it later")));
         }
         queued.all += bytes;
         queued.by_client.insert(client, own + bytes);
@@ -122,7 +124,7 @@ impl Forwarder {
     ///
     /// # Errors
     /// [`Error::Retry`] if none can be reached.
-    pub async fn stream(&self, kind: StreamKind) -> Result<(Sender, Receiver)> {
+    pub(crate) async fn open_stream(&self, kind: StreamType) -> Result<(Sender, Receiver)> {
         let inner = &self.inner;
         inner.unreachable().map_or(Ok(()), Err)?;
         let (address, id) = inner.servers().into_iter().next().ok_or_else(super::retry::nobody)?;

@@ -12,6 +12,7 @@ use super::attempts::Attempts;
 use super::repetition::{Action, Outcome, Repetition};
 use super::suspects::{Risk, Suspects};
 use super::{Inner, Server, Servers};
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::Instant;
@@ -98,7 +99,7 @@ fn explain(error: Error, inner: &Inner, suspects: &Suspects) -> Error {
     probe!("a request that may have stopped servers goes to no other");
     match (error, &inner.members) {
         // After `Retry`, an agent in front of this server would try the others itself.
-        (Error::Retry(why), Servers::Raft(_)) => Error::Busy(format!("{why}. {WITHHELD}")),
+        (Error::Retry(why), Servers::Raft(_)) => busy::relayed(format!("{why}. {WITHHELD}")),
         (Error::Retry(why), _) => Error::Retry(format!("{why}. {WITHHELD}")),
         (Error::Unknown(why), _) => Error::Unknown(format!("{why}. {WITHHELD}")),
         (other, _) => other,

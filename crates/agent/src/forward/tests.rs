@@ -6,12 +6,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use futures_util::join;
+use quorate_cluster::internal::{CallType, TypedCall};
 use tokio::sync::{mpsc, oneshot};
 
 use super::*;
 use crate::codec::stored;
 use crate::gossip::{Life, Member};
-use crate::rpc::{Call, CallKind, Peer, Receiver, Sender};
+use crate::rpc::{Peer, Receiver, Sender};
 use crate::state::RequestId;
 use crate::world::real;
 
@@ -116,7 +117,7 @@ struct Scripted {
 impl rpc::Service for Scripted {
     async fn call(&self, _: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
         let (mut head, ()) = Request::new(()).into_parts();
-        if kind != Write::KIND.number() {
+        if kind != Write::TYPE.number() {
             self.status(head).await;
             return Ok(body);
         }
@@ -231,14 +232,14 @@ stored!(WriteRequest, "request", version 1);
 
 stored!(WriteResponse, "response", version 1);
 
-impl Call for Write {
-    const KIND: CallKind = CallKind::SyncCatalog;
+impl TypedCall for Write {
+    const TYPE: CallType = CallType::SyncCatalog;
     type Request = WriteRequest;
     type Response = WriteResponse;
 }
 
 async fn status_of_call(forwarder: &Forwarder) -> Result<u16> {
-    Ok(forwarder.write::<Write>(WriteRequest, |response| response.0 == 200, Duration::from_secs(600)).await?.0)
+    Ok(forwarder.invoke_write::<Write>(WriteRequest, |response| response.0 == 200, Duration::from_secs(600)).await?.0)
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use quorate_base::internal::probe;
+use quorate_cluster::internal::StreamType;
 
 use super::Replica;
 use super::lineage::Offer;
@@ -13,7 +14,6 @@ use super::messages::{Message, Subscription, parts, receive, send};
 use crate::backoff::Backoff;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rpc::StreamKind;
 use crate::state::folder::Protection;
 use crate::state::replica::{Cursor, Dataset, Item, Position, ReplicaChange, Staged, Update};
 use crate::state::{FACTS_VERSION, State};
@@ -114,7 +114,7 @@ impl Replica {
         let extended = self.is_extended().await?;
         let protections = if extended { protections } else { 0 };
         let mut upgraded = Box::pin(self.upgraded());
-        let (outgoing, mut incoming) = self.link().await?.stream(StreamKind::Replica).await?;
+        let (outgoing, mut incoming) = self.link().await?.open_stream(StreamType::Replica).await?;
         let describe = offer.description.is_some() && self.node.store.here(State::cluster_version) >= FACTS_VERSION;
         let subscription = self.subscription(cursor.position.filter(|_| resumes));
         send(&outgoing, &Subscription { describe, extended, protections, ..subscription }).await?;

@@ -1,11 +1,12 @@
 //! What a datacenter and the source of its replica say to each other.
 
+use quorate_cluster::internal::{CallType, TypedCall};
 use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rpc::{Call, CallKind, Receiver, Sender};
+use crate::rpc::{Receiver, Sender};
 use crate::secret::Secret;
 use crate::state::replica::{Dataset, Lineage, Position, Update};
 
@@ -73,8 +74,8 @@ pub(super) struct Description {
     pub lacks_secrets: bool,
 }
 
-impl Call for SourcePosition {
-    const KIND: CallKind = CallKind::SourcePosition;
+impl TypedCall for SourcePosition {
+    const TYPE: CallType = CallType::SourcePosition;
     type Request = Subscription;
     type Response = Newest;
 }

@@ -21,6 +21,7 @@ use quorate_cluster::internal::StoreExt;
 use crate::acl::{AccessControl, Purpose};
 use crate::config::{self, Config};
 use crate::error::{Error, Result};
+use crate::forward::calls::ForwarderExt;
 use crate::forward::{Forwarder, Retry};
 use crate::limits;
 use crate::secret::Secret;
@@ -189,7 +190,7 @@ impl Replica {
         let link = self.link().await?;
         let ask = async |describe| {
             let subscription = Subscription { describe, ..self.subscription(None) };
-            link.request::<SourcePosition>(&subscription, limits::REPLICA_CATCH_UP, Retry::EachServerOnce).await
+            link.invoke::<SourcePosition>(&subscription, limits::REPLICA_CATCH_UP, Retry::EachServerOnce).await
         };
         let newest = match ask(true).await {
             // A source of an earlier release cannot read that.
@@ -211,11 +212,7 @@ impl Replica {
             return Ok(false);
         }
         let probe = Subscription { extended: true, ..self.subscription(None) };
-        match self
-            .link()
-            .await?
-            .request::<SourcePosition>(&probe, limits::REPLICA_CATCH_UP, Retry::EachServerOnce)
-            .await
+        match self.link().await?.invoke::<SourcePosition>(&probe, limits::REPLICA_CATCH_UP, Retry::EachServerOnce).await
         {
             // A source of an earlier release cannot read that.
             Err(Error::Request(_)) => Ok(false),

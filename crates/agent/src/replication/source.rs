@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_base::internal::probe;
+use quorate_cluster::internal::TypedCall;
 use quorate_state::internal::enrollment::EnrollmentView;
 
 use super::lineage;
@@ -15,7 +16,7 @@ use super::messages::{Description, Message, Newest, SourcePosition, Subscription
 use crate::acl::{Access, AccessControl, Resource};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rpc::{self, Call, Receiver, Sender};
+use crate::rpc::{self, Receiver, Sender};
 use crate::state::acl::ANONYMOUS;
 use crate::state::folder::Protection;
 use crate::state::replica::{Dataset, Item, Position, Record, Update};
@@ -65,7 +66,7 @@ impl Protected {
 }
 
 impl Source {
-    /// Answers [`rpc::CallKind::SourcePosition`].
+    /// Answers the call `SourcePosition`.
     pub async fn position(&self, request: &[u8]) -> Result<Bytes> {
         let subscription = SourcePosition::decode_request(request)?;
         let state = match self.newest(&subscription).await {
@@ -89,7 +90,7 @@ impl Source {
         SourcePosition::encode_response(&Newest::Described { position, origin, description })
     }
 
-    /// Answers [`rpc::StreamKind::Replica`].
+    /// Answers the stream `Replica`.
     pub async fn serve(&self, mut incoming: Receiver, outgoing: Sender) {
         let served = async {
             let subscription: Subscription = receive(&mut incoming).await?;

@@ -15,7 +15,8 @@ use tracing_subscriber::layer::Context;
 use tracing_subscriber::{Layer, Registry, reload};
 
 use super::log::{Lines, targets};
-use crate::error::{Error, Result};
+use crate::busy;
+use crate::error::Result;
 use crate::limits;
 use crate::sync::MutexExt;
 use crate::world::Clock;
@@ -86,7 +87,10 @@ impl Readers {
         let tap = Arc::new(Tap { level, targets: targets(level), lines, queue: send, lost: AtomicU64::new(0) });
         self.change(|taps| {
             if taps.len() >= limits::LOG_READERS {
-                return Err(Error::Busy(format!("the log has {} readers already: end one of them", taps.len())));
+                return Err(busy::client_excess(format!(
+                    "the log has {} readers already: end one of them",
+                    taps.len()
+                )));
             }
             taps.push(tap.clone());
             Ok(())
@@ -133,6 +137,7 @@ mod tests {
 
     use super::super::log::tests::with_logger;
     use super::*;
+    use crate::error::Error;
 
     fn lines(reader: &mut Reader) -> Vec<String> {
         let text = reader.next().now_or_never().unwrap_or_default();

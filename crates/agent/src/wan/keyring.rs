@@ -6,20 +6,21 @@
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use quorate_cluster::internal::{CallType, TypedCall};
 use serde::{Deserialize, Serialize};
 
 use super::Wan;
 use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::forward::Retry;
+use crate::forward::calls::ForwarderExt;
 use crate::gossip::{Gossip, Held, Member};
 use crate::limits;
-use crate::rpc::{Call, CallKind};
 
 struct ListKeys;
 
-impl Call for ListKeys {
-    const KIND: CallKind = CallKind::ListKeys;
+impl TypedCall for ListKeys {
+    const TYPE: CallType = CallType::ListKeys;
     type Request = ListKeysRequest;
     type Response = PoolKeys;
 }
@@ -46,7 +47,7 @@ impl PoolKeys {
     }
 }
 
-/// Answers [`CallKind::ListKeys`].
+/// Answers [`CallType::ListKeys`].
 pub async fn answer(lan: &Gossip) -> Result<Bytes> {
     ListKeys::encode_response(&PoolKeys::of(lan.keys().await)?)
 }
@@ -61,7 +62,7 @@ impl Wan {
         let servers = PoolKeys::of(pool.keys().await)?;
         let ask = async |name: String| {
             let link = self.link(&name).await?;
-            let keys = link.request::<ListKeys>(&ListKeysRequest, limits::WAN_KEYRING, Retry::EachServerOnce).await;
+            let keys = link.invoke::<ListKeys>(&ListKeysRequest, limits::WAN_KEYRING, Retry::EachServerOnce).await;
             keys.map(|keys| (name.clone(), keys))
                 .map_err(|error| Error::Operator(format!("datacenter {name}: {error}")))
         };

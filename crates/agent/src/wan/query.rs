@@ -3,6 +3,7 @@
 //! Queries are not replicated. So the call has the whole query, with the name of a template filled in.
 
 use bytes::Bytes;
+use quorate_cluster::internal::{CallType, TypedCall};
 use serde::{Deserialize, Serialize};
 
 use super::Wan;
@@ -14,17 +15,17 @@ use crate::codec::stored;
 use crate::convert::to_api;
 use crate::error::{Error, Result};
 use crate::forward::Retry;
+use crate::forward::calls::ForwarderExt;
 use crate::limits;
 use crate::prepared_query::near::Asking;
-use crate::rpc::{Call, CallKind};
 use crate::secret::Secret;
 use crate::state::State;
 use crate::store::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
 
 struct ExecuteQuery;
 
-impl Call for ExecuteQuery {
-    const KIND: CallKind = CallKind::ExecuteQuery;
+impl TypedCall for ExecuteQuery {
+    const TYPE: CallType = CallType::ExecuteQuery;
     type Request = ExecuteQueryRequest;
     type Response = ExecuteQueryResponse;
 }
@@ -103,7 +104,7 @@ pub async fn fail_over(
     };
     for (datacenter, link) in wan.failover(&query.service.failover) {
         result.failovers += 1;
-        let asked = link.request::<ExecuteQuery>(&request, limits::WAN_FAILOVER, Retry::EachServerOnce);
+        let asked = link.invoke::<ExecuteQuery>(&request, limits::WAN_FAILOVER, Retry::EachServerOnce);
         let response = match store.unchecked().world().timeout(limits::WAN_FAILOVER, asked).await {
             Some(Ok(response)) => response,
             failed => {
@@ -122,7 +123,7 @@ pub async fn fail_over(
     }
 }
 
-/// Answers [`CallKind::ExecuteQuery`].
+/// Answers [`CallType::ExecuteQuery`].
 pub async fn answer(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
     store.unchecked().require_data().await?;
     let ExecuteQueryRequest { query, token, limit, stale, max_stale } = ExecuteQuery::decode_request(request)?;

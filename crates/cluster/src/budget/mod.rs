@@ -36,10 +36,11 @@ use uuid::Uuid;
 use self::eviction::{Reclaimable, Signal};
 use self::gauge::Gauge;
 pub use self::memory::Memory;
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
-use crate::world::{ProblemKind, World};
+use crate::world::World;
 
 /// What clients compete for. Whoever holds a permit waits only for a later resource, so no waits form a cycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -310,7 +311,6 @@ impl Account {
         budget.refusals.fetch_add(1, Relaxed);
         let client = self.client.describe();
         let cause = format!("{client} has used up its share of a budget of {}; see limits.memory", budget.capacity);
-        self.connection.budgets.world.problems().report(ProblemKind::LimitReached, resource.name(), cause);
         let (what, cure) = match resource {
             Resource::Streams => ("open requests", "end some of them"),
             Resource::Waits => ("blocking queries and watches", "end some of them"),
@@ -318,10 +318,11 @@ impl Account {
             Resource::Answers => ("memory for answers", "read the earlier ones"),
             Resource::Watches => ("memory for watches", "remove some of them"),
         };
-        Error::Busy(format!(
+        let message = format!(
             "This client has used up its share of this node's {what} (limits.memory): {cure}, or repeat the request \
              later"
-        ))
+        );
+        busy::limit_reached(&self.connection.budgets.world, resource.name(), cause, message)
     }
 
     pub fn memory(&self) -> Memory {

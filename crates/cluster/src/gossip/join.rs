@@ -21,7 +21,7 @@ use crate::world::{Instant, ProblemKind};
 
 /// The call that asks for the gossip port of a node. Both of its ports answer it. It comes before the first exchange
 /// with a configured address, because the numbers of gossip's other calls are those of raft on the port for servers.
-pub const LOCATE: u8 = rpc::CallKind::Locate.number();
+pub const LOCATE: u8 = rpc::CallType::Locate.number();
 
 /// The response to [`LOCATE`].
 pub fn locate_response(port: Option<u16>) -> Result<Bytes> {
@@ -30,9 +30,9 @@ pub fn locate_response(port: Option<u16>) -> Result<Bytes> {
 }
 
 /// The call that asks for the address of a server in the WAN pool.
-pub(super) const LOCATE_WAN: u8 = rpc::CallKind::LocateWan.number();
+pub(super) const LOCATE_WAN: u8 = rpc::CallType::LocateWan.number();
 
-/// The response to [`rpc::CallKind::LocateWan`]. `None` stands for the address that was called.
+/// The response to [`rpc::CallType::LocateWan`]. `None` stands for the address that was called.
 pub fn locate_wan_response(address: Option<SocketAddr>) -> Result<Bytes> {
     Ok(write(&address))
 }

@@ -25,12 +25,13 @@ use quorate_state::internal::StateExt;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::acl::ANONYMOUS;
 use crate::state::{Command, Guard, State};
 use crate::sync::{Mutex, MutexExt};
-use crate::world::{Instant, World};
+use crate::world::{Instant, ProblemKind, World};
 
 /// Whose turn a write takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -276,7 +277,6 @@ impl Drop for Permit {
 }
 
 fn busy() -> Error {
-    Error::Busy(
-        "write refused: too many are waiting for their turn on this server; send fewer or smaller ones at once".into(),
-    )
+    let why = "write refused: too many are waiting for their turn on this server; send fewer or smaller ones at once";
+    busy::reported_as(ProblemKind::Overloaded, why)
 }

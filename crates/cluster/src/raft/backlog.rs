@@ -8,10 +8,11 @@ use std::pin::pin;
 
 use futures_util::future::poll_immediate;
 
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
-use crate::world::{Instant, World};
+use crate::world::{Instant, ProblemKind, World};
 
 /// When each waiting write has come, in that order.
 #[derive(Default)]
@@ -55,7 +56,7 @@ impl Drop for Waiting<'_> {
 }
 
 fn busy() -> Error {
-    Error::Busy("write refused: too many are waiting for their turn on this server".into())
+    busy::reported_as(ProblemKind::Overloaded, "write refused: too many are waiting for their turn on this server")
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ use super::{Raft, no_leader, unknown};
 use crate::budget::Host;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rpc::Call;
+use crate::rpc::TypedCall;
 use crate::state::refusal::{EncodedResponse, TypedResponse};
 use crate::state::{Command, GuardedOrigin, ISOLATION_VERSION, Reply, RequestId};
 use crate::sync::MutexExt;
@@ -169,7 +169,7 @@ impl Raft {
     }
 
     /// Asks a leader on another server, until it answers or another server leads.
-    pub(super) async fn ask_leader<C: Call>(
+    pub(super) async fn ask_leader<C: TypedCall>(
         &self,
         leader: (Uuid, &Member),
         request: &C::Request,

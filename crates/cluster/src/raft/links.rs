@@ -21,7 +21,7 @@ use super::retention::Retention;
 use super::types::{Member, Membership};
 use super::view::Published;
 use crate::error::{Error, Result};
-use crate::rpc::{Call, CallError, CallKind, Client, Pool, RpcError};
+use crate::rpc::{CallError, CallType, Client, Pool, RpcError, TypedCall};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, World};
 
@@ -197,18 +197,18 @@ impl Links {
     }
 
     /// Sends a call to a member.
-    pub(super) async fn ask<C: Call>(
+    pub(super) async fn ask<C: TypedCall>(
         &self,
         to: (Uuid, &Member),
         request: &C::Request,
         deadline: Duration,
     ) -> Result<C::Response, Failed> {
-        let pool = if C::KIND == CallKind::Write { &self.writes } else { &self.pool };
+        let pool = if C::TYPE == CallType::Write { &self.writes } else { &self.pool };
         Ok(self.client_of(pool, to.0, to.1)?.request::<C>(request, deadline).await?)
     }
 
     /// Sends a call to the server at an address.
-    pub(super) async fn ask_at<C: Call>(
+    pub(super) async fn ask_at<C: TypedCall>(
         &self,
         to: SocketAddr,
         request: &C::Request,

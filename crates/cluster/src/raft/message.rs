@@ -28,14 +28,14 @@ use crate::storage::wal::{EntryKind, LogEntry, Position};
 
 /// Raft's rows of the table of calls, with their messages.
 pub(super) mod call {
-    use crate::rpc::{Call, CallKind};
+    use crate::rpc::{CallType, TypedCall};
 
     macro_rules! calls {
         ($($name:ident: $request:ty => $response:ty;)+) => {
             $(pub(in crate::raft) struct $name;
 
-            impl Call for $name {
-                const KIND: CallKind = CallKind::$name;
+            impl TypedCall for $name {
+                const TYPE: CallType = CallType::$name;
                 type Request = $request;
                 type Response = $response;
             })+

@@ -38,7 +38,7 @@ use super::piggyback::Requests;
 use super::snapshot;
 use super::types::{LogId, Member, RaftEntry, TypeConfig};
 use crate::limits;
-use crate::rpc::{Call, Receiver, RpcError, Sender, StreamKind, Watchdog};
+use crate::rpc::{Receiver, RpcError, Sender, StreamType, TypedCall, Watchdog};
 use crate::state::State;
 use crate::world::{Instant, World};
 
@@ -96,7 +96,7 @@ fn fault(why: impl ToString) -> Fault {
 }
 
 impl Connection {
-    async fn ask<C: Call>(&self, request: &C::Request, deadline: Duration) -> Result<C::Response, Fault> {
+    async fn ask<C: TypedCall>(&self, request: &C::Request, deadline: Duration) -> Result<C::Response, Fault> {
         self.recall.hear(self.target, &self.member).await.map_err(fault)?;
         let answer = self.links.ask::<C>((self.target, &self.member), request, deadline).await;
         answer.map_err(|failed| fault(failed.error))
@@ -143,18 +143,18 @@ impl Connection {
         Ok(answer)
     }
 
-    async fn ask_to_vote<C: Call<Request = Ballot, Response = Voted>>(
+    async fn ask_to_vote<C: TypedCall<Request = Ballot, Response = Voted>>(
         &self,
         rpc: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, Fault> {
         let voted: Voted = self.ask::<C>(&Ballot::of(&rpc), limits::VOTE_TIMEOUT * self.multiplier).await?;
         let response = voted.response();
         self.links.terms.believe(&response.vote).map_err(fault)?;
-        probe!(C::KIND == call::Vote::KIND && response.vote_granted, "a candidate gets a vote");
+        probe!(C::TYPE == call::Vote::TYPE && response.vote_granted, "a candidate gets a vote");
         Ok(response)
     }
 
-    async fn open_stream(&self, kind: StreamKind) -> Result<(Sender, Receiver), Fault> {
+    async fn open_stream(&self, kind: StreamType) -> Result<(Sender, Receiver), Fault> {
         self.recall.hear(self.target, &self.member).await.map_err(fault)?;
         let client = self.links.client(self.target, &self.member).map_err(fault)?;
         client.stream(kind.number()).await.map_err(fault)
@@ -193,7 +193,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 let Some(first) = first_calls(&mut input, &send, |request| connection.append(request)).await? else {
                     return Ok(());
                 };
-                let (sender, receiver) = connection.open_stream(StreamKind::Append).await?;
+                let (sender, receiver) = connection.open_stream(StreamType::Append).await?;
                 let input = futures_util::stream::once(std::future::ready(first)).chain(input);
                 pipeline(&connection.links.world, &connection.links.contact, sender, receiver, input, send).await
             };
@@ -230,7 +230,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         // openraft's deadline is for one chunk. A whole state can take longer, as long as it makes progress.
         let sending = async {
-            let (sender, receiver) = self.open_stream(StreamKind::Snapshot).await.map_err(StreamingError::from)?;
+            let (sender, receiver) = self.open_stream(StreamType::Snapshot).await.map_err(StreamingError::from)?;
             let world = &self.links.world;
             let _transfer = self.links.retention.sends_snapshot(self.target, snapshot.meta.last_log_id);
             let state = snapshot.snapshot.clone();

@@ -7,10 +7,10 @@ use quorate_state::internal::StateExt;
 
 use super::{Inner, Raft};
 use crate::budget::gauge::{Gauge, Pressure};
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::Command;
-use crate::world::ProblemKind;
 
 impl Raft {
     pub(crate) fn attach_gauge(&self, gauge: Arc<Gauge>) {
@@ -62,7 +62,7 @@ impl Inner {
             used / limits::MIB as u64,
             limit / limits::MIB as u64
         );
-        self.world.problems().report(ProblemKind::LimitReached, format_args!("memory for {what}"), &cause);
-        Error::Busy(format!("{cause}. Repeat it later, delete data, or give the servers more memory"))
+        let message = format!("{cause}. Repeat it later, delete data, or give the servers more memory");
+        busy::limit_reached(&self.world, format_args!("memory for {what}"), cause, message)
     }
 }

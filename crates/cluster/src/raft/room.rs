@@ -15,6 +15,7 @@ use quorate_state::internal::StateExt;
 
 use super::types::to_position;
 use super::{Inner, Raft};
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::Command;
@@ -285,7 +286,8 @@ impl Raft {
             Ok(())
         };
         inner.world.timeout(limits::LOG_ROOM_WAIT, waiting).await.unwrap_or_else(|| {
-            Err(Error::Busy("write refused: writes come faster than this server's checkpoints; try again later".into()))
+            let why = "write refused: writes come faster than this server's checkpoints; try again later";
+            Err(busy::reported_as(ProblemKind::Overloaded, why))
         })
     }
 }

@@ -24,7 +24,7 @@ use super::types::{Member, TypeConfig, Vote, to_vote};
 use super::{Inner, Raft, snapshot, upgrade};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
-use crate::rpc::{self, Call, CallKind, Peer, Receiver, Sender, StreamKind, unknown_call};
+use crate::rpc::{self, CallType, Peer, Receiver, Sender, StreamType, TypedCall, unknown_call};
 use crate::state::{GuardedOrigin, STATE_FORMAT};
 use crate::sync::{Mutex, MutexExt};
 
@@ -82,9 +82,9 @@ impl rpc::Service for Service {
     }
 
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
-        match CallKind::from_number(kind) {
-            Some(CallKind::Append) => self.in_agreement(&peer).await?.answer_append(peer.node, &body).await,
-            Some(CallKind::Vote) => {
+        match CallType::from_number(kind) {
+            Some(CallType::Append) => self.in_agreement(&peer).await?.answer_append(peer.node, &body).await,
+            Some(CallType::Vote) => {
                 let inner = &self.in_agreement(&peer).await?.inner;
                 let request = call::Vote::decode_request(&body)?.check(peer.node, inner.wal.vote().map(to_vote))?;
                 inner.links.terms.believe(&request.vote)?;
@@ -96,7 +96,7 @@ impl rpc::Service for Service {
                 }
                 call::Vote::encode_response(&Voted::of(&inner.raft.vote(request).await.map_err(stopped)?))
             }
-            Some(CallKind::PreVote) => {
+            Some(CallType::PreVote) => {
                 let inner = &self.in_agreement(&peer).await?.inner;
                 let request = call::PreVote::decode_request(&body)?.check(peer.node, None)?;
                 inner.links.terms.believe(&request.vote)?;
@@ -106,7 +106,7 @@ impl rpc::Service for Service {
                 response.vote_granted &= !is_outranked && !inner.protects_leader();
                 call::PreVote::encode_response(&Voted::of(&response))
             }
-            Some(CallKind::Transfer) => {
+            Some(CallType::Transfer) => {
                 let inner = &self.in_agreement(&peer).await?.inner;
                 let request = call::Transfer::decode_request(&body)?.check(peer.node)?;
                 inner.links.terms.believe(request.from_leader())?;
@@ -114,8 +114,8 @@ impl rpc::Service for Service {
                 let result = inner.raft.handle_transfer_leader(request).await.map_err(stopped)?;
                 call::Transfer::encode_response(&Transferred::of(&result))
             }
-            Some(CallKind::Recall) => self.among_members(&peer).await?.recall(peer.node, &body),
-            Some(CallKind::Write) => {
+            Some(CallType::Recall) => self.among_members(&peer).await?.recall(peer.node, &body),
+            Some(CallType::Write) => {
                 let Write { request, command, rights, guard, host } = call::Write::decode_request(&body)?;
                 upgrade::check_forwarded(&command)?;
                 let raft = self.raft()?;
@@ -126,48 +126,48 @@ impl rpc::Service for Service {
                 let version = raft.view().state.cluster_version();
                 call::Write::encode_response(&response.encode(version)).map_err(done)
             }
-            Some(CallKind::Read) => {
+            Some(CallType::Read) => {
                 call::Read::encode_response(&ReadIndex(self.raft()?.lead()?.inner.reads.index().await?))
             }
-            Some(CallKind::Greet) => {
+            Some(CallType::Greet) => {
                 call::Greet::encode_response(&self.raft()?.greeted(call::Greet::decode_request(&body)?)?)
             }
-            Some(CallKind::Join) => {
+            Some(CallType::Join) => {
                 let raft = self.raft()?;
                 raft.join(call::Join::decode_request(&body)?).await?;
                 let cluster = raft.inner.links.cluster.id();
                 call::Join::encode_response(&Joined { cluster: cluster.ok_or_else(|| stopped("it has no cluster"))? })
             }
-            Some(CallKind::Remove) => {
+            Some(CallType::Remove) => {
                 let Target(id) = call::Remove::decode_request(&body)?;
                 let id = id.ok_or_else(|| Error::Request("remove which server?".into()))?;
                 self.raft()?.lead()?.remove_here(id).await?;
                 call::Remove::encode_response(&Nothing)
             }
-            Some(CallKind::HandOver) => {
+            Some(CallType::HandOver) => {
                 let Target(to) = call::HandOver::decode_request(&body)?;
                 self.raft()?.lead()?.hand_over_here(to).await?;
                 call::HandOver::encode_response(&Nothing)
             }
-            Some(CallKind::Servers) => call::Servers::encode_response(&Servers(self.raft()?.lead()?.servers_agreed())),
-            Some(CallKind::Ask) => {
+            Some(CallType::Servers) => call::Servers::encode_response(&Servers(self.raft()?.lead()?.servers_agreed())),
+            Some(CallType::Ask) => {
                 let Question(question) = call::Ask::decode_request(&body)?;
                 call::Ask::encode_response(&Question(self.raft()?.lead()?.answer(question).await?))
             }
-            Some(CallKind::Version) => {
+            Some(CallType::Version) => {
                 let wanted = call::Version::decode_request(&body).unwrap_or_default().profile;
                 let profile = if wanted { Some(self.raft()?.profile()) } else { None };
                 call::Version::encode_response(&Version { text: VERSION.into(), profile })
             }
-            Some(CallKind::Role) => {
+            Some(CallType::Role) => {
                 let request = call::Role::decode_request(&body).unwrap_or_default();
                 call::Role::encode_response(&self.raft()?.role(request).await)
             }
-            Some(CallKind::ClusterVersion) => {
+            Some(CallType::ClusterVersion) => {
                 call::ClusterVersion::encode_response(&ClusterVersionResponse(STATE_FORMAT))
             }
-            Some(CallKind::MemoryLimit) => call::MemoryLimit::encode_response(&self.raft()?.memory_limit()),
-            Some(CallKind::Recovery) => message::seal(&RecoveryResponse::Running { cluster: self.raft()?.cluster() }),
+            Some(CallType::MemoryLimit) => call::MemoryLimit::encode_response(&self.raft()?.memory_limit()),
+            Some(CallType::Recovery) => message::seal(&RecoveryResponse::Running { cluster: self.raft()?.cluster() }),
             _ => Err(unknown_call(kind)),
         }
     }
@@ -175,9 +175,9 @@ impl rpc::Service for Service {
     async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
         let served = async {
             let raft = self.in_agreement(&peer).await?;
-            match StreamKind::from_number(kind) {
-                Some(StreamKind::Append) => raft.follow(peer.node, incoming, outgoing).await,
-                Some(StreamKind::Snapshot) => snapshot::receive(&raft.inner, peer.node, incoming, outgoing).await,
+            match StreamType::from_number(kind) {
+                Some(StreamType::Append) => raft.follow(peer.node, incoming, outgoing).await,
+                Some(StreamType::Snapshot) => snapshot::receive(&raft.inner, peer.node, incoming, outgoing).await,
                 _ => Err(Error::Request(format!("no stream of kind {kind}"))),
             }
         };

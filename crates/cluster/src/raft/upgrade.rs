@@ -12,7 +12,7 @@ use super::types::Member;
 use super::{Raft, no_leader};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rpc::CallKind;
+use crate::rpc::CallType;
 use crate::state::{BASE_VERSION, ClusterChange, Command, FACTS_VERSION, ISOLATION_VERSION, STATE_FORMAT, State};
 use crate::world::ProblemKind;
 
@@ -94,7 +94,7 @@ impl Raft {
         }
         match self.inner.links.ask::<call::ClusterVersion>((id, member), &Nothing, limits::GREETING_WAIT).await {
             Ok(ClusterVersionResponse(version)) => Ok(version),
-            Err(failed) if CallKind::ClusterVersion.is_refused_as_unknown(&failed.error) => Ok(BASE_VERSION),
+            Err(failed) if CallType::ClusterVersion.is_refused_as_unknown(&failed.error) => Ok(BASE_VERSION),
             Err(failed) => Err(Error::Retry(format!("server {} does not answer: {}", member.name, failed.error))),
         }
     }

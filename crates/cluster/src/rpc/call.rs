@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{CallKind, Client, RpcError};
+use super::{CallType, Client, RpcError};
 use crate::codec::{self, Stored};
 use crate::error::{Error, Result};
 
 /// A row of the table with its messages. The module that owns the messages implements it.
-pub trait Call {
-    const KIND: CallKind;
+pub trait TypedCall {
+    const TYPE: CallType;
     type Request: Stored;
     type Response: Stored;
 
@@ -23,7 +23,7 @@ pub trait Call {
     /// # Errors
     /// [`Error::Request`] if the bytes are no such request.
     fn decode_request(body: &[u8]) -> Result<Self::Request> {
-        codec::open(body).map_err(|error| Error::Request(format!("a node sent an invalid request: {error}")))
+        decode_request(body)
     }
 
     /// # Errors
@@ -35,11 +35,19 @@ pub trait Call {
     /// # Errors
     /// [`Error::Unknown`] if the bytes are no such response, because the call was executed.
     fn decode_response(body: &[u8]) -> Result<Self::Response> {
-        codec::open(body).map_err(|error| Error::Unknown(format!("a server sent an invalid response: {error}")))
+        decode_response(body)
     }
 }
 
-fn encode(message: &impl Stored) -> Result<Bytes> {
+pub(super) fn decode_request<T: Stored>(body: &[u8]) -> Result<T> {
+    codec::open(body).map_err(|error| Error::Request(format!("a node sent an invalid request: {error}")))
+}
+
+pub(super) fn decode_response<T: Stored>(body: &[u8]) -> Result<T> {
+    codec::open(body).map_err(|error| Error::Unknown(format!("a server sent an invalid response: {error}")))
+}
+
+pub(super) fn encode(message: &impl Stored) -> Result<Bytes> {
     codec::seal(message).map(Bytes::from).map_err(|error| Error::TooLarge(error.to_string()))
 }
 
@@ -64,13 +72,13 @@ impl From<CallError> for Error {
 
 impl Client {
     /// [`Client::call`] with the messages of a row.
-    pub(crate) async fn request<C: Call>(
+    pub(crate) async fn request<C: TypedCall>(
         &self,
         request: &C::Request,
         deadline: Duration,
     ) -> Result<C::Response, CallError> {
         let body = C::encode_request(request).map_err(CallError::Encode)?;
-        let response = self.call(C::KIND.number(), body, deadline).await.map_err(CallError::Rpc)?;
+        let response = self.call(C::TYPE.number(), body, deadline).await.map_err(CallError::Rpc)?;
         C::decode_response(&response).map_err(CallError::Decode)
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::frame::BadFrame;
+use crate::busy;
 use crate::error::Error;
 use crate::limits;
 use crate::tls;
@@ -183,7 +184,7 @@ pub(super) fn decode(body: &[u8]) -> Error {
         3 => Error::Retry(text),
         5 => Error::Operator(text),
         6 => Error::Bug(text),
-        7 => Error::Busy(text),
+        7 => busy::relayed(text),
         _ => Error::Unknown(text),
     }
 }

@@ -3,7 +3,7 @@
 //! A client connects and says who it is, whom it expects and which *lane* it wants. The server agrees, or refuses with
 //! a reason ([`Refusal`]). A lane for calls carries many calls at once, which are answered in any order. A lane for a
 //! stream carries bodies in both directions, each in order and with backpressure. The `kind` of a call or stream tells
-//! the layer above what the bodies mean: `table.rs` lists the kinds, and [`Call`] binds one to its messages.
+//! the layer above what the bodies mean: `table.rs` lists the kinds, and `call.rs` binds one to its messages.
 //!
 //! ```text
 //! client                                   server            a frame, little-endian
@@ -40,8 +40,9 @@
 //! Start with [`Client::call`] and [`serve`]; then `frame`, `handshake`, `connection`.
 
 mod admission;
-mod call;
+pub(crate) mod call;
 mod client;
+mod compat;
 mod connection;
 mod dial;
 pub(crate) mod enrollment;
@@ -55,7 +56,7 @@ mod queue;
 mod server;
 mod share;
 mod stream;
-mod table;
+pub(crate) mod table;
 mod tasks;
 #[cfg(test)]
 mod tests;
@@ -68,9 +69,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use uuid::Uuid;
 
 pub use admission::Admission;
-pub use call::Call;
-pub(crate) use call::CallError;
+pub(crate) use call::{CallError, TypedCall};
 pub use client::Client;
+pub use compat::{Call, CallKind, StreamKind};
 pub use enrollment::exchange::{enroll, enroll_pinned};
 pub use error::{Refusal, RpcError};
 pub use guard::{Guard, Own, Rules};
@@ -79,8 +80,8 @@ pub(crate) use lineage::{is_copy_of, is_fork_of, successor};
 pub use pool::Pool;
 pub use server::{Server, Service, serve};
 pub use stream::{Receiver, Sender};
-pub(crate) use table::unknown_call;
-pub use table::{CallKind, Repeat, StreamKind};
+pub use table::Repeat;
+pub(crate) use table::{CallType, StreamType, unknown_call};
 pub(crate) use watchdog::Watchdog;
 
 /// What a node tells its peers about itself. Clones share the cluster id and the guard.

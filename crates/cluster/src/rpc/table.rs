@@ -1,8 +1,8 @@
 //! The table of all calls and streams on the ports for servers and for other datacenters.
 //!
-//! To add a call, add a row, bind it to its messages where they are ([`Call`](super::Call)), and answer it in the
-//! `match` that no longer compiles. A number is never used again for another call. Gossip has its own numbers
-//! (`gossip/exchange.rs`). In the WAN pool they are 32 to 63.
+//! To add a call, add a row: `docs/internals/adding.md` has the steps. The types of this table are internal, so it can
+//! grow. A number is never used again for another call. Calls of servers have the numbers below 32, and calls of client
+//! agents those from 64 on. Gossip has its own numbers (`gossip/exchange.rs`). In the WAN pool they are 32 to 63.
 
 use super::Peer;
 use crate::error::{Error, Result};
@@ -76,7 +76,7 @@ macro_rules! table {
 
 table! {
     /// The calls: number, name, who may send it, whether it may be repeated, first cluster version.
-    CallKind {
+    CallType {
         1  Append            Servers  Always  6;
         2  Vote              Servers  Always  6;
         3  PreVote           Servers  Always  6;
@@ -120,8 +120,8 @@ table! {
 }
 
 table! {
-    /// The streams, with the columns of [`CallKind`].
-    StreamKind {
+    /// The streams, with the columns of [`CallType`].
+    StreamType {
         1  Append            Servers  Always  6;
         2  Snapshot          Servers  Always  6;
         /// The changes of a replica, from another datacenter.
@@ -131,13 +131,13 @@ table! {
     }
 }
 
-impl CallKind {
+impl CallType {
     /// The row of a call that this peer may send.
     ///
     /// # Errors
     /// [`Error::Request`] if it may not, or if there is no such row.
-    pub fn admit(peer: &Peer, number: u8) -> Result<CallKind> {
-        match CallKind::from_number(number) {
+    pub fn admit(peer: &Peer, number: u8) -> Result<CallType> {
+        match CallType::from_number(number) {
             Some(kind) if peer.server || kind.senders() == Senders::All => Ok(kind),
             None if peer.server => Err(unknown_call(number)),
             _ => Err(only_for_servers()),
@@ -153,7 +153,7 @@ impl CallKind {
     ///
     /// # Errors
     /// The refusal of such a server.
-    pub fn known_in(self, version: u8) -> Result<CallKind> {
+    pub fn known_in(self, version: u8) -> Result<CallType> {
         if self.since() <= version { Ok(self) } else { Err(unknown_call(self.number())) }
     }
 
@@ -163,10 +163,10 @@ impl CallKind {
     }
 }
 
-impl StreamKind {
+impl StreamType {
     /// The row of a stream, if this peer may open it.
-    pub fn admit(peer: &Peer, number: u8) -> Option<StreamKind> {
-        StreamKind::from_number(number).filter(|kind| peer.server || kind.senders() == Senders::All)
+    pub fn admit(peer: &Peer, number: u8) -> Option<StreamType> {
+        StreamType::from_number(number).filter(|kind| peer.server || kind.senders() == Senders::All)
     }
 }
 
@@ -191,8 +191,8 @@ mod tests {
         Peer { node: Uuid::nil(), cluster: None, address: ([127, 0, 0, 1], 1).into(), server }
     }
 
-    fn calls() -> impl Iterator<Item = CallKind> {
-        (0..=u8::MAX).filter_map(CallKind::from_number)
+    fn calls() -> impl Iterator<Item = CallType> {
+        (0..=u8::MAX).filter_map(CallType::from_number)
     }
 
     #[test]
@@ -204,27 +204,27 @@ mod tests {
             "1:Append 2:Vote 3:PreVote 4:Transfer 5:Write 6:Read 7:Greet 8:Join 9:Remove 10:HandOver 11:Servers \
              12:Ask 13:Recall 14:Version 15:Role 65:Dns 66:Rights"
         );
-        assert_eq!([StreamKind::Append, StreamKind::Snapshot, StreamKind::Http].map(StreamKind::number), [1, 2, 64]);
+        assert_eq!([StreamType::Append, StreamType::Snapshot, StreamType::Http].map(StreamType::number), [1, 2, 64]);
         assert!(calls().all(|kind| kind.since() <= STATE_FORMAT));
     }
 
     #[test]
     fn only_servers_reach_raft() {
         for kind in calls() {
-            assert_eq!(CallKind::admit(&peer(true), kind.number()), Ok(kind));
-            assert_eq!(CallKind::admit(&peer(false), kind.number()).is_ok(), kind.number() >= 64, "{kind:?}");
+            assert_eq!(CallType::admit(&peer(true), kind.number()), Ok(kind));
+            assert_eq!(CallType::admit(&peer(false), kind.number()).is_ok(), kind.number() >= 64, "{kind:?}");
         }
-        let streams = |server| (0..=u8::MAX).filter(move |number| StreamKind::admit(&peer(server), *number).is_some());
+        let streams = |server| (0..=u8::MAX).filter(move |number| StreamType::admit(&peer(server), *number).is_some());
         assert!(streams(true).eq([1, 2, 3, 64]) && streams(false).eq([64]));
     }
 
     #[test]
     fn an_unknown_number_gets_the_errors_of_earlier_releases() {
-        let [to_server, to_client] = [true, false].map(|server| CallKind::admit(&peer(server), 200).unwrap_err());
+        let [to_server, to_client] = [true, false].map(|server| CallType::admit(&peer(server), 200).unwrap_err());
         assert_eq!(to_server, Error::Request("this server knows no call of kind 200: upgrade it".into()));
         assert_eq!(to_client, Error::Request("only a peer with the certificate of a server can send this".into()));
-        assert!(CallKind::ResolveToken.is_refused_as_unknown(&to_client));
-        assert!(!CallKind::ResolveToken.is_refused_as_unknown(&to_server), "that was another number");
-        assert!(!CallKind::Role.is_refused_as_unknown(&to_client), "every version says so to a client agent");
+        assert!(CallType::ResolveToken.is_refused_as_unknown(&to_client));
+        assert!(!CallType::ResolveToken.is_refused_as_unknown(&to_server), "that was another number");
+        assert!(!CallType::Role.is_refused_as_unknown(&to_client), "every version says so to a client agent");
     }
 }

@@ -8,6 +8,7 @@
 use super::Store;
 use super::ext::StoreExt;
 use crate::api::NO_LEADER;
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::restore::Stage;
@@ -53,8 +54,9 @@ impl Store {
         if !self.awaits_restore() {
             return Ok(());
         }
+        let problem = ProblemKind::AwaitingRestore;
         Err(match is_current {
-            true => Error::Busy(format!("The cluster waits for its data: {}", ProblemKind::AwaitingRestore.cure())),
+            true => busy::reported_as(problem, format!("The cluster waits for its data: {}", problem.cure())),
             false => Error::Retry("This server waits for its data, and has no leader yet".into()),
         })
     }
@@ -64,7 +66,8 @@ impl Store {
     pub(super) fn token_awaits_restore(&self, state: &State) -> Option<Error> {
         const WHY: &str = "The cluster waits for its data, and does not know this token yet. For the restore, use the \
                            token initial_management, or one from quorate acl bootstrap";
-        (self.inner.raft.is_for_restore() && state.epoch() == 0).then(|| Error::Busy(WHY.into()))
+        (self.inner.raft.is_for_restore() && state.epoch() == 0)
+            .then(|| busy::reported_as(ProblemKind::AwaitingRestore, WHY))
     }
 
     /// Ends the wait without a backup, by a restore of the cluster's own content. So the indexes jump beyond those that

@@ -19,6 +19,7 @@ use super::ext::StoreExt;
 use super::query::{Answer, ReadOptions};
 use super::{Found, Store};
 use crate::archive::{Archive, Capacity, Origin};
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::acl::{ANONYMOUS, Acl};
@@ -267,7 +268,7 @@ fn settled(response: TypedResponse) -> Result<u64> {
     match response.reply? {
         Reply::Done(true) => Ok(response.revision),
         Reply::Done(false) => {
-            Err(Error::Busy("nothing was restored: another restore has begun, or this one took too long".into()))
+            Err(busy::client_excess("nothing was restored: another restore has begun, or this one took too long"))
         }
         other => Err(Error::Unknown(format!("it may or may not have been restored: {other:?}"))),
     }

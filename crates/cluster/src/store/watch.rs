@@ -15,12 +15,14 @@ use std::sync::{Arc, OnceLock};
 use quorate_base::internal::{expensive_check, probe};
 
 use super::intervals::{Interval, Intervals};
-use crate::error::{Error, Result};
+use crate::busy;
+use crate::error::Result;
 use crate::limits;
 use crate::raft::{Demand, Observer, View};
 use crate::state::etcd::{End, KeyRange};
 use crate::state::{Key, Subject, Touched};
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
+use crate::world::ProblemKind;
 
 /// The rows that a read waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -157,7 +159,7 @@ impl WatchIndex {
     /// Registers a wait for the next change in `scope`. Dropping the wait removes it.
     ///
     /// # Errors
-    /// [`Error::Busy`] if [`limits::MAX_STORE_WAITS`] reads are waiting.
+    /// [`Error::Busy`](crate::error::Error::Busy) if [`limits::MAX_STORE_WAITS`] reads are waiting.
     pub(super) fn wait(self: &Arc<Self>, scope: Scope) -> Result<Wait> {
         self.register(scope, None)
     }
@@ -173,10 +175,9 @@ impl WatchIndex {
     fn register(self: &Arc<Self>, scope: Scope, range: Option<Box<Interval>>) -> Result<Wait> {
         let mut inner = self.lock();
         if inner.waiting >= limits::MAX_STORE_WAITS {
-            return Err(Error::Busy(format!(
-                "this node already holds {} blocking queries: ask another, or later",
-                limits::MAX_STORE_WAITS
-            )));
+            let most = limits::MAX_STORE_WAITS;
+            let why = format!("this node already holds {most} blocking queries: ask another, or later");
+            return Err(busy::reported_as(ProblemKind::LimitNear, why));
         }
         inner.waiting += 1;
         inner.next_id += 1;

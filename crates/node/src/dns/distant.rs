@@ -5,6 +5,8 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use domain::base::MessageBuilder;
+use quorate_agent::internal::ForwarderExt;
+use quorate_cluster::internal::{CallType, TypedCall};
 use quorate_state::internal::enrollment::EnrollmentView;
 use serde::{Deserialize, Serialize};
 
@@ -19,17 +21,16 @@ use crate::config::Dns;
 use crate::error::{Error, Result};
 use crate::forward::{Forwarder, Retry};
 use crate::limits;
-use crate::rpc::{Call, CallKind};
 use crate::secret::Secret;
 use crate::state::State;
 
 /// The number of this call in [`rpc`](crate::rpc).
-pub const CALL: u8 = CallKind::Dns.number();
+pub const CALL: u8 = CallType::Dns.number();
 
 struct DnsCall;
 
-impl Call for DnsCall {
-    const KIND: CallKind = CallKind::Dns;
+impl TypedCall for DnsCall {
+    const TYPE: CallType = CallType::Dns;
     type Request = Ask;
     type Response = EncodedReply;
 }
@@ -122,15 +123,15 @@ pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
         translate: settings.translate,
         query: query.and_then(|query| serde_json::to_string(query).ok()),
     };
-    let mut response = forwarder.request::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
+    let mut response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
     // This server has not seen the settings yet, or is of an older version.
     if matches!(response, Err(Error::Request(_))) && ask.fingerprint.take().is_some() {
         ask.dns = settings.dns.clone();
-        response = forwarder.request::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
+        response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
     }
     // A server of an older version cannot read the setting, and knows no other datacenter.
     if matches!(response, Err(Error::Request(_))) && std::mem::take(&mut ask.translate) {
-        response = forwarder.request::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
+        response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
     }
     let EncodedReply { alone, foreign, aliases } = response?;
     let better = match foreign {

@@ -8,6 +8,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures_util::future::{Either, ready};
 use http::{HeaderMap, Request};
+use quorate_cluster::internal::{CallType, StreamType};
 
 use crate::agent::SyncService;
 use crate::context::{Context, remote_rights};
@@ -18,7 +19,7 @@ use crate::forward::{self, Streams};
 use crate::gossip;
 use crate::http::Forwarded;
 use crate::raft;
-use crate::rpc::{self, CallKind, Peer, Receiver, Sender, StreamKind};
+use crate::rpc::{self, Peer, Receiver, Sender};
 use crate::store::AuthorizedStore;
 use crate::wan::{Wan, WeakWan};
 use crate::world::World;
@@ -96,11 +97,11 @@ impl rpc::Service for Service {
     }
 
     fn call_world(&self, kind: u8) -> Option<World> {
-        CallKind::from_number(kind).is_some_and(CallKind::is_for_agents).then(|| self.workers.clone())
+        CallType::from_number(kind).is_some_and(CallType::is_for_agents).then(|| self.workers.clone())
     }
 
     fn stream_world(&self, kind: u8) -> Option<World> {
-        (kind == StreamKind::Http.number()).then(|| self.workers.clone())
+        (kind == StreamType::Http.number()).then(|| self.workers.clone())
     }
 
     async fn enroll_from(&self, source: SocketAddr, request: &[u8]) -> Vec<u8> {
@@ -118,51 +119,51 @@ impl rpc::Service for Service {
     }
 
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
-        match CallKind::admit(&peer, kind)?.known_in(self.supported_version)? {
-            CallKind::Append
-            | CallKind::Vote
-            | CallKind::PreVote
-            | CallKind::Transfer
-            | CallKind::Write
-            | CallKind::Read
-            | CallKind::Greet
-            | CallKind::Join
-            | CallKind::Remove
-            | CallKind::HandOver
-            | CallKind::Servers
-            | CallKind::Ask
-            | CallKind::Recall
-            | CallKind::Version
-            | CallKind::Role
-            | CallKind::ClusterVersion
-            | CallKind::MemoryLimit
-            | CallKind::Recovery => self.raft.call(peer, kind, body).await,
-            CallKind::Dns => {
+        match CallType::admit(&peer, kind)?.known_in(self.supported_version)? {
+            CallType::Append
+            | CallType::Vote
+            | CallType::PreVote
+            | CallType::Transfer
+            | CallType::Write
+            | CallType::Read
+            | CallType::Greet
+            | CallType::Join
+            | CallType::Remove
+            | CallType::HandOver
+            | CallType::Servers
+            | CallType::Ask
+            | CallType::Recall
+            | CallType::Version
+            | CallType::Role
+            | CallType::ClusterVersion
+            | CallType::MemoryLimit
+            | CallType::Recovery => self.raft.call(peer, kind, body).await,
+            CallType::Dns => {
                 dns::Resolver::new(&self.edges()?.store, self.wan().as_ref())
                     .answer_call(&body, &self.dns_settings)
                     .await
             }
-            CallKind::Rights => remote_rights::answer(self.edges()?.context.serving_store()?, &body).await,
-            CallKind::ResolveToken => remote_rights::resolve_here(self.edges()?.context.serving_store()?, &body).await,
-            CallKind::SyncCatalog => self.edges()?.sync.answer_sync(&body).await,
-            CallKind::ReadNode => self.edges()?.sync.answer_read(&body).await,
-            CallKind::ReadNodeDelta => self.edges()?.sync.answer_delta(&body).await,
-            CallKind::UpdateCoordinate => self.edges()?.sync.answer_coordinate(&body).await,
-            CallKind::Locate => gossip::locate_response(self.gossip_port.get().copied()),
-            CallKind::LocateWan => {
+            CallType::Rights => remote_rights::answer(self.edges()?.context.serving_store()?, &body).await,
+            CallType::ResolveToken => remote_rights::resolve_here(self.edges()?.context.serving_store()?, &body).await,
+            CallType::SyncCatalog => self.edges()?.sync.answer_sync(&body).await,
+            CallType::ReadNode => self.edges()?.sync.answer_read(&body).await,
+            CallType::ReadNodeDelta => self.edges()?.sync.answer_delta(&body).await,
+            CallType::UpdateCoordinate => self.edges()?.sync.answer_coordinate(&body).await,
+            CallType::Locate => gossip::locate_response(self.gossip_port.get().copied()),
+            CallType::LocateWan => {
                 gossip::locate_wan_response(Some(self.wan().ok_or_else(starting)?.open().await?.address()))
             }
-            CallKind::ExecuteQuery | CallKind::ListKeys | CallKind::SourcePosition => {
+            CallType::ExecuteQuery | CallType::ListKeys | CallType::SourcePosition => {
                 Err(Error::Request("only the port for other datacenters answers this (ports.serf_wan)".into()))
             }
         }
     }
 
     async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
-        match StreamKind::admit(&peer, kind) {
-            Some(StreamKind::Append | StreamKind::Snapshot) => self.raft.stream(peer, kind, incoming, outgoing).await,
-            Some(StreamKind::Http) => self.serve_http(incoming, outgoing, |_| {}).await,
-            Some(StreamKind::Replica) | None => tracing::debug!(peer = %peer.node, kind, "refused a stream"),
+        match StreamType::admit(&peer, kind) {
+            Some(StreamType::Append | StreamType::Snapshot) => self.raft.stream(peer, kind, incoming, outgoing).await,
+            Some(StreamType::Http) => self.serve_http(incoming, outgoing, |_| {}).await,
+            Some(StreamType::Replica) | None => tracing::debug!(peer = %peer.node, kind, "refused a stream"),
         }
     }
 }

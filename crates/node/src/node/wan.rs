@@ -6,6 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::HeaderValue;
+use quorate_cluster::internal::{CallType, StreamType};
 
 use super::server::{self, Server};
 use super::service::Service;
@@ -17,7 +18,7 @@ use crate::gossip::{self, Gossip, Keyring};
 use crate::identity::Identity;
 use crate::limits;
 use crate::replication::Source;
-use crate::rpc::{self, CallKind, Peer, Receiver, Sender, StreamKind};
+use crate::rpc::{self, Peer, Receiver, Sender};
 use crate::storage::small;
 use crate::wan::{self, Setup, Wan};
 use crate::world::World;
@@ -83,7 +84,7 @@ impl WanService {
 impl rpc::Service for WanService {
     fn call_world(&self, kind: u8) -> Option<World> {
         // The numbers of gossip have no row.
-        CallKind::from_number(kind).filter(|kind| *kind != CallKind::LocateWan).map(|_| self.service.workers.clone())
+        CallType::from_number(kind).filter(|kind| *kind != CallType::LocateWan).map(|_| self.service.workers.clone())
     }
 
     fn stream_world(&self, _kind: u8) -> Option<World> {
@@ -91,12 +92,12 @@ impl rpc::Service for WanService {
     }
 
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
-        match CallKind::admit(&peer, kind)? {
-            CallKind::Dns | CallKind::ResolveToken | CallKind::Rights => self.service.call(peer, kind, body).await,
-            CallKind::ExecuteQuery => wan::query::answer(self.service.edges()?.context.serving_store()?, &body).await,
-            CallKind::SourcePosition => self.source()?.position(&body).await,
+        match CallType::admit(&peer, kind)? {
+            CallType::Dns | CallType::ResolveToken | CallType::Rights => self.service.call(peer, kind, body).await,
+            CallType::ExecuteQuery => wan::query::answer(self.service.edges()?.context.serving_store()?, &body).await,
+            CallType::SourcePosition => self.source()?.position(&body).await,
             // While the port takes connections without a key, the caller may be anybody.
-            CallKind::ListKeys => match self.lan.as_ref().filter(|_| self.identity.guard.is_closed()) {
+            CallType::ListKeys => match self.lan.as_ref().filter(|_| self.identity.guard.is_closed()) {
                 Some(lan) => wan::keyring::answer(lan).await,
                 None => Err(Error::Operator("its agents do not gossip, or may do so without a key".into())),
             },
@@ -105,8 +106,8 @@ impl rpc::Service for WanService {
     }
 
     async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
-        match (StreamKind::admit(&peer, kind), self.source()) {
-            (Some(StreamKind::Http), _) => {
+        match (StreamType::admit(&peer, kind), self.source()) {
+            (Some(StreamType::Http), _) => {
                 // No agent of another datacenter syncs here.
                 let mark: fn(&mut http::HeaderMap) = |headers| {
                     headers.remove(ITSELF);
@@ -114,7 +115,7 @@ impl rpc::Service for WanService {
                 };
                 self.service.serve_http(incoming, outgoing, mark).await;
             }
-            (Some(StreamKind::Replica), Ok(source)) => source.serve(incoming, outgoing).await,
+            (Some(StreamType::Replica), Ok(source)) => source.serve(incoming, outgoing).await,
             _ => tracing::debug!(peer = %peer.node, kind, "refused a stream of another datacenter"),
         }
     }

@@ -12,9 +12,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use super::view;
 use crate::backup::Encoder;
 use crate::budget::Account;
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::world::{ProblemKind, World};
+use crate::world::World;
 
 /// The permits for the transfers in one direction.
 #[derive(Clone)]
@@ -34,8 +35,7 @@ impl Permits {
         let permit = world.timeout(limits::SNAPSHOT_TURN, self.free.clone().acquire_owned()).await;
         permit.and_then(Result::ok).ok_or_else(|| {
             let why = "This server is busy with other backups; repeat the request later, or at another server";
-            world.problems().report(ProblemKind::Overloaded, "backups", why);
-            Error::Busy(why.into())
+            busy::overload(world, "backups", why)
         })
     }
 
@@ -105,7 +105,7 @@ async fn produce(world: &World, mut encoder: Encoder, sender: &mpsc::Sender<Byte
                 // The client has left.
                 Some(Err(_)) => return Ok(()),
                 None if permits.are_contended() => {
-                    return Err(Error::Busy("its client reads slowly, and another one waits".into()));
+                    return Err(busy::client_excess("its client reads slowly, and another one waits"));
                 }
                 None if world.clock.now().since(began) >= limits::IDLE_TIMEOUT => {
                     return Err(Error::Request("its client has stopped reading".into()));

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use tokio::sync::OwnedMutexGuard;
 
-use crate::error::{Error, Result};
+use crate::busy;
+use crate::error::Result;
 use crate::limits;
 use crate::lru::Lru;
 use crate::sync::{Mutex, MutexExt};
@@ -60,7 +61,8 @@ impl Logins {
     /// Waits until a client may try a password. `user` is `None` if no user has the name.
     ///
     /// # Errors
-    /// [`Error::Busy`] after the timeout. The password may be right, so the client must not hear that it is wrong.
+    /// [`Error::Busy`](crate::error::Error::Busy) after the timeout. The password may be right, so the client must not
+    /// hear that it is wrong.
     pub async fn admit<'a>(
         &'a self,
         address: Option<IpAddr>,
@@ -78,7 +80,8 @@ impl Logins {
             bucket
         };
         let mut bucket = world.timeout(timeout, waiting).await.ok_or_else(|| {
-            Error::Busy("this address has too many failed or pending logins of this user: correct its password".into())
+            let why = "this address has too many failed or pending logins of this user: correct its password";
+            busy::reported_as(ProblemKind::WrongPassword, why)
         })?;
         let before = *bucket;
         *bucket = after_failure(before, world.clock.now());

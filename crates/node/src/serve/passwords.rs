@@ -11,12 +11,13 @@ use ring::hmac;
 use tokio::sync::Semaphore;
 
 use super::logins::KeyedLocks;
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::lru::Lru;
 use crate::secret::Secret;
 use crate::sync::{Mutex, MutexExt};
-use crate::world::{ProblemKind, World};
+use crate::world::World;
 
 pub(crate) struct Passwords {
     world: World,
@@ -78,10 +79,7 @@ impl Passwords {
         let permits = self.world.timeout(limits::LOGIN_TIMEOUT, waiting).await;
         let permits = permits.ok_or_else(|| {
             let why = "too many passwords wait to be hashed";
-            if waits_for_others {
-                self.world.problems().report(ProblemKind::Overloaded, "passwords", why);
-            }
-            Error::Busy(why.into())
+            if waits_for_others { busy::overload(&self.world, "passwords", why) } else { busy::client_excess(why) }
         })?;
         // The thread holds the permits, because it goes on if the client leaves.
         self.world.blocking(move || (work(), permits).0).await.map_err(|lost| Error::Retry(lost.to_string()))

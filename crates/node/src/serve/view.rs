@@ -8,8 +8,10 @@ use futures_util::{Stream, StreamExt};
 use quorate_cluster::internal::KeptView;
 
 use crate::budget::Account;
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::sync::{Mutex, MutexExt};
+use crate::world::ProblemKind;
 
 /// The same chunks until the backstop evicts their client, and an error from then on.
 ///
@@ -35,9 +37,9 @@ pub(crate) fn evictable<T: Send + 'static>(
 }
 
 pub(crate) fn out_of_memory() -> Error {
-    Error::Busy(
+    busy::reported_as(
+        ProblemKind::LimitReached,
         "This node is short of memory, and this client held most of it (limits.memory): read responses faster or in \
-         pages, or end some watches"
-            .into(),
+         pages, or end some watches",
     )
 }

@@ -38,7 +38,7 @@ use crate::raft::links::Links;
 use crate::raft::message::Ticket;
 use crate::raft::types::{LogId, Member, Vote, to_vote};
 use crate::raft::view::Published;
-use crate::rpc::{Call, CallError, CallKind, Refusal, RpcError};
+use crate::rpc::{CallError, CallType, Refusal, RpcError, TypedCall};
 use crate::storage::{CURE, Wal, small};
 use crate::sync::MutexExt;
 use crate::world::{ProblemKind, World};
@@ -84,8 +84,8 @@ struct Told {
 
 struct RecallCall;
 
-impl Call for RecallCall {
-    const KIND: CallKind = CallKind::Recall;
+impl TypedCall for RecallCall {
+    const TYPE: CallType = CallType::Recall;
     type Request = Told;
     type Response = Told;
 }
@@ -272,7 +272,7 @@ impl Recall {
         match client.request::<RecallCall>(&self.tell(state), deadline).await {
             Ok(Told { members, state }) => self.take(peer, &members, true).map(|()| state),
             // An older version does not know this call and has nothing to tell.
-            Err(CallError::Rpc(RpcError::Answered(error))) if CallKind::Recall.is_refused_as_unknown(&error) => {
+            Err(CallError::Rpc(RpcError::Answered(error))) if CallType::Recall.is_refused_as_unknown(&error) => {
                 hold(&self.heard).insert(peer);
                 Ok(None)
             }

@@ -28,7 +28,7 @@ use super::{Raft, cause, no_leader};
 use crate::api::phrase::{NO_OTHER_PEER, NO_SUCH_PEER};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rpc::Call;
+use crate::rpc::TypedCall;
 
 /// Leaves only the new voters of a joint membership. It changes no other membership.
 const SECOND_STEP: ChangeMembers<Uuid, Member> = ChangeMembers::AddVoterIds(BTreeSet::new());
@@ -189,7 +189,7 @@ impl Raft {
         }
     }
 
-    async fn tell_leader<C: Call>(&self, request: &C::Request) -> Result<()> {
+    async fn tell_leader<C: TypedCall>(&self, request: &C::Request) -> Result<()> {
         match self.whereabouts() {
             Some(Leader::There(id, member)) => {
                 let answer = self.ask_leader::<C>((id, &member), request).await;

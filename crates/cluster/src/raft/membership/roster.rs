@@ -17,7 +17,7 @@ use crate::limits;
 use crate::raft::Raft;
 use crate::raft::message::{Role, RoleRequest, call};
 use crate::raft::types::LogId;
-use crate::rpc::CallKind;
+use crate::rpc::CallType;
 
 /// The servers of the committed membership, as the leader sees them.
 #[derive(Debug, Clone)]
@@ -134,7 +134,7 @@ impl Raft {
             match self.inner.links.ask::<call::Role>(to, &RoleRequest::default(), limits::MEMBERS_WAIT).await {
                 Ok(Role { read_replica, .. }) => Some((server.id, read_replica)),
                 // Older versions have no read replicas.
-                Err(failed) => CallKind::Role.is_refused_as_unknown(&failed.error).then_some((server.id, false)),
+                Err(failed) => CallType::Role.is_refused_as_unknown(&failed.error).then_some((server.id, false)),
             }
         };
         join_all(servers.iter().map(|server| ask(server))).await.into_iter().flatten().collect()

@@ -87,7 +87,7 @@ fn run(test: impl AsyncFnOnce(Ends)) {
         let (node, any) = (Uuid::from_u128(2), SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0));
         let server = serve(&world, any, &Identity::new(node), follower).await.unwrap();
         let client = Client::new(&world, &Identity::new(LEADER), server.addr, Some(node));
-        let (sender, receiver) = client.stream(StreamKind::Append.number()).await.unwrap();
+        let (sender, receiver) = client.stream(StreamType::Append.number()).await.unwrap();
         let (requests, mut asked) = mpsc::channel(8);
         let (answer, answers) = mpsc::channel(1);
         let input = futures_util::stream::poll_fn(move |cx| asked.poll_recv(cx));

@@ -19,7 +19,7 @@ use super::{Peers, Survivor};
 use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rpc::{self, CallKind, Pool, Receiver, Refusal, RpcError, Sender, supersedes};
+use crate::rpc::{self, CallType, Pool, Receiver, Refusal, RpcError, Sender, supersedes};
 use crate::storage::wal::Position;
 use crate::world::World;
 
@@ -96,8 +96,8 @@ impl Candidate {
 #[async_trait]
 impl rpc::Service for Candidate {
     async fn call(&self, peer: rpc::Peer, kind: u8, _: Bytes) -> Result<Bytes> {
-        match CallKind::from_number(kind) {
-            Some(CallKind::Recovery) if peer.server => message::seal(&RecoveryResponse::Waiting(self.clone())),
+        match CallType::from_number(kind) {
+            Some(CallType::Recovery) if peer.server => message::seal(&RecoveryResponse::Waiting(self.clone())),
             _ => Err(Error::Retry("No cluster leader: this server waits for a recovery".into())),
         }
     }
@@ -189,7 +189,7 @@ impl<'a> Election<'a> {
             match self
                 .pool
                 .get(address, Some(id))
-                .call(CallKind::Recovery.number(), Bytes::new(), limits::GREETING_WAIT)
+                .call(CallType::Recovery.number(), Bytes::new(), limits::GREETING_WAIT)
                 .await
             {
                 Ok(body) => return message::open(&body).map_err(|error| error.to_string()),

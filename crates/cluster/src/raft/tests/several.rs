@@ -17,7 +17,7 @@ use crate::identity::VERSION;
 use crate::raft::contact::News;
 use crate::raft::message::{self, Append, Ballot, Greeting, SnapshotHead, Transfer, log_id};
 use crate::raft::types::{SnapshotMeta, StoredMembership, Vote};
-use crate::rpc::{self, CallKind, StreamKind};
+use crate::rpc::{self, CallType, StreamType};
 use crate::storage::wal::EntryKind;
 
 /// A server with its port.
@@ -240,10 +240,10 @@ async fn lie(client: &rpc::Client, term: u64) {
     let append = AppendEntriesRequest { vote: leader, prev_log_id: None, leader_commit: None, entries: Vec::new() };
     let transfer = TransferLeaderRequest::new(leader, STRANGER, None);
     let said: [(u8, Bytes); 4] = [
-        (CallKind::PreVote.number(), message::seal(&Ballot::of(&ballot)).unwrap()),
-        (CallKind::Vote.number(), message::seal(&Ballot::of(&ballot)).unwrap()),
-        (CallKind::Append.number(), message::seal(&Append::of(append.clone(), News::default()).unwrap()).unwrap()),
-        (CallKind::Transfer.number(), message::seal(&Transfer::of(&transfer)).unwrap()),
+        (CallType::PreVote.number(), message::seal(&Ballot::of(&ballot)).unwrap()),
+        (CallType::Vote.number(), message::seal(&Ballot::of(&ballot)).unwrap()),
+        (CallType::Append.number(), message::seal(&Append::of(append.clone(), News::default()).unwrap()).unwrap()),
+        (CallType::Transfer.number(), message::seal(&Transfer::of(&transfer)).unwrap()),
     ];
     for (kind, body) in said {
         let _ = client.call(kind, body, limits::GREETING_WAIT).await;
@@ -253,8 +253,8 @@ async fn lie(client: &rpc::Client, term: u64) {
     let head = SnapshotMeta { last_log_id: Some(log_id((term, 1))), last_membership: membership };
     let head = message::seal(&SnapshotHead::of(&leader, &head).unwrap()).unwrap();
     for (kind, body) in [
-        (StreamKind::Append.number(), message::seal(&Append::of(append, News::default()).unwrap()).unwrap()),
-        (StreamKind::Snapshot.number(), head),
+        (StreamType::Append.number(), message::seal(&Append::of(append, News::default()).unwrap()).unwrap()),
+        (StreamType::Snapshot.number(), head),
     ] {
         let (sender, mut receiver) = client.stream(kind).await.unwrap();
         let _ = sender.send(body).await;
@@ -301,11 +301,11 @@ fn a_stranger_that_speaks_for_members_moves_none() {
                 let (id, member) = (*id, nowhere.clone());
                 let greeting = Greeting { id, member: member.clone(), initialized: true, expect: 0, sees: Vec::new() };
                 client
-                    .call(CallKind::Greet.number(), message::seal(&greeting).unwrap(), limits::GREETING_WAIT)
+                    .call(CallType::Greet.number(), message::seal(&greeting).unwrap(), limits::GREETING_WAIT)
                     .await
                     .unwrap();
                 let join = message::seal(&Join { id, member, moves: true }).unwrap();
-                client.call(CallKind::Join.number(), join, limits::MEMBERSHIP_WAIT).await.unwrap_err();
+                client.call(CallType::Join.number(), join, limits::MEMBERSHIP_WAIT).await.unwrap_err();
             }
         }
         goes_on(&world, &servers).await;

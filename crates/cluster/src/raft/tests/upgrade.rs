@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::*;
-use crate::rpc::{self, CallKind, Peer, Receiver, Sender};
+use crate::rpc::{self, CallType, Peer, Receiver, Sender};
 use crate::state::refusal::Refusal;
 use crate::state::{ClusterChange, Guard, STATE_FORMAT};
 
@@ -19,7 +19,7 @@ struct Versioned {
 #[async_trait]
 impl rpc::Service for Versioned {
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
-        if kind == CallKind::ClusterVersion.number() && self.old.load(Ordering::Relaxed) {
+        if kind == CallType::ClusterVersion.number() && self.old.load(Ordering::Relaxed) {
             return Err(rpc::unknown_call(kind));
         }
         self.service.call(peer, kind, body).await

@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::Bearer;
+use crate::busy;
 use crate::error::Error;
 use crate::state::folder::{Commit, FolderChange, KeyWrite, Rules, Stamp};
 use crate::state::{Command, Key, State, Subject};
@@ -190,9 +191,8 @@ impl AuthorizedStore {
     ) -> Result<T, Error> {
         let world = self.0.store.world();
         let turn = self.0.parsers.turns.take(self.client(caller), world.sleep(limits::VALIDATION_WAIT)).await;
-        let busy =
-            || Error::Busy("Nothing was written: too many values wait for validation; repeat the request".into());
-        let turn = turn.ok_or_else(busy)?;
+        let why = "Nothing was written: too many values wait for validation; repeat the request";
+        let turn = turn.ok_or_else(|| busy::client_excess(why))?;
         self.0.store.raft().admit_validation()?;
         world.blocking(move || (parse(), turn).0).await.map_err(|lost| Error::Retry(lost.to_string()))
     }

@@ -8,6 +8,7 @@ use super::validate::Validated;
 use super::{AccessError, AuthorizedStore, Caller, Confirm, WriteOptions, stopped};
 use crate::acl::{self, Access, Authorizer, Permission, Resource, Rights};
 use crate::api::session::NewSession;
+use crate::busy;
 use crate::error::Error;
 use crate::leader::guarded::{self, Guard};
 use crate::leader::requests;
@@ -16,7 +17,7 @@ use crate::state::folder::{Commit, FolderChange};
 use crate::state::txn::{self, Operation};
 use crate::state::{Command, GuardedOrigin, IdempotencyKey, Key, Quota, Reply, Session, State, Subject, etcd};
 use crate::store::{Alive, ReadOptions, WriteError, unlogged};
-use crate::world::{FaultPoint, ProblemKind};
+use crate::world::{FaultPoint, World};
 
 /// A command that its caller may send. The default is that of a cluster without access control.
 #[derive(Default)]
@@ -171,7 +172,7 @@ impl<'a> Writer<'a> {
             };
             Box::pin(store.unchecked().raft().reach(revision)).await?;
         }
-        Err(attempts_exhausted().into())
+        Err(attempts_exhausted(store.unchecked().world()).into())
     }
 }
 
@@ -181,12 +182,8 @@ impl AuthorizedStore {
         let world = self.0.store.world();
         let mut deadline = None;
         (0..).take_while(move |attempt| {
-            let goes_on = *attempt <= limits::RIGHTS_TRIES
-                || world.clock.now() < *deadline.get_or_insert_with(|| world.clock.now() + limits::REAUTHORIZE_TIMEOUT);
-            if !goes_on {
-                world.problems().report(ProblemKind::Overloaded, "changes of permissions", attempts_exhausted());
-            }
-            goes_on
+            *attempt <= limits::RIGHTS_TRIES
+                || world.clock.now() < *deadline.get_or_insert_with(|| world.clock.now() + limits::REAUTHORIZE_TIMEOUT)
         })
     }
 
@@ -290,7 +287,7 @@ impl AuthorizedStore {
                 return Ok(Alive::after(id, renewed));
             }
         }
-        Err(attempts_exhausted().into())
+        Err(attempts_exhausted(store.world()).into())
     }
 
     /// The guard of a request that this state has authorized.
@@ -301,8 +298,8 @@ impl AuthorizedStore {
 }
 
 /// The error after the last of [`AuthorizedStore::attempts`].
-pub(in crate::store) fn attempts_exhausted() -> Error {
-    Error::Busy("Nothing was written: rights change too often; repeat the request".into())
+pub(in crate::store) fn attempts_exhausted(world: &World) -> Error {
+    busy::overload(world, "changes of permissions", "Nothing was written: rights change too often; repeat the request")
 }
 
 /// Whether the right for a command depends on rows outside the catalog that can be different in a newer state. A session

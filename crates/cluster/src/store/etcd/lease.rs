@@ -83,7 +83,7 @@ impl EtcdStore {
                 _ => {}
             }
         }
-        Err(attempts_exhausted().into())
+        Err(attempts_exhausted(self.store().world()).into())
     }
 
     /// See [`EtcdStoreExt::lease_with_keys`](super::ext::EtcdStoreExt::lease_with_keys).

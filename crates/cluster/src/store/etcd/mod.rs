@@ -18,6 +18,7 @@ use self::snapshots::Snapshots;
 use super::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
 use crate::acl::{self, Access, Denied};
 use crate::budget::{Account, Resource};
+use crate::busy;
 use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::{
@@ -250,7 +251,7 @@ impl EtcdStore {
     ) -> Result<T, Error> {
         let (world, snapshots) = (self.store().world(), self.snapshots.clone());
         let turn = self.long_reads.take(self.authorized.client(caller), world.sleep(limits::LEADER_WAIT)).await;
-        let turn = turn.ok_or_else(|| Error::Busy(TOO_MANY_LONG_READS.into()))?;
+        let turn = turn.ok_or_else(|| busy::client_excess(TOO_MANY_LONG_READS))?;
         let work = move || (read(&keys, &|revision| snapshots.get(&keys, revision, usize::MAX)), turn).0;
         world.blocking(work).await.map_err(|lost| Error::Retry(lost.to_string()))
     }

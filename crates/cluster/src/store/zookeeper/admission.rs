@@ -11,6 +11,7 @@ use uuid::Uuid;
 use super::ZooKeeperStore;
 use crate::acl::{Access, Resource};
 use crate::budget::Host;
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::lru::Lru;
@@ -18,7 +19,7 @@ use crate::state::zookeeper::{Batch, Change, Credentials, Op, Outcome, Request, 
 use crate::state::{Command, GuardedOrigin, Reply, State};
 use crate::store::{Caller, unlogged};
 use crate::sync::{Mutex, MutexExt};
-use crate::world::Instant;
+use crate::world::{Instant, ProblemKind};
 
 /// The handshakes of each address that no token has paid for.
 pub(super) struct Debts(Mutex<Lru<Option<IpAddr>, Vec<Debt>>>);
@@ -82,7 +83,7 @@ impl ZooKeeperStore {
         while !self.store().here(|state| self.debts.try_add(caller.address(), row, is_new, state, world.clock.now())) {
             if world.clock.now() >= deadline {
                 let why = "this address has too many sessions without a token: present one that may read a znode";
-                return Err(Error::Busy(why.into()));
+                return Err(busy::reported_as(ProblemKind::ConnectionClosed, why));
             }
             world.sleep(limits::FORWARD_RETRY).await;
         }

@@ -23,10 +23,12 @@ use self::lease::Renewals;
 use self::watches::WatchTable;
 use super::{AccessError, AuthorizedStore, Caller, Scope, Store};
 use crate::budget::{Account, Host};
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::zookeeper::{Change, Credentials, Handshake, Outcome};
 use crate::state::{Command, GuardedOrigin, Key, Quota, Reply, State, Subject};
+use crate::world::ProblemKind;
 
 pub use lease::{Ended, Lease};
 pub use read::{Found, Query, Read, Resumed};
@@ -108,7 +110,8 @@ impl ZooKeeperStore {
                 return Err(Error::Retry("sessions are delayed after a restore or a recovery".into()));
             }
             Some(Outcome::TooManySessions) => {
-                return Err(Error::Busy("the client has too many sessions (limits.sessions_per_client)".into()));
+                let why = "the client has too many sessions (limits.sessions_per_client)";
+                return Err(busy::reported_as(ProblemKind::ConnectionClosed, why));
             }
             other => return Err(Error::Bug(format!("{other:?} answers a handshake"))),
         };

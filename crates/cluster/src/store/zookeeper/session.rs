@@ -14,11 +14,13 @@ use super::watches::{Locked, Watcher};
 use super::{Client, Found, Read, Resumed, Rights, Watches, ZooKeeperStore};
 use crate::acl::Access;
 use crate::budget::{Permit, Resource};
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::zookeeper::{self, Batch, Code, Credentials, Event, Failure, Op, Outcome, Request, Written};
 use crate::state::{GuardedOrigin, State, Subject};
 use crate::store::{Caller, ReadOptions};
+use crate::world::ProblemKind;
 
 pub struct Session {
     store: Arc<ZooKeeperStore>,
@@ -118,7 +120,7 @@ impl Session {
                 None => is_newest = true,
             }
         }
-        Err(Error::Busy("rights change too often".into()))
+        Err(busy::overload(self.store.store().world(), "changes of permissions", "rights change too often"))
     }
 
     /// Answers reads from the newest state of this server, and returns its zxid.
@@ -196,7 +198,8 @@ impl Session {
                 None => table.add(path, watches),
             });
             added.map_err(|_| {
-                Error::Busy("the client has used up its share of the memory for watches (limits.memory)".into())
+                let why = "the client has used up its share of the memory for watches (limits.memory)";
+                busy::reported_as(ProblemKind::ConnectionClosed, why)
             })
         })?;
         result.map(|()| zxid)

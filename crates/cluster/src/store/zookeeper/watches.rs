@@ -19,6 +19,7 @@ use quorate_world::internal::Retry;
 use tokio::sync::Notify;
 
 use crate::budget::{Account, Permit, Resource};
+use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::View;
@@ -26,7 +27,7 @@ use crate::state::zookeeper::{Code, Event, EventKind};
 use crate::state::{Key, Subject};
 use crate::store::{Scope, Store};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
-use crate::world::FaultPoint;
+use crate::world::{FaultPoint, ProblemKind};
 
 /// Kinds of watches. A connection can have several on one path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -483,7 +484,8 @@ impl Locked<'_> {
 }
 
 fn lost() -> Error {
-    Error::Busy("its watches have lost events: the client reads too slowly, or this server was far behind".into())
+    let why = "its watches have lost events: the client reads too slowly, or this server was far behind";
+    busy::reported_as(ProblemKind::ConnectionClosed, why)
 }
 
 #[cfg(test)]

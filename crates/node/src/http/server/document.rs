@@ -15,7 +15,8 @@ use super::held::Reservation;
 use super::reply::Failure;
 use crate::api::json::{self, Style, Writer};
 use crate::budget::{Account, Resource};
-use crate::error::Error;
+use crate::busy;
+use crate::world::ProblemKind;
 
 pub type Chunks = Box<dyn Iterator<Item = Vec<u8>> + Send>;
 
@@ -187,7 +188,7 @@ impl Document {
                 account.refuse(Resource::Decoded);
                 let text = "This response needs more memory than this client's share has left (limits.memory): ask for \
                             fewer rows, or repeat the request later";
-                return Err(Error::Busy(text.into()).into());
+                return Err(busy::reported_as(ProblemKind::LimitReached, text).into());
             }
             kept.push(item);
         }

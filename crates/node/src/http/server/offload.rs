@@ -15,6 +15,7 @@ use quorate_cluster::internal::{AccountExt, Turns};
 
 use super::reply::Failure;
 use crate::budget::{Account, Client, Host};
+use crate::busy;
 use crate::error::Error;
 use crate::http::Call;
 use crate::limits;
@@ -22,7 +23,7 @@ use crate::serve::view;
 use crate::world::World;
 
 pub fn busy() -> Error {
-    Error::Busy("Too many expensive reads wait on this server; repeat the request later".into())
+    busy::client_excess("Too many expensive reads wait on this server; repeat the request later")
 }
 
 fn exhausted() -> Error {

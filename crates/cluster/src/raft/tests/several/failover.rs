@@ -3,7 +3,7 @@
 use futures_util::FutureExt;
 
 use super::*;
-use crate::rpc::Call;
+use crate::rpc::TypedCall;
 
 async fn replicate(servers: &[Server]) {
     servers[0].raft.propose(None, set("k", "v")).await.unwrap();

@@ -204,7 +204,7 @@ fn a_snapshot_of_entries_that_are_in_the_log_is_acknowledged_only_after_their_sy
         let state = openraft::Snapshot { meta, snapshot: Arc::new(view.state.clone()) };
         let vote = follower.raft.inner.followed().unwrap();
         let client = leader.raft.inner.links.client(follower.id, &follower.member).unwrap();
-        let (sender, receiver) = client.stream(StreamKind::Snapshot.number()).await.unwrap();
+        let (sender, receiver) = client.stream(StreamType::Snapshot.number()).await.unwrap();
         let mut sending = Box::pin(crate::raft::snapshot::send(&world, vote, state, sender, receiver));
         assert_eq!(world.timeout(Duration::from_millis(300), &mut sending).await, None);
         follower.disk.stuck.send_replace(false);
