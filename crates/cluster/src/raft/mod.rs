@@ -158,6 +158,7 @@ struct Inner {
     published: Arc<Published>,
     links: Arc<Links>,
     recall: Arc<Recall>,
+    second_leader: integrity::two_leaders::StopReason,
     joining: Joining,
     multiplier: u32,
     read_replica: bool,
@@ -268,6 +269,7 @@ impl Raft {
             published,
             links,
             recall,
+            second_leader: Default::default(),
             joining: Joining::new(id, options.member, options.discovery),
             multiplier: options.multiplier,
             read_replica: options.read_replica,
@@ -483,6 +485,7 @@ impl Raft {
                 changed = gave_up.changed() => changed.is_ok(),
                 error = self.inner.wal.failed() => return error,
                 error = self.inner.recall.refused() => return error,
+                error = self.stopped_by_second_leader() => return error,
             };
             if !changed {
                 let why = all.borrow_watched().running_state.clone().err();

@@ -114,7 +114,10 @@ impl rpc::Service for Service {
                 let result = inner.raft.handle_transfer_leader(request).await.map_err(stopped)?;
                 call::Transfer::encode_response(&Transferred::of(&result))
             }
-            Some(CallType::Recall) => self.among_members(&peer).await?.recall(peer.node, &body),
+            Some(CallType::Recall) => {
+                let raft = self.among_members(&peer).await?;
+                raft.recall(peer.node, &body).map_err(|error| raft.check_forgotten_member(peer.node, error))
+            }
             Some(CallType::Write) => {
                 let Write { request, command, rights, guard, host } = call::Write::decode_request(&body)?;
                 upgrade::check_forwarded(&command)?;
@@ -201,6 +204,7 @@ impl Raft {
         let news = message.news();
         let request = message.check(peer)?;
         self.inner.links.terms.believe(&request.vote)?;
+        self.check_leader(&request.vote, &news.1)?;
         if !request.entries.is_empty() {
             self.accepts_entries(&request.vote)?;
         }
@@ -269,12 +273,13 @@ fn requests(
             let told = append.news();
             let request = append.check(peer)?;
             unanswered.locked().push_back(Unanswered { news: told, has_entries: !request.entries.is_empty() });
-            raft.inner.links.terms.believe(&request.vote).map(|()| (request, told.1.lease))
+            raft.inner.links.terms.believe(&request.vote).map(|()| (request, told.1))
         });
         match request {
-            Ok((request, lease)) => {
+            Ok((request, news)) => {
+                raft.check_leader(&request.vote, &news).ok()?;
                 raft.accepts_entries(&request.vote).ok()?;
-                raft.inner.admit_message(&request.vote, lease).ok()?;
+                raft.inner.admit_message(&request.vote, news.lease).ok()?;
                 Some((request, (incoming, raft, unanswered)))
             }
             Err(error) => {

@@ -1,4 +1,5 @@
-//! Guards against bad data: lost entries, copied directories, states that differ, impossible terms, newer formats.
+//! Guards against bad data: lost entries, copied directories, two leaders, states that differ, impossible terms, and
+//! newer formats.
 //!
 //! Raft assumes that none of this happens. Each guard refuses the message or stops the server, and names the cure.
 
@@ -7,4 +8,5 @@ pub(super) mod digests;
 mod meeting;
 pub(super) mod recall;
 pub(super) mod terms;
+pub(super) mod two_leaders;
 pub(super) mod unreadable;

@@ -4,6 +4,7 @@
 
 mod failover;
 mod stuck;
+mod two_leaders;
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -30,13 +31,21 @@ struct Server {
 }
 
 async fn start(world: &World, number: u128, join: Option<&Server>) -> Server {
-    let disk = Arc::<stuck::StickingDisk>::default();
+    start_on(world, number, join, Arc::default(), SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0)).await
+}
+
+async fn start_on(
+    world: &World,
+    number: u128,
+    join: Option<&Server>,
+    disk: Arc<stuck::StickingDisk>,
+    at: SocketAddr,
+) -> Server {
     let world = World { disk: disk.clone(), ..world.clone() };
     let id = Uuid::from_u128(number);
     let cluster = Cluster::open(&world, Path::new(""), id).await.unwrap();
     let service = Service::default();
-    let any = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 0);
-    let rpc = rpc::serve(&world, any, cluster.identity(), Arc::new(service.clone())).await.unwrap();
+    let rpc = rpc::serve(&world, at, cluster.identity(), Arc::new(service.clone())).await.unwrap();
     let member = Member { name: format!("n{number}"), address: rpc.addr.to_string() };
     let addresses = join.iter().map(|other| other.member.address.clone()).collect();
     let options = Options {

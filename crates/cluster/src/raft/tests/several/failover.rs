@@ -83,7 +83,7 @@ fn a_leader_stops_using_its_lease_before_it_hands_over() {
 
 #[test]
 fn a_leader_is_heard_before_its_message_is_answered() {
-    run(1, |_, servers| async move {
+    run(2, |_, servers| async move {
         let (raft, leader) = (&servers[0].raft, Uuid::from_u128(2));
         replicate(&servers).await;
         let term = raft.leads_in().unwrap();
