@@ -1,7 +1,7 @@
 //! The functions of earlier releases, as adapters. The product never calls them.
 
 use std::marker::PhantomData;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,8 @@ use crate::acl::Named;
 use crate::agent::watches::Watches;
 use crate::agent::{Agent, Cluster, Defined, NodeView, Seen, Servers, Setup, SyncError};
 use crate::client::address::Address;
+use crate::config::Config;
+use crate::config::advertise::{AddressChoice, AddressFacts, choose_address};
 use crate::coordinate::Coordinate;
 use crate::error::Error;
 use crate::forward::calls::ForwarderExt;
@@ -25,7 +27,7 @@ use crate::secret::Secret;
 use crate::state::catalog::Node;
 use crate::state::{Command, Reply, RequestId};
 use crate::tokens::Tokens;
-use crate::world::World;
+use crate::world::{Interface, World};
 
 impl Agent {
     /// [`Agent::open`] for a cluster that asks for no tokens. `node` is the node as it should be in the catalog, and
@@ -44,6 +46,20 @@ impl Agent {
         let (servers, tokens) = (Arc::new(WithoutAcl(cluster)), Tokens::open(world, Named::new(), None).await?);
         let sidecar_ports = limits::SIDECAR_PORTS;
         Agent::open(world, Setup { servers, tokens, node, server, gossip, dir, defined, sidecar_ports }).await
+    }
+}
+
+impl Config {
+    /// The address that a new node advertises: `advertise_addr`, else `bind_addr`, else the only address of the machine.
+    /// A node that has run before keeps its address instead.
+    ///
+    /// # Errors
+    /// `Operator` if the machine has several addresses and none is configured. The error lists them.
+    pub fn advertise_addr(&self, interfaces: &[Interface]) -> Result<IpAddr, Error> {
+        match choose_address(self, AddressFacts { interfaces, previous: None, has_remote_peers: false }) {
+            AddressChoice::Use(address) => Ok(address),
+            AddressChoice::Wait(why) | AddressChoice::Refuse(why) => Err(Error::Operator(why)),
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 pub use crate::backup::details::describe_backups;
 pub use crate::backup::reading::{BackupReader, Identity, ReadError};
 pub use crate::backup::writing::{Encryption, Receipt};
+pub use crate::config::advertise::{AddressChoice, AddressFacts, choose_address};
 pub use crate::config::enrollment::in_place::{has_implied_deny, has_token_file, is_in_place};
 pub use crate::config::enrollment::init_file::InitFile;
 pub use crate::config::enrollment::join_token::{primary_of, with_primary};

@@ -332,6 +332,10 @@ pub(crate) const SUCCESSOR_SEARCH: Duration = Duration::from_secs(3 * 24 * 3600)
 pub(crate) const FORMER_CLUSTER_POLL: Duration = Duration::from_secs(10);
 /// User-facing: For how long a client agent or a datacenter reports that it has followed another cluster.
 pub(crate) const CLUSTER_CHANGE_NOTICE: Duration = Duration::from_secs(24 * 3600);
+/// How long an agent that joins others waits at its start for the machine to get an address.
+pub(crate) const NETWORK_WAIT: Duration = Duration::from_secs(120);
+/// How often it lists the machine's addresses meanwhile.
+pub(crate) const NETWORK_POLL: Duration = Duration::from_millis(500);
 /// The local addresses in the certificate of a server, besides the advertised one.
 pub(crate) const CERTIFIED_INTERFACES: usize = 32;
 /// How often the leader looks at a rotation of secrets, and records its progress.

@@ -5,6 +5,7 @@
 //!
 //! Start with [`start`].
 
+pub(crate) mod address;
 mod auto_encrypt;
 mod certificate_files;
 mod consul;
@@ -23,7 +24,7 @@ mod settings;
 mod unsafe_settings;
 mod wan;
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -190,7 +191,7 @@ async fn launch(
         world.disk = Arc::new(MemoryDisk::default());
     }
     let dir = config.data_dir.clone().unwrap_or_default();
-    let advertise = advertise_addr(&world, &config)?;
+    let advertise = address::choose(&world, &config).await?;
     let own = |config: &Config, id, server_port| Identity {
         id,
         name: config.node_name.clone(),
@@ -206,6 +207,7 @@ async fn launch(
         let (mut id, lock) = data::open_client(&world, &dir, &config).await?;
         let host = Host::open(&world, &mut config, &mut id, advertise).await?;
         config.join.retry_join.extend(host.iter().flat_map(|host| host.known_servers()));
+        address::store(&world, &config, advertise).await;
         let (identity, known_as) = (own(&config, id, 0), rpc::Identity::new(id));
         let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, &known_as.guard).await?;
         host.iter().try_for_each(|host| host.guard(&known_as.guard, &keyring))?;
@@ -225,6 +227,7 @@ async fn launch(
         }
         config.join.retry_join.extend(host.known_servers());
     }
+    address::store(&world, &config, advertise).await;
     let address = SocketAddr::new(advertise, config.ports.server.unwrap_or(0)).to_string();
     let member = Member { name: config.node_name.clone(), address };
     let open_checkpoint =
@@ -259,11 +262,6 @@ async fn launch(
     let (server, wan) = (Some(server), Some(wan));
     let joined = Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, host, lock };
     serve_on(&process, workers, config, joined).await
-}
-
-fn advertise_addr(world: &World, config: &Config) -> Result<IpAddr> {
-    let interfaces = world.net.interfaces().map_err(|e| Error::io("cannot list this machine's addresses", &e))?;
-    config.advertise_addr(&interfaces)
 }
 
 fn require_gossip(config: &Config) -> Result<()> {

@@ -4,12 +4,12 @@ use std::fmt::{self, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use crate::cli::version::VERSION;
-use crate::world::World;
 use quorate_agent::config::Config;
+use quorate_node::internal::advertised_address;
 use quorate_node::node::Node;
 
 /// The banner in Consul's form. Names are aligned at the colon.
-pub fn banner(config: &Config, node: &Node, world: &World) -> String {
+pub fn banner(config: &Config, node: &Node) -> String {
     let mut text = String::from("==> quorate agent running!\n");
     let mut row = |name: &str, value: fmt::Arguments<'_>| {
         // Writing to a String cannot fail.
@@ -36,9 +36,7 @@ pub fn banner(config: &Config, node: &Node, world: &World) -> String {
     if let (Some(ui), Some(addr)) = (&config.ui, node.http_addrs().first()) {
         row("Web page", format_args!("http://{}{}", reached(*addr), ui.content_path));
     }
-    let interfaces = world.net.interfaces().unwrap_or_default();
-    // A machine with several addresses has to choose one only when it talks to other nodes.
-    let cluster = config.advertise_addr(&interfaces).map_or_else(|_| "not chosen".to_owned(), |addr| addr.to_string());
+    let cluster = advertised_address(node);
     let port = |port: Option<u16>| port.map_or(-1, i32::from);
     let (server, lan, wan) = (config.ports.server, config.ports.serf_lan, config.ports.serf_wan);
     row("Cluster Addr", format_args!("{cluster} (Server: {}, LAN: {}, WAN: {})", port(server), port(lan), port(wan)));

@@ -109,7 +109,7 @@ async fn live(
         node.shutdown().await;
         return Err(error).with_context(|| format!("cannot write pid_file {}", path.display()));
     }
-    cx.out.write_all(banner::banner(&config, &node, &world).as_bytes())?;
+    cx.out.write_all(banner::banner(&config, &node).as_bytes())?;
     cx.out.flush()?;
 
     let code = match serve(&world, &flags, config.clone(), &logs, &mut signals, &mut node).await {

@@ -1,10 +1,11 @@
-//! Addresses in the configuration: plain, or as go-sockaddr templates. Also chooses the address that this node
-//! advertises.
+//! Addresses in the configuration: plain, or as go-sockaddr templates.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr};
 
+use super::rules::Read;
 use super::sockaddr;
-use crate::world::{Interface, Network};
+use crate::error::Error;
+use crate::world::Network;
 
 /// One address or template.
 pub fn one(text: &str, net: &dyn Network) -> Result<IpAddr, String> {
@@ -39,44 +40,11 @@ pub fn plain(word: &str) -> Result<IpAddr, String> {
     bare.parse().map_err(|_| format!("\"{word}\" is not an IP address"))
 }
 
-/// The interfaces with an address of RFC 1918.
-fn private(interfaces: &[Interface]) -> Vec<&Interface> {
-    interfaces.iter().filter(|i| matches!(i.addr, IpAddr::V4(addr) if addr.is_private())).collect()
-}
-
-/// The address to advertise if none is configured: the only private IPv4 address of the machine, or else its only
-/// public one, or else loopback. If `bind` is `::`, the only global IPv6 address comes first, as in Consul.
-pub fn choose(interfaces: &[Interface], bind: Option<IpAddr>) -> Result<IpAddr, String> {
-    let public = |i: &&Interface| match i.addr {
-        IpAddr::V4(addr) => {
-            !addr.is_loopback() && !addr.is_link_local() && !addr.is_unspecified() && !addr.is_private()
-        }
-        IpAddr::V6(_) => false,
-    };
-    // Global addresses are in 2000::/3.
-    let global = |i: &&Interface| match i.addr {
-        IpAddr::V6(addr) => bind == Some(Ipv6Addr::UNSPECIFIED.into()) && addr.segments()[0] & 0xe000 == 0x2000,
-        IpAddr::V4(_) => false,
-    };
-    let [global, public] =
-        [interfaces.iter().filter(global).collect::<Vec<_>>(), interfaces.iter().filter(public).collect()];
-    for candidates in [global, private(interfaces), public] {
-        match candidates.as_slice() {
-            [] => {}
-            [only] => return Ok(only.addr),
-            many => {
-                let names: Vec<String> = many.iter().map(|i| format!("{} ({})", i.addr, i.name)).collect();
-                let names = names.join(", ");
-                return Err(format!(
-                    "this machine has several addresses: {names}; set bind_addr or advertise_addr to one"
-                ));
-            }
-        }
-    }
-    Ok(IpAddr::V4(Ipv4Addr::LOCALHOST))
-}
-
-/// Whether this is `0.0.0.0` or `::`.
-pub fn is_any(addr: IpAddr) -> bool {
-    addr == IpAddr::V4(Ipv4Addr::UNSPECIFIED) || addr == IpAddr::V6(Ipv6Addr::UNSPECIFIED)
+/// `bind_addr`. Without it, a node listens on IPv4, unless it advertises an address of IPv6.
+pub(super) fn bind_addr(read: &Read) -> Result<Option<IpAddr>, Error> {
+    let address = |key| read.parsed(key, |text| one(text, read.net));
+    Ok(match (address("bind_addr")?, address("advertise_addr")?) {
+        (None, Some(advertised)) if advertised.to_canonical().is_ipv6() => Some(Ipv6Addr::UNSPECIFIED.into()),
+        (bind, _) => bind,
+    })
 }

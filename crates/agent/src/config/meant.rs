@@ -13,15 +13,12 @@ use serde_json::Value;
 use uuid::Uuid;
 
 use super::acl::Acl;
-use super::address;
 use super::audit::AuditLog;
 use super::certificates::Tls;
 use super::dns::Dns;
 use crate::api::definition::{CheckDefinition, ServiceDefinition, WatchDefinition};
-use crate::error::{Error, Result};
 use crate::gossip::{Encrypt, GossipLan};
 use crate::limits;
-use crate::world::Interface;
 
 /// The configuration of a node.
 #[derive(Debug, Clone)]
@@ -173,7 +170,7 @@ pub struct Config {
     pub warnings: Vec<String>,
     /// See [`Config::changed_keys`].
     pub(super) written: BTreeMap<String, Value>,
-    /// `advertise_addr`; see [`Config::advertise_addr`].
+    /// `advertise_addr`. `advertise.rs` chooses an address without it.
     pub(super) advertise: Option<IpAddr>,
 }
 
@@ -388,18 +385,6 @@ impl Config {
     fn client_addrs(&self, own: &[IpAddr], sockets: &[PathBuf], port: Option<u16>) -> Vec<SocketAddr> {
         let addrs = if own.is_empty() && sockets.is_empty() { &self.client_addr } else { own };
         port.map(|port| addrs.iter().map(|addr| SocketAddr::new(*addr, port)).collect()).unwrap_or_default()
-    }
-
-    /// The address that other nodes use: `advertise_addr`, else `bind_addr`, else the only address of the machine.
-    ///
-    /// # Errors
-    /// `Operator` if the machine has several addresses and none is configured. The error lists them.
-    pub fn advertise_addr(&self, interfaces: &[Interface]) -> Result<IpAddr> {
-        let bound = self.bind_addr.filter(|addr| !address::is_any(*addr));
-        match self.advertise.or(bound) {
-            Some(addr) => Ok(addr),
-            None => address::choose(interfaces, self.bind_addr).map_err(Error::Operator),
-        }
     }
 
     /// Whether a reload can change this key.

@@ -12,6 +12,7 @@
 
 mod acl;
 mod address;
+pub(crate) mod advertise;
 mod audit;
 mod backup;
 mod certificates;

@@ -86,7 +86,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         read_replica,
         supported_version: crate::state::STATE_FORMAT,
         autopilot: autopilot(&read, bootstrap_expect)?,
-        bind_addr: read.parsed("bind_addr", |text| address::one(text, net))?,
+        bind_addr: address::bind_addr(&read)?,
         client_addr: if client_addr.is_empty() { vec![Ipv4Addr::LOCALHOST.into()] } else { client_addr },
         addresses,
         sockets,

@@ -215,6 +215,57 @@ fn templates_and_lists_of_addresses_are_read() {
 }
 
 #[test]
+fn a_host_keeps_its_address_and_chooses_again_only_if_the_choice_is_plain() {
+    use super::advertise::{AddressChoice, AddressFacts, choose_address};
+    let read = |text: &str| cards(&Vec::from_iter(text.split_whitespace().map(|one| one.split_once('=').unwrap())));
+    let (any, six, named) = ("{}", r#"{"bind_addr": "::"}"#, r#"{"advertise_addr": "192.0.2.7"}"#);
+    // The configuration, the last address, the addresses now, whether it has peers on other machines, and the choice.
+    let table = [
+        (any, "", "eth0=203.0.113.5 eth1=10.0.0.5", true, "10.0.0.5"),
+        (any, "", "eth0=10.0.0.5 docker0=172.17.0.1", true, "refuse"),
+        (named, "eth0=10.0.0.5", "eth0=10.0.0.5", true, "192.0.2.7"),
+        (named, "", "lo=127.0.0.1", true, "192.0.2.7"),
+        // Docker was installed, or the interface has another name.
+        (any, "eth0=203.0.113.5", "eth0=203.0.113.5 docker0=172.17.0.1", false, "203.0.113.5"),
+        (any, "eth0=10.0.0.5", "ens3=10.0.0.5 docker0=172.17.0.1", true, "10.0.0.5"),
+        // The address is gone.
+        (any, "eth0=10.0.0.5", "eth0=10.0.0.6 docker0=172.17.0.1", true, "10.0.0.6"),
+        (any, "eth0=10.0.0.5", "eth0=10.0.0.6 eth0=10.0.0.7", true, "refuse"),
+        (any, "eth0=10.0.0.5", "docker0=172.17.0.1", true, "wait"),
+        (any, "eth0=10.0.0.5", "docker0=172.17.0.1", false, "refuse"),
+        (any, "eth0=10.0.0.5", "eth0=203.0.113.5", true, "wait"),
+        // There is no network.
+        (any, "", "lo=127.0.0.1 eth0=169.254.3.4", true, "wait"),
+        (any, "eth0=10.0.0.5", "lo=127.0.0.1", true, "wait"),
+        (any, "", "lo=127.0.0.1", false, "127.0.0.1"),
+        (any, "eth0=10.0.0.5", "lo=127.0.0.1", false, "127.0.0.1"),
+        // IPv6 counts only if the host listens on it.
+        (six, "eth0=2001:db8::5", "eth0=2001:db8::5 eth0=2001:db8::6", true, "2001:db8::5"),
+        (any, "eth0=2001:db8::5", "eth0=2001:db8::5 eth0=10.0.0.5", true, "10.0.0.5"),
+        (any, "", "eth0=2001:db8::5", true, "wait"),
+    ];
+    for (config, last, now, has_remote_peers, expected) in table {
+        let (config, previous, interfaces) = (load_files(&[("/a.json", config)]).unwrap(), read(last), read(now));
+        let facts = AddressFacts { interfaces: &interfaces, previous: previous.first(), has_remote_peers };
+        let choice = match choose_address(&config, facts) {
+            AddressChoice::Use(address) => address.to_string(),
+            AddressChoice::Wait(why) if why.contains("-advertise") => "wait".into(),
+            AddressChoice::Refuse(why) if why.contains("-advertise") => "refuse".into(),
+            without_cure => panic!("{without_cure:?}"),
+        };
+        assert_eq!(choice, expected, "{facts:?}");
+    }
+}
+
+#[test]
+fn a_host_that_advertises_ipv6_listens_on_it() {
+    let bind = |text| load_files(&[("/a.json", text)]).unwrap().bind_addr.map(|address| address.to_string());
+    assert_eq!(bind(r#"{"advertise_addr": "fd00::1"}"#).unwrap(), "::");
+    assert_eq!(bind(r#"{"advertise_addr": "fd00::1", "bind_addr": "10.0.0.5"}"#).unwrap(), "10.0.0.5");
+    assert_eq!(bind(r#"{"advertise_addr": "10.0.0.5"}"#), None);
+}
+
+#[test]
 fn the_advertised_address_is_the_only_one_or_an_error_that_names_the_candidates() {
     let config = load_files(&[]).unwrap();
     let advertise = |list: &[(&str, &str)]| config.advertise_addr(&cards(list)).map(|addr| addr.to_string());
@@ -222,7 +273,7 @@ fn the_advertised_address_is_the_only_one_or_an_error_that_names_the_candidates(
     assert_eq!(advertise(&[("lo", "127.0.0.1"), ("eth1", "203.0.113.9"), ("eth1", "fe80::1")]).unwrap(), "203.0.113.9");
     assert_eq!(advertise(&[("lo", "127.0.0.1")]).unwrap(), "127.0.0.1");
     let two = advertise(&[("eth0", "10.0.0.5"), ("eth1", "192.168.1.2")]).unwrap_err().to_string();
-    let expected = "this machine has several addresses: 10.0.0.5 (eth0), 192.168.1.2 (eth1); set bind_addr or advertise_addr to one";
+    let expected = "this machine has several addresses: 10.0.0.5 (eth0), 192.168.1.2 (eth1); set bind_addr or advertise_addr (-bind, -advertise) to one";
     assert_eq!(two, expected);
     let six = load_files(&[("/a.json", r#"{"bind_addr": "::"}"#)]).unwrap();
     let both = cards(&[("lo", "::1"), ("eth0", "10.0.0.5"), ("eth0", "fe80::1"), ("eth0", "2001:db8::5")]);

@@ -159,6 +159,10 @@ impl Inner {
             }
             Outcome::Foreign(_) | Outcome::Silent => return None,
         };
+        // This process has met itself: a member has shown it its own card, or an old address still leads here.
+        if claim.card.run_id == self.run_id() && claim.card.id == self.identity.node {
+            return None;
+        }
         // A host that has moved can still answer at its old address.
         (claim.card.address == card.address && claim.standing != Standing::Withdrawn).then_some(claim)
     }

@@ -34,6 +34,7 @@ const CLIENT_ID: &str = "client-id";
 const OF_CLIENTS: [&str; 2] = [CLIENT_ID, "last-cluster-id"];
 /// The names of our files in a data directory.
 const OURS: &[&str] = &[
+    super::address::FILE,
     crate::enrollment::ADMIN_ENV,
     "agent",
     // The usual directory of an audit log.

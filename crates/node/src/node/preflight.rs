@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use futures_util::future::BoxFuture;
 use quorate_agent::internal::is_in_place;
 
-use super::{advertise_addr, certificate_files, data, protection, require_gossip, server};
+use super::{address, certificate_files, data, protection, require_gossip, server};
 use crate::config::Config;
 use crate::error::Error;
 use crate::world::World;
@@ -17,7 +17,7 @@ use crate::world::World;
 pub fn preflight<'a>(world: &'a World, config: &'a Config) -> BoxFuture<'a, Vec<Error>> {
     Box::pin(async move {
         let mut errors = Vec::from_iter(require_gossip(config).err());
-        errors.extend(advertise_addr(world, config).err());
+        errors.extend(address::check(world, config).await.err());
         errors.extend(foreign_addresses(world, config).await);
         errors.extend(data::check(world, config).await.err());
         // A managed host gets its certificates at the start.

@@ -287,7 +287,7 @@ fn check_unsupported(read: &Read, identity: &HostIdentity, founds: bool) -> Resu
 fn defaults(read: &Read, dir: &Path, server: bool) -> Result<Settings> {
     let localhost = IpAddr::from(Ipv4Addr::LOCALHOST);
     let clients = read.addrs("client_addr")?;
-    let encrypted = match read.parsed("bind_addr", |text| address::one(text, read.net))? {
+    let encrypted = match address::bind_addr(read)? {
         _ if !clients.is_empty() => clients.clone(),
         None => vec![Ipv4Addr::UNSPECIFIED.into()],
         Some(bind) if bind.is_unspecified() || bind.is_loopback() => vec![bind],

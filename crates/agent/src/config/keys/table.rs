@@ -92,7 +92,7 @@ pub(super) static TABLE: &[Key] = &[
     key("addresses.https", Text, Used),
     // The addresses for ZooKeeper's protocol. Default: `client_addr`
     key("addresses.zookeeper", Text, Used),
-    // The address at which other nodes reach this one. Default: `bind_addr`, or the only private address
+    // The address at which other nodes reach this one. Default: `bind_addr`, the last one, or the only private address
     key("advertise_addr", Text, Used),
     key("advertise_addr_ipv4", Text, Idle("use advertise_addr")),
     key("advertise_addr_ipv6", Text, Idle("use advertise_addr")),

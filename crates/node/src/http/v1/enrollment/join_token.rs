@@ -140,6 +140,9 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
              move to join tokens with quorate join-token enable",
         ));
     };
+    if addresses.is_empty() {
+        require_listener(&call)?;
+    }
     let store = call.store.unchecked();
     let advertised = store.servers(true).await?.into_iter().map(|server| server.member.address);
     let token = JoinToken {
@@ -164,6 +167,21 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
     let written = call.store.writer(&call.caller).write(command).await;
     written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&created, call.style())))
+}
+
+/// Refuses to name this server's address if the server does not listen there. An address that the machine lacks can
+/// still lead to the server, by NAT.
+fn require_listener(call: &ServerCall) -> Result<(), Failure> {
+    let (Some(bind), advertised) = (call.edge.config.bind_addr, call.edge.identity.advertise) else { return Ok(()) };
+    // `::` takes the addresses of IPv4, too.
+    let listens = bind == advertised || (bind.is_unspecified() && (bind.is_ipv6() || advertised.is_ipv4()));
+    if listens || !call.edge.world.net.interfaces().unwrap_or_default().iter().any(|one| one.addr == advertised) {
+        return Ok(());
+    }
+    Err(Failure::bad_request(format!(
+        "No host could join: this server advertises {advertised}, but listens on {bind}. Correct -bind or -advertise, or \
+         name an address for the join token with -address"
+    )))
 }
 
 fn describe(row: &JoinTokenRow) -> JoinTokenInfo {
