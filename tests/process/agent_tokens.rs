@@ -199,6 +199,38 @@ fn a_registration_has_its_token_until_it_is_removed() {
 }
 
 #[test]
+fn health_outlives_the_token_of_a_service() {
+    let site = Site::start();
+    let (web, node) = (site.token(&["service:web:write"]), site.token(&["node:c1:write", "service_prefix::read"]));
+    let config = json!({"acl": acl(json!({"agent": node}))});
+    let mut client = site.client("c1", config.clone());
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = json!({"CheckID": "port", "TCP": listener.local_addr().unwrap(), "Interval": "24h", "FailuresBeforeCritical": 3});
+    allowed(&client, &web, SERVICE, json!({"Name": "web", "Checks": [{"CheckID": "ttl", "TTL": "1h"}, port]}));
+    wait_until("the first probe", || site.check("c1", "port")["Status"] == "passing");
+    let token = format!("/v1/acl/token/{}", site.accessor(&web));
+    assert_eq!(request(site.server.http, "DELETE", &token, &[("X-Consul-Token", ROOT)], b"").unwrap().status, 200);
+
+    for (report, status) in [("pass", "passing"), ("fail", "critical")] {
+        allowed(&client, ROOT, &format!("/v1/agent/check/{report}/ttl"), Value::Null);
+        wait_until(status, || site.check("c1", "ttl")["Status"] == status);
+    }
+    wait_until("the problem", || get(&client, ROOT, "/v1/agent/problems").text().contains("sync_refused"));
+    let mut check = site.check("c1", "ttl");
+    check["Status"] = json!("passing");
+    denied(&site.server, &node, CATALOG, json!({"Node": "c1", "SkipNodeUpdate": true, "Check": check}));
+
+    // The host reboots, and the service does not come back.
+    wait_until("the stored status", || {
+        fs::read_to_string(site.dir.path().join("c1/agent/states.json")).is_ok_and(|text| text.contains("Success"))
+    });
+    client.kill();
+    drop(listener);
+    let _client = site.client("c1", config);
+    wait_until("a prompt probe", || site.check("c1", "port")["Status"] == "critical");
+}
+
+#[test]
 fn an_agent_without_an_acl_block_checks_tokens_also_after_a_restart_without_servers() {
     let mut site = Site::start();
     let mut client = site.client("c1", json!({}));

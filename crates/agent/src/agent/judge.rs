@@ -43,9 +43,9 @@ impl Judge {
         }
     }
 
-    /// Says that the status is already known, so that the next result does not count as the first.
-    pub fn known(&mut self) {
-        (self.good, self.bad) = (0, 0);
+    /// Says that the status is from before a restart. A first failure still counts at once, but a first success does not.
+    pub fn restore(&mut self) {
+        self.good = 0;
         self.is_known = true;
     }
 

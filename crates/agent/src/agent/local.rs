@@ -485,7 +485,8 @@ impl Local {
         self.checks.iter().map(|(id, own)| (id.clone(), (own.check.status, own.check.output.clone()))).collect()
     }
 
-    /// Restores the status of the checks after a restart. Programs have their whole TTL for the next report.
+    /// Restores the status of the checks after a restart. Programs have their whole TTL for the next report. Probes run
+    /// soon, because their services may not have survived a reboot.
     pub fn remember(&mut self, states: BTreeMap<String, (Status, String)>, now: Instant) {
         for (id, (status, output)) in states {
             if let Some(own) = self.checks.get_mut(&id) {
@@ -496,20 +497,17 @@ impl Local {
                     newer if reported && newer != status => (newer, String::new()),
                     _ => (status, output),
                 };
-                own.judge.known();
-                let next = match &own.work {
-                    Work::Report { within } => Some(now + *within),
-                    Work::Probe(probe) => Some(point(&self.node, &id, probe.interval, now)),
-                    Work::Follow { .. } | Work::Nothing => None,
-                };
-                if next.is_some() {
-                    self.plan(&id, next);
-                }
+                own.judge.restore();
                 self.stand(&id, status, output, now);
             }
         }
-        for id in self.checks.clone().keys() {
+        for (id, own) in self.checks.clone().iter() {
             self.checks[id].turns.clear();
+            match &own.work {
+                Work::Report { within } => self.plan(id, Some(now + *within)),
+                Work::Probe(probe) => self.plan(id, Some(soon(&self.node, id, probe.interval, now))),
+                Work::Follow { .. } | Work::Nothing => {}
+            }
         }
         self.invalidate_aliases(Reach::All);
         self.plan_forbidden(now);
@@ -541,9 +539,7 @@ impl Local {
         own.next = match &own.work {
             Work::Report { within } => Some(now + *within),
             // If the definition has no status, the first run comes soon.
-            Work::Probe(probe) if own.definition.status.is_empty() => {
-                Some(now + limits::FIRST_PROBE + share(&self.node, &id, limits::FIRST_PROBE.min(probe.interval)))
-            }
+            Work::Probe(probe) if own.definition.status.is_empty() => Some(soon(&self.node, &id, probe.interval, now)),
             Work::Probe(probe) => Some(point(&self.node, &id, probe.interval, now)),
             Work::Follow { .. } if !own.work.follows_on(&self.node) => Some(now),
             Work::Follow { .. } | Work::Nothing => None,
@@ -741,6 +737,11 @@ fn check_ids(definition: &ServiceDefinition) -> Vec<String> {
 pub fn own_id(check: &CheckDefinition) -> String {
     let id = if check.id.is_empty() { &check.name } else { &check.id };
     id.to_ascii_lowercase()
+}
+
+/// The time of a prompt first run.
+fn soon(node: &str, id: &str, interval: Duration, now: Instant) -> Instant {
+    now + limits::FIRST_PROBE + share(node, id, limits::FIRST_PROBE.min(interval))
 }
 
 /// The next time for a check after `after`. Each check has its own moment in the interval, so thousands of checks are

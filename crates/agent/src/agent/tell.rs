@@ -212,10 +212,29 @@ impl Batch {
                 former.map(|former| former.resolve(&agent.tokens)).filter(|former| *former != token)
             }
         };
-        match retry {
+        let outcome = match retry {
             Some(token) => agent.servers.sync(self.command.clone(), &token).await,
             None => outcome,
+        };
+        if matches!(outcome, Err(SyncError::Denied(_))) {
+            self.report_health(agent).await?;
         }
+        outcome
+    }
+
+    /// Sends the checks of a denied registration with the agent's own token, which may update those that the catalog has.
+    /// So an instance that fails after the end of its token still leaves DNS. Each check goes alone, because one that the
+    /// catalog lacks can be denied.
+    async fn report_health(&self, agent: &Inner) -> Result<(), SyncError> {
+        let Command::Register(denied) = &self.command else { return Ok(()) };
+        let own = Credential::AGENT.resolve(&agent.tokens);
+        let reports = denied.checks.iter().map(|check| {
+            let report =
+                Registration { node: agent.node.clone(), checks: vec![check.clone()], ..Registration::default() };
+            agent.servers.sync(Command::Register(Box::new(report)), &own)
+        });
+        let outcomes = future::join_all(reports).await;
+        outcomes.into_iter().find(|outcome| matches!(outcome, Err(SyncError::Failed(_)))).unwrap_or(Ok(()))
     }
 }
 

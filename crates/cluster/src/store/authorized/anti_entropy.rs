@@ -12,6 +12,7 @@ use crate::acl::{self, Access, Authorizer, Bearer, Denied, Resource, Rights, Rul
 use crate::coordinate::Coordinate;
 use crate::error::Error;
 use crate::limits;
+use crate::state::catalog::Check;
 use crate::state::{Command, Reply, State};
 use crate::store::{ReadOptions, WriteError};
 use crate::sync::{Mutex, MutexExt};
@@ -146,6 +147,25 @@ pub(super) fn exempt_rights(agent: &str) -> Rights {
     rules.join(&Rules::one(Resource::Node, agent, Access::Write));
     rules.join(&Rules::beginning(Resource::Service, "", Access::Write));
     Rights::new(Bearer::Agent(agent.into()), rules, Access::Deny)
+}
+
+/// If a sync only updates checks that the catalog has, this returns the removal of their node. Whoever may do that can hide
+/// the instances, or remove their failing checks. So that token may also report, and health outlives the tokens of services.
+pub(super) fn status_report_as_removal(state: &State, caller: &Caller, command: &Command) -> Option<Command> {
+    let Command::Register(registration) = command else { return None };
+    let (catalog, node) = (state.catalog(), &registration.node);
+    // The texts that describe a check may differ, or an edited file would freeze its status. External monitors run `definition`.
+    let is_registered = |check: &Check| {
+        let old = catalog.check(&node.name, &check.id).map(|row| &row.check);
+        old.is_some_and(|old| {
+            old.service_id.eq_ignore_ascii_case(&check.service_id) && old.definition == check.definition
+        })
+    };
+    let is_report = caller.is_agent()
+        && registration.service.is_none()
+        && catalog.node(&node.name).is_some_and(|row| row.node == *node)
+        && registration.checks.iter().all(is_registered);
+    is_report.then(|| Command::Deregister { node: node.name.clone(), service: None, check: None })
 }
 
 /// Leaves out of a sync what needs the right for the agent's node, if the token lacks it and the sync can do without.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
+use super::anti_entropy::status_report_as_removal;
 use super::validate::Validated;
 use super::{AccessError, AuthorizedStore, Caller, Confirm, WriteOptions, stopped};
 use crate::acl::{self, Access, Authorizer, Permission, Resource, Rights};
@@ -206,7 +207,13 @@ impl AuthorizedStore {
         let newest = newest || self.depends_on_leased_keys(caller, command);
         let changes_catalog = changes_catalog(command);
         let permitted = |state: &State, authorizer: &Authorizer| {
-            let Permission { may_propose, restricted, .. } = Permission::of(state, authorizer.rights(), command)?;
+            let permission = Permission::of(state, authorizer.rights(), command).or_else(|denied| {
+                match status_report_as_removal(state, caller, command) {
+                    Some(removal) => Permission::of(state, authorizer.rights(), &removal).or(Err(denied)),
+                    None => Err(denied),
+                }
+            });
+            let Permission { may_propose, restricted, .. } = permission?;
             let unlogged = (!may_propose).then(|| state.clone().into());
             Ok::<_, AccessError>(Permitted {
                 token: authorizer.accessor(),
