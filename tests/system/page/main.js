@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 
 import { Agent, fill, session } from './agent.js';
-import { Browser, until } from './browser.js';
+import { Browser, sleep, until } from './browser.js';
 
 let browser;
 let agent;
@@ -37,6 +37,11 @@ async function at(place, what, options) {
   }
 }
 
+/** The number of cards on the overview. */
+function cards(page) {
+  return page.run('document.querySelectorAll(".concerns > li").length');
+}
+
 /** Answers the question before a key is saved. */
 async function agree(page) {
   await page.sees('Save this change?');
@@ -58,10 +63,32 @@ test('quick: the overview says what is wrong, as it happens', () =>
       Address: '10.0.2.21',
       Check: { CheckID: 'disk', Name: 'Disk', Status: 'critical', Output: '98 % full' },
     });
-    await page.sees(/critical Disk db-1 .* 98 % full critical shop .* warning mailer/);
+    await page.sees(/critical shop .* critical Disk db-1 .* 98 % full warning mailer/);
     await agent.put('/v1/catalog/deregister', { Node: 'db-1', CheckID: 'disk' });
     await page.seesNo('98 % full');
   }));
+
+test('quick: the headline names the greatest harm, and a service that is down comes before warnings', async () => {
+  const own = await Agent.dev();
+  try {
+    await own.put('/v1/agent/service/register', { Name: 'api' });
+    await own.put('/v1/agent/service/register', { Name: 'web', Check: { TTL: '1h' } });
+    await own.put('/v1/kv/large', 'x'.repeat(90_000));
+    const look = async (page) => {
+      await own.put('/v1/operator/cluster', { QuotaBytes: 100_000 });
+      await page.sees(/One service is down .* critical web .* A limit is nearly reached/);
+      await own.put('/v1/kv/last', 'x'.repeat(90_000));
+      await assert.rejects(own.put('/v1/kv/refused', 'x'.repeat(90_000)));
+      await page.sees(/A limit is reached .* storage quota.* critical web/);
+      assert.equal(await page.run('document.querySelector("h1").textContent'), 'A limit is reached');
+      await page.visit('services');
+      await page.sees(/critical web .* passing api/);
+    };
+    await at('', look, { agent: own });
+  } finally {
+    await own.stop();
+  }
+});
 
 test('quick: who signs in sees what the token may see, and nothing after signing out', async () => {
   const token = '10000000-0000-4000-8000-000000000001';
@@ -871,10 +898,13 @@ test('a server dies while one looks, and so does the agent itself', async () => 
         await third.kill();
         await page.sees('n3 does not respond', 'cannot lose another server', 'quorate operator raft remove-peer -id=');
         await until('the problem', async () => (await first.get('/v1/agent/problems')).Problems.length > 0);
-        await page.sees('Cannot connect to a server', 'open its TCP port');
+        // The page asks for the problems every 5 s.
+        await sleep(6000);
+        assert.equal(await cards(page), 1, 'the silent server explains that nobody can connect to it');
         await page.fitsAPhone('a server that does not answer');
         await second.kill();
-        await page.sees('The cluster has no leader', 'Writes fail until a quorum of 2 servers');
+        await page.sees('The cluster has no leader', 'Writes fail until a quorum of 2 servers', 'n2 does not respond');
+        assert.equal(await cards(page), 1);
         await Promise.all([second.start(), third.start()]);
         await page.sees('Everything works');
         await page.go(`${first.url}/ui/#/key/here`);

@@ -24,7 +24,7 @@ const PAGE = 15;
  * Failures are equal if they have the same status, service and name. The output does not count, because it usually has
  * the address of the instance.
  * @param {Check[]} checks
- * @returns {Group[]} The one with the most nodes first, and then the newest.
+ * @returns {Group[]} Those of services first, then the one with the most nodes, and then the newest.
  */
 function grouped(checks) {
   const groups = new Map();
@@ -33,7 +33,7 @@ function grouped(checks) {
     if (!groups.has(key)) groups.set(key, { ...check, key, nodes: new Set() });
     groups.get(key).nodes.add(check.Node);
   }
-  return [...groups.values()].sort((a, b) => b.nodes.size - a.nodes.size);
+  return [...groups.values()].sort((a, b) => Number(!a.ServiceName) - Number(!b.ServiceName) || b.nodes.size - a.nodes.size);
 }
 
 /** @param {{ summary: { Failing: Check[], Checks: { Passing: number, Warning: number, Critical: number } } }} properties */

@@ -1,4 +1,4 @@
-// The state of the cluster. Problems come first, with advice.
+// The state of the cluster. The headline names the greatest harm, and each cause has one card with advice.
 
 import { cluster, federation, unknown, unreachable } from './cluster.js';
 import { Failing, LISTED } from './failing.js';
@@ -6,7 +6,7 @@ import { html, useState } from './html.js';
 import { useLive } from './live.js';
 import { Copy, State, Trouble, severity } from './parts.js';
 import { DATACENTER_FLAG, link, linkIn } from './place.js';
-import { useProblems } from './problems.js';
+import { concernsAbout, useProblems } from './problems.js';
 import { useShared } from './shared.js';
 import { Table, healthColumn } from './table.js';
 import { language, t } from './texts.js';
@@ -20,6 +20,20 @@ const UNDER_WAY = 100;
 const LAGGING = 10;
 /** The time that the charts cover, in milliseconds. */
 const CHARTED = 15 * 60_000;
+/** The problems that every server has while there is no leader. */
+const LEADERLESS = ['server_lags', 'writes_fail', 'task_failing', 'not_admitted'];
+
+/**
+ * A card.
+ * @typedef {object} Concern
+ * @property {string} state
+ * @property {string} title
+ * @property {string[]} [details]
+ * @property {string} advice
+ * @property {string} [command]
+ * @property {boolean} [isOutage] Whether it fails the requests of all clients.
+ * @property {(problem: import('./problems.js').Problem) => boolean} [explains] Such a problem gets no card of its own.
+ */
 
 export function Overview() {
   const { data, error } = useLive(`/v1/summary?limit=${LISTED}`, '5s');
@@ -35,30 +49,23 @@ export function Overview() {
       ${data && html`<${Counts} of=${data} />`}`;
   }
   if (!servers) return html`<h1 tabindex="-1">${t('overview')}</h1>${!cut && html`<${Trouble} error=${reason} />${others}`}`;
-  const concerns = [...concernsOf(servers), ...concernsBetween(Links, Replicas)];
+  const causes = [...concernsOf(servers), ...concernsBetween(Links, Replicas)];
+  const reported = concernsAbout(problems.filter((problem) => !causes.some((cause) => cause.explains?.(problem))));
+  const rank = (concern) => (concern.isOutage ? -1 : severity(concern.state));
+  const concerns = [...causes, ...reported].sort((a, b) => rank(a) - rank(b));
+  // Only an outage may push a service that is down off the screen.
+  const later = data?.Services.Critical ? concerns.filter((concern) => !concern.isOutage) : [];
   return html`
-    <h1 tabindex="-1" class="verdict">${verdict(data, servers, concerns, problems)}</h1>
+    <h1 tabindex="-1" class="verdict">${verdict(data, servers, concerns)}</h1>
     <p class="lead">${standing(servers)}</p>
     <${Trouble} error=${error ?? reason} />
-    ${concerns.length + problems.length > 0 &&
-    html`<ul class="concerns">
-      ${[...concerns, ...problems].sort((a, b) => severity(a.state) - severity(b.state)).map(
-        ({ state, title, details = [], advice, command }) => html`<li>
-          <${State} of=${state} hidden />
-          <div>
-            <strong>${title}</strong>
-            ${details.map((line) => html`<p class="faint">${line}</p>`)}
-            <p>${advice}</p>
-            ${command && html`<${Copy} text=${command} />`}
-          </div>
-        </li>`,
-      )}
-    </ul>`}
+    <${Concerns} all=${concerns.filter((concern) => !later.includes(concern))} />
     ${data && html`<${Counts} of=${data} />`}
     <div class="halves">
       <section aria-labelledby="failing">
         <h2 id="failing">${t('failing')}</h2>
         ${data && html`<${Failing} summary=${data} />`}
+        <${Concerns} all=${later} />
       </section>
       <div>
         <section aria-labelledby="servers">
@@ -76,16 +83,35 @@ export function Overview() {
   `;
 }
 
-/** One sentence about the worst problem. */
-function verdict(data, servers, concerns, problems) {
-  if (!servers.leader) return t('verdict.leaderless');
+/** @param {{ all: Concern[] }} properties */
+function Concerns({ all }) {
+  if (!all.length) return null;
+  return html`<ul class="concerns">
+    ${all.map(
+      ({ state, title, details = [], advice, command }) => html`<li>
+        <${State} of=${state} hidden />
+        <div>
+          <strong>${title}</strong>
+          ${details.map((line) => html`<p class="faint">${line}</p>`)}
+          <p>${advice}</p>
+          ${command && html`<${Copy} text=${command} />`}
+        </div>
+      </li>`,
+    )}
+  </ul>`;
+}
+
+/** One sentence about the greatest harm. The worst concern is the first. */
+function verdict(data, { leader, spare, voters, alive }, concerns) {
+  const [worst] = concerns;
+  if (!leader) return t('verdict.leaderless');
+  if (worst?.isOutage) return worst.title;
+  if (data?.Services.Critical) return t('verdict.services', { n: data.Services.Critical });
+  if (worst?.state === 'critical') return spare <= 0 && alive < voters ? t('verdict.servers') : worst.title;
   if (!data) return t('overview');
-  const { Services, Checks } = data;
-  if (Services.Critical) return t('verdict.services', { n: Services.Critical });
-  if (concerns.some((concern) => concern.state === 'critical')) return t('verdict.servers');
-  if (Checks.Critical) return t('verdict.critical', { n: Checks.Critical });
-  if (Checks.Warning) return t('verdict.warning', { n: Checks.Warning });
-  return concerns.length + problems.length ? t('verdict.concerns') : t('verdict.well');
+  if (data.Checks.Critical) return t('verdict.critical', { n: data.Checks.Critical });
+  if (data.Checks.Warning) return t('verdict.warning', { n: data.Checks.Warning });
+  return worst ? t('verdict.concerns') : t('verdict.well');
 }
 
 function standing({ voters, alive, spare, leader }) {
@@ -99,24 +125,33 @@ function standing({ voters, alive, spare, leader }) {
 /** The problems of the servers, with advice. */
 function concernsOf({ servers, majority, spare, leader, conflicts }) {
   const concerns = [];
+  const silent = servers.filter((server) => server.state === 'critical');
+  const isAbout = ({ name, address }, { Kind, Subject }) => ['server_unreachable', 'member_silent'].includes(Kind) && [name, address].includes(Subject);
   if (!leader) {
     concerns.push({
       state: 'critical',
       title: t('concern.leaderless'),
+      details: silent.map(({ name }) => t('concern.silent', { name })),
       advice: t('concern.leaderless.advice', { n: majority }),
+      isOutage: true,
+      explains: (problem) => LEADERLESS.includes(problem.Kind) || silent.some((server) => isAbout(server, problem)),
     });
   }
-  for (const { id, name } of servers.filter((server) => server.state === 'critical')) {
-    const [title, command] = [t('concern.silent', { name }), `quorate operator raft remove-peer${DATACENTER_FLAG} -id=${id}`];
-    if (!leader) concerns.push({ state: 'critical', title, advice: t('concern.silent.start') });
-    else if (spare > 0) concerns.push({ state: 'warning', title, advice: t('concern.silent.spare', { n: spare }), command });
-    else concerns.push({ state: 'critical', title, advice: t('concern.silent.last'), command });
+  for (const server of leader ? silent : []) {
+    concerns.push({
+      state: spare > 0 ? 'warning' : 'critical',
+      title: t('concern.silent', { name: server.name }),
+      advice: spare > 0 ? t('concern.silent.spare', { n: spare }) : t('concern.silent.last'),
+      command: `quorate operator raft remove-peer${DATACENTER_FLAG} -id=${server.id}`,
+      explains: (problem) => isAbout(server, problem),
+    });
   }
   for (const { name, behind } of servers.filter((server) => server.state === 'passing' && server.behind > BEHIND)) {
     concerns.push({
       state: 'warning',
       title: t('concern.behind', { name, n: number(behind) }),
       advice: t('concern.behind.advice'),
+      explains: ({ Kind, Node }) => Kind === 'server_lags' && Node === name,
     });
   }
   for (const { Setting: setting, Values } of conflicts) {
@@ -140,14 +175,23 @@ function concernsOf({ servers, majority, spare, leader, conflicts }) {
 
 /** The problems with other datacenters. This one works without them, so they are warnings. */
 function concernsBetween(links, replicas) {
-  const cut = links
-    .filter((one) => !one.Reachable)
-    .map((one) => ({ title: t('concern.link', { name: one.Datacenter }), advice: t('concern.link.advice'), command: 'quorate members -wan' }));
-  const old = replicas.filter(lags).map((one) => ({
-    title: t('concern.replica', { what: copied(one), name: one.SourceDatacenter }),
+  const names = links.filter((one) => !one.Reachable).map((one) => one.Datacenter);
+  const cut = names.map((name) => ({
+    title: t('concern.link', { name }),
+    details: replicas.filter((one) => lags(one) && one.SourceDatacenter === name).map(staleCopy),
+    advice: t('concern.link.advice'),
+    command: 'quorate members -wan',
+    explains: ({ Kind, Subject }) => Subject === `datacenter ${name}` || (Kind === 'join_failed' && Subject === 'wan'),
+  }));
+  const old = replicas.filter((one) => lags(one) && !names.includes(one.SourceDatacenter)).map((one) => ({
+    title: staleCopy(one),
     advice: one.Error || t('concern.replica.advice'),
   }));
   return [...cut, ...old].map((concern) => ({ state: 'warning', ...concern }));
+}
+
+function staleCopy(replica) {
+  return t('concern.replica', { what: copied(replica), name: replica.SourceDatacenter });
 }
 
 function lags(replica) {

@@ -13,8 +13,18 @@ const PAUSE = 5000;
 const SHOWN = 3;
 /** The overview finds these itself, and has more specific advice. */
 const COVERED = ['no_leader', 'member_failed', 'setting_conflict', 'replication_failed'];
+/** With these, requests of all clients fail. */
+const OUTAGES = ['awaiting_restore', 'data_differs', 'locks_delayed', 'no_server', 'writes_fail'];
 
-/** One concern for each kind of problem, errors first. An agent knows only those of its own datacenter. */
+/**
+ * @typedef {{ Node: string, Kind: string, Severity: string, Summary: string, Subject: string, Cause: string, Cure: string,
+ *   AgeSeconds?: number, Transient: boolean }} Problem
+ */
+
+/**
+ * The lasting problems. An agent knows only those of its own datacenter.
+ * @returns {Problem[]}
+ */
 export function useProblems() {
   const [problems, setProblems] = useState([]);
   const { shown, home } = useDatacenter();
@@ -24,9 +34,21 @@ export function useProblems() {
     if (available) poll(leave.signal, setProblems);
     return () => leave.abort();
   }, [available]);
-  const sorted = available ? problems.filter(({ Transient }) => !Transient).sort((a, b) => a.Severity.localeCompare(b.Severity)) : [];
-  const kinds = [...new Set(sorted.map(({ Kind }) => Kind))].filter((kind) => !COVERED.includes(kind));
-  return kinds.map((kind) => concern(sorted.filter(({ Kind }) => Kind === kind)));
+  return available ? problems.filter(({ Transient, Kind }) => !Transient && !COVERED.includes(Kind)) : [];
+}
+
+/**
+ * One concern for each kind.
+ * @param {Problem[]} problems
+ */
+export function concernsAbout(problems) {
+  const kinds = [...new Set(problems.map(({ Kind }) => Kind))];
+  return kinds.map((kind) => concern(problems.filter(({ Kind }) => Kind === kind)));
+}
+
+/** @param {Problem} problem */
+function isOutage({ Kind, Subject }) {
+  return OUTAGES.includes(Kind) || (Kind === 'limit_reached' && Subject === 'storage quota');
 }
 
 async function poll(signal, publish) {
@@ -45,7 +67,8 @@ function concern(problems) {
   const line = ({ Node, Subject, Cause, AgeSeconds }) => `${Node}${AgeSeconds ? ` (${span(AgeSeconds)})` : ''}: ${Subject}: ${Cause}`;
   const more = problems.length > SHOWN ? [t('concern.more', { n: problems.length - SHOWN })] : [];
   return {
-    state: Severity === 'error' ? 'critical' : 'warning',
+    isOutage: problems.some(isOutage),
+    state: Severity === 'error' || problems.some(isOutage) ? 'critical' : 'warning',
     title: sentence(Summary),
     details: [...problems.slice(0, SHOWN).map(line), ...more],
     advice: `${sentence(Cure)}.`,

@@ -61,6 +61,7 @@ export function Services({ search }) {
       label=${t('services')}
       columns=${columns}
       order="name"
+      initial="health"
       keyOf=${(one) => one.Name}
       to=${(one) => link('services', one.Name)}
       empty=${search.contains || search.failing ? t('nothing.found') : t('services.none')}

@@ -29,6 +29,7 @@ import { When, number } from './time.js';
  * @property {Column[]} columns
  * @property {(row: any) => string | number} keyOf
  * @property {string} [order] The order without a choice: the id of a column, after a `-` if it descends.
+ * @property {string} [initial] The order without a choice, if it is not the `order` in which the server sends the rows.
  * @property {string} [id] A view with several tables gives one to all but its main table.
  * @property {(row: any) => string} [to] The address that a row opens. Or else a cell has a button of the class `opens`.
  * @property {(row: any) => boolean} [current] Whether the row is open.
@@ -102,10 +103,10 @@ export function Filter({ label, id, name = 'contains', note }) {
  * What the address asks of a table. It can ask for anything.
  * @param {Layout} layout
  */
-function useChoice({ id, columns, order }) {
+function useChoice({ id, columns, order, initial = order }) {
   const { search } = useShared(place);
   const [sort, page, contains = ''] = ['sort', 'page', 'contains'].map((name) => search[parameter(id, name)]);
-  return { sort: columnOf(columns, sort) ? sort : order, page: /^[1-9]\d{0,8}$/.test(page) ? Number(page) : 1, contains };
+  return { sort: columnOf(columns, sort) ? sort : initial, page: /^[1-9]\d{0,8}$/.test(page) ? Number(page) : 1, contains };
 }
 
 /** @type {(page: number, total: number, size: number) => number} A page beyond the end is the last one. */
@@ -182,7 +183,7 @@ export function LiveTable({ path, wait, empty, unseen, onAnswer, ...layout }) {
  * One page of a table. `fixed` says that it cannot be sorted.
  * @param {{ layout: Layout, rows: any[], offset: number, size: number, total: number, sort?: string, fixed?: boolean }} properties
  */
-function Sheet({ layout: { label, columns, keyOf, order, id, to, current, below }, rows, offset, size, total, sort, fixed }) {
+function Sheet({ layout: { label, columns, keyOf, order, initial = order, id, to, current, below }, rows, offset, size, total, sort, fixed }) {
   const table = useRef();
   const looks = (/** @type {Column} */ { look, main, minor, width }) => ({
     class: [look, main && 'main', minor && 'minor', width && 'sized'].filter(Boolean).join(' '),
@@ -191,7 +192,7 @@ function Sheet({ layout: { label, columns, keyOf, order, id, to, current, below 
   const head = (/** @type {Column} */ column) => {
     const chosen = columnOf([column], sort);
     const next = chosen ? inverse(sort) : column.descending ? `-${column.id}` : column.id;
-    const choose = () => refine({ [parameter(id, 'sort')]: next !== order && next, [parameter(id, 'page')]: '' });
+    const choose = () => refine({ [parameter(id, 'sort')]: next !== initial && next, [parameter(id, 'page')]: '' });
     const title = html`<span>${column.title}</span>`;
     return html`<th scope="col" ...${looks(column)} aria-sort=${chosen && (sort.startsWith('-') ? 'descending' : 'ascending')}>
       ${column.by && !fixed ? html`<button type="button" onClick=${choose}>${title}</button>` : title}

@@ -121,7 +121,6 @@ const TEXTS = {
   "concern.silent": ["{name} does not respond", "{name} 没有响应"],
   "concern.silent.last": ["The cluster still has a quorum, but cannot lose another server. Restart this server now. If the server is permanently lost, remove it:", "其余服务器继续工作，但不能再失去任何一台。请立即重新启动它。如果它不会再回来，请将其移除："],
   "concern.silent.spare": ["The cluster still has a quorum, and can lose {n|one more server|{n} more servers}. Restart this server. If the server is permanently lost, remove it:", "其余服务器继续工作，还可以再失去 {n} 台。请重新启动它。如果它不会再回来，请将其移除："],
-  "concern.silent.start": ["Restart this server.", "请重新启动它。"],
   "concern.versions": ["The servers run different versions", "服务器的版本不一致"],
   "concern.versions.advice": ["Found: {versions}. Finish the upgrade, one server at a time.", "发现的版本：{versions}。请逐台完成升级。"],
   "conflict": ["Somebody else has changed this while you were editing", "在你编辑期间，有人修改了它"],
