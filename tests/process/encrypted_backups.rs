@@ -72,9 +72,13 @@ fn every_command_reads_it_with_the_identity_of_any_recipient() {
 fn each_mistake_has_its_cause_and_changes_nothing() {
     let (files, agent) = (Files::new(), Agent::start(&["-dev"]));
     let [backup, cut, key0, key1] = ["backup", "cut", "key0", "key1"].map(|name| files.path(name));
-    for (recipient, words) in
-        [("", "is empty"), (&RECIPIENTS[0][..60], "is not a public key"), (SECRETS[0], "is a secret identity")]
-    {
+    let zeros = format!("age1{}5cu47z", "q".repeat(52));
+    for (recipient, words) in [
+        ("", "is empty"),
+        (zeros.as_str(), "is not a public key"),
+        (&RECIPIENTS[0][..60], "is not a public key"),
+        (SECRETS[0], "is a secret identity"),
+    ] {
         fails(agent.run(&["snapshot", "save", &format!("-recipient={recipient}"), &backup]), words);
         assert!(!fs::exists(&backup).unwrap());
     }

@@ -3,6 +3,8 @@
 #![allow(deprecated, reason = "age prefers post-quantum keys, but `age-keygen` makes keys of X25519 by default")]
 
 use age::{pq, x25519};
+use bech32::Bech32;
+use bech32::primitives::decode::UncheckedHrpstring;
 
 use crate::limits;
 
@@ -40,6 +42,7 @@ impl Recipients {
         let (mut classic, mut post_quantum) = (Vec::new(), Vec::new());
         for (number, text) in (1..).zip(texts.iter().map(|text| text.trim())) {
             match (text.parse(), text.parse()) {
+                (Ok(_), _) | (_, Ok(_)) if has_low_order(text) => return Err(RecipientError::Invalid(number)),
                 (Ok(key), _) => classic.push(key),
                 (_, Ok(key)) => post_quantum.push(key),
                 _ if text.is_empty() => return Err(RecipientError::Empty(number)),
@@ -61,4 +64,12 @@ impl Recipients {
             Recipients::PostQuantum(keys) => keys.iter().map(|key| key as &dyn age::Recipient).collect(),
         }
     }
+}
+
+/// Whether the X25519 point at the end of a well-formed key yields no secret, like a placeholder of zeros. The library
+/// `age` parses such a key, and panics when it encrypts.
+fn has_low_order(key: &str) -> bool {
+    let Ok(text) = UncheckedHrpstring::new(key) else { return false };
+    let bytes = Vec::from_iter(text.remove_checksum::<Bech32>().byte_iter());
+    bytes.last_chunk().is_some_and(|point| x25519_dalek::x25519([1; 32], *point) == [0; 32])
 }
