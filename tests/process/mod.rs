@@ -17,6 +17,7 @@ mod config_centre;
 mod configuration;
 mod consul_clients;
 mod contexts;
+mod cures;
 mod data_directory;
 mod dns;
 mod docker;

@@ -7,6 +7,8 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
 
+use quorate::world::{ProblemKind, real};
+use quorate_world::internal::Cures;
 use regex::Regex;
 
 use super::encrypted_backups::{RECIPIENTS, SECRETS};
@@ -45,6 +47,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("lock", "lock job echo held", "held"),
     ("members", "members", "s2"),
     ("members -status=failed", "members -status=failed; echo exit $?", "exit 2"),
+    ("reload", "reload", "reload"),
     ("catalog services", "catalog services", "consul"),
     ("services health", "services health", "passing"),
     ("services health -stale", "services health -stale", "passing"),
@@ -68,6 +71,8 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("watch", "watch -type=key -key=probe", "probe"),
     ("operator raft list-peers", "operator raft list-peers", "s3"),
     ("operator raft remove-peer", "operator raft remove-peer -id=$(cat $S3_DATA/node-id)", "Removed peer"),
+    // `cures.rs` removes a server with it.
+    ("operator raft remove-peer -address", "operator raft remove-peer -address=127.0.0.1:1 2>&1 | cat", "127.0.0.1:1"),
     ("force-leave", "force-leave s3", ""),
     ("operator raft recover", "operator raft recover -data-dir=$S3_DATA", "Held locks"),
 ];
@@ -80,6 +85,19 @@ const INIT_ROWS: &[(&str, &str, &str)] = &[
     ("join-token enforce", "join-token enforce", "admits only hosts"),
     ("join-token hosts", "join-token hosts", "founder"),
     ("join-token list", "join-token list", "unlimited"),
+    // `cures.rs` revokes a server, and `tests/cluster/federation.rs` a datacenter.
+    ("join-token revoke -host", "join-token revoke -host gone 2>&1 | cat", "no such host"),
+    ("join-token revoke -whole-datacenter", "join-token revoke -whole-datacenter=gone 2>&1 | cat", "404"),
+    ("reload", "reload", "reload"),
+    ("members -wan", "members -wan", "founder.dc1"),
+    ("operator cluster set -await-restore=false", "operator cluster set -await-restore=false", "updated"),
+    (
+        "kv rollback",
+        "kv rollback -to=$(\"$0\" kv put a/k 1 >log && \"$0\" kv get -detailed a/k | sed -n 's/^ModifyIndex *//p' && \"$0\" kv put a/k 2 >log) a/ && \"$0\" kv get a/k",
+        "\n1\n",
+    ),
+    ("snapshot save", "snapshot save backup.snap", "Saved"),
+    ("snapshot restore", "snapshot restore backup.snap", "Restored"),
     ("context add", "context add prod", "prod"),
     ("context add -ca-file", "context add -ca-file=tls/ca.pem prod", "prod"),
     ("context add -token-file", "context add -token-file=/dev/stdin prod <<END\n$CONSUL_HTTP_TOKEN\nEND", "prod"),
@@ -176,17 +194,41 @@ impl Help {
     }
 }
 
+/// A command with its flags, without their placeholders.
+fn row_name(command: &[String], flags: &[String]) -> String {
+    static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"=(\{.*|[A-Z]+(:\d+)?)$").unwrap());
+    Vec::from_iter(command.iter().chain(flags).map(|word| PLACEHOLDER.replace(word, ""))).join(" ")
+}
+
+#[test]
+fn each_cure_names_only_what_its_cluster_has() {
+    let only_with_join_tokens = [ProblemKind::HostMissing, ProblemKind::MoveUnfinished, ProblemKind::SecretsLost];
+    let [without, with] = real::block_on(async |world| [(); 2].map(|()| world.with_problems().problems())).unwrap();
+    with.note_join_tokens();
+    let mut help = Help::default();
+    for &kind in ProblemKind::ALL {
+        let mut clusters = vec![(with.cure(kind), INIT_ROWS, ["encrypt", "retry_join", "bootstrap_expect"])];
+        if !only_with_join_tokens.contains(&kind) {
+            clusters.push((without.cure(kind), ROWS, ["join token", "join-token", "-init"]));
+        }
+        for (cure, rows, foreign) in clusters {
+            assert!(!foreign.iter().any(|word| cure.contains(word)), "{}: {cure}", kind.name());
+            for said in help.commands_in(cure).iter().map(|(command, flags)| row_name(command, flags)) {
+                assert!(rows.iter().any(|row| row.0 == said), "{}: no row runs `{said}` in its cluster", kind.name());
+            }
+        }
+    }
+}
+
 #[test]
 fn each_command_of_a_message_has_a_row_and_each_example_names_real_flags() {
     let (mut help, mut wrong, mut suggested, mut examples) = (Help::default(), Vec::new(), BTreeSet::new(), 0);
-    let placeholder = Regex::new(r"=(\{.*|[A-Z]+)$").unwrap();
     for (file, text) in ["src", "crates"].into_iter().flat_map(|dir| product_literals(Path::new(dir))) {
         if NAMES.iter().any(|name| text.starts_with(name)) {
             continue;
         }
         for (command, flags) in help.commands_in(&text) {
-            let words = command.iter().chain(&flags).map(|word| placeholder.replace(word, ""));
-            let said = Vec::from_iter(words).join(" ");
+            let said = row_name(&command, &flags);
             if !text.contains("Examples:") && !text.contains("Try it:") {
                 if !ROWS.iter().chain(INIT_ROWS).any(|row| row.0 == said) {
                     wrong.push(format!("{file}: `quorate {said}` has no row"));
@@ -247,8 +289,8 @@ fn each_suggested_command_works_in_a_cluster_of_init() {
     let dir = tempfile::tempdir().unwrap();
     let data_dir = format!("-data-dir={}", dir.path().display());
     let server_port = format!("-server-port={}", free_port());
-    let ports = "-hcl=ports { https = -1, etcd = -1, zookeeper = -1, serf_wan = -1 }";
-    let _agent = Agent::spawn(&["-init", "-node=founder", "-bind=127.0.0.1", &data_dir, &server_port, ports]);
+    let ports = format!("-hcl=ports {{ https = -1, etcd = -1, zookeeper = -1, serf_wan = {} }}", free_port());
+    let _agent = Agent::spawn(&["-init", "-node=founder", "-bind=127.0.0.1", &data_dir, &server_port, &ports]);
     wait_until("admin.env", || dir.path().join("admin.env").exists());
     for rows in INIT_ROWS.chunk_by(|a, b| a.1 == b.1) {
         let line = rows[0].1;

@@ -2,7 +2,7 @@
 //!
 //! A method of a public type would be public too, so such methods are in traits here.
 
-pub use crate::backup::details::describe_backups;
+pub use crate::backup::details::{describe_backups, is_encrypted};
 pub use crate::backup::reading::{BackupReader, Identity, ReadError};
 pub use crate::backup::writing::{Encryption, Receipt};
 pub use crate::config::advertise::{AddressChoice, AddressFacts, choose_address};

@@ -114,6 +114,8 @@ pub(crate) const BACKUP_RETRY: Duration = Duration::from_secs(1);
 pub(crate) const MAX_BACKUP_RETRY: Duration = Duration::from_secs(10 * 60);
 /// A scheduled backup fails after this time without progress, for example on a network disk that hangs.
 pub(crate) const BACKUP_TIME: Duration = Duration::from_secs(3600);
+/// How often a server looks whether its newest backups still exist, and whether a rotation has outdated them.
+pub(crate) const BACKUP_POLL: Duration = Duration::from_secs(10);
 
 // --- Configuration ---------------------------------------------------------------------------------------------------
 
@@ -171,7 +173,7 @@ pub const CHECK_OUTPUT: usize = 4 * KIB;
 pub(crate) const CHECK_HEADERS: usize = 1_000;
 /// Longest delay before a check's new output is written to the catalog, if the check's status has not changed.
 pub const OUTPUT_INTERVAL: Duration = Duration::from_secs(5 * 60);
-/// A check without an initial status first runs after a delay of one to two times this value.
+/// After a start, or if it has no initial status, a check first runs after a delay of one to two times this value.
 pub const FIRST_PROBE: Duration = Duration::from_millis(500);
 /// How long an agent that replaces a Consul agent waits for its checks' first results before it syncs to the catalog.
 /// Longer than the default timeout of an HTTP check.

@@ -7,3 +7,8 @@ pub use crate::etcd::router::{etcd_call, etcd_calls};
 pub use crate::fork::former::unfollow;
 pub use crate::node::address::advertised_address;
 pub use crate::zookeeper::requests::zookeeper_opcodes;
+
+/// The register of a node, for the problems of the program around it.
+pub fn problems_of(node: &crate::node::Node) -> crate::world::Problems {
+    node.context.world.problems()
+}

@@ -29,7 +29,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
+use quorate_agent::internal::is_in_place;
 use quorate_cluster::internal::run_backstop;
+use quorate_world::internal::Cures;
 use tokio::sync::{Mutex, mpsc, watch};
 use uuid::Uuid;
 
@@ -74,7 +76,7 @@ pub type OpenCheckpoint =
 
 /// A running node.
 pub struct Node {
-    context: Arc<Context>,
+    pub(crate) context: Arc<Context>,
     stop: Stop,
     /// `None` on a client agent.
     server: Option<Server>,
@@ -168,6 +170,9 @@ async fn launch(
     // Reports mistakes in watches before anything is started.
     watches::read(&config.watches)?;
     world = world.with_problems();
+    if config.managed.as_deref().is_some_and(|managed| !is_in_place(managed)) {
+        world.problems().note_join_tokens();
+    }
     for (key, risk) in unsafe_settings::find(&config) {
         world.problems().report(ProblemKind::UnsafeSetting, key, risk);
     }

@@ -1,5 +1,6 @@
 //! What only quorate's own crates need. This module promises nothing: any release can change or remove its items.
 
+pub use crate::world::problems::Cures;
 pub use crate::world::real::heap::reserve_heap;
 pub use crate::world::retry::Retry;
 

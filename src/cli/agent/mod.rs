@@ -18,11 +18,11 @@ use tracing::{error, info, warn};
 use super::context::Context;
 use crate::error::Error;
 use crate::limits;
-use crate::world::World;
 use crate::world::real::process::{
     LogOutput, discard_unused_signals, notify_ready, own_pid, raise_open_files, reap_orphans,
 };
 use crate::world::real::{Signal, Signals};
+use crate::world::{ProblemKind, World};
 use quorate_agent::config::{Config, FlagValue, Flags};
 use quorate_agent::telemetry::log::{self, Logs};
 use quorate_node::node::{self, Ask, Event, Node};
@@ -191,13 +191,10 @@ async fn reload(world: &World, flags: &Flags, config: &mut Config, logs: &Logs, 
         node.reload(&new).await?;
         Ok(new)
     };
-    let new = match read.await {
-        Ok(new) => new,
-        Err(error) => {
-            error!(target: "quorate::agent", %error, "cannot reload, the old configuration stays");
-            return Err(error);
-        }
-    };
+    let outcome: Result<Config, Error> = read.await;
+    quorate_node::internal::problems_of(node).observe(ProblemKind::ReloadFailed, "configuration", &outcome);
+    let new = outcome
+        .inspect_err(|error| error!(target: "quorate::agent", %error, "cannot reload, the old configuration stays"))?;
     logs.set_level(log::level(new.log_level));
     for warning in new.warnings.iter().filter(|warning| !config.warnings.contains(warning)) {
         warn!(target: "quorate::agent", "{warning}");

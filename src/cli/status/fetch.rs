@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::api::agent::Member;
 use crate::api::autopilot::Health;
 use crate::api::cluster::{ClusterStatus, WithAgreement};
+use crate::api::datacenter::Federation;
 use crate::api::phrase::{ACL_NOT_FOUND, PERMISSION_DENIED};
 use crate::api::problem::Diagnosis;
 use crate::client::http::{Http, Request};
@@ -27,6 +28,7 @@ pub struct Readings {
     pub services: Result<Reading<FailingServices>>,
     pub cluster: Result<Reading<WithAgreement<ClusterStatus>>>,
     pub diagnosis: Result<Reading<Diagnosis>>,
+    pub federation: Result<Reading<Federation>>,
 }
 
 pub struct Reading<T> {
@@ -77,20 +79,21 @@ pub async fn read_all(http: &Http) -> Result<Readings> {
         (leader, servers)
     };
     let failing = format!("/v1/summary/services?stale&failing&limit={}", limits::MAX_PAGE);
-    let ((leader, servers), voters, members, services, cluster, diagnosis) = tokio::join!(
+    let ((leader, servers), voters, members, services, cluster, diagnosis, federation) = tokio::join!(
         of_leader,
         Box::pin(read::<Vec<String>>(http, "/v1/status/peers", deadline)),
         Box::pin(read::<Vec<Member>>(http, "/v1/agent/members?stale", deadline)),
         Box::pin(read::<FailingServices>(http, &failing, deadline)),
         Box::pin(read::<WithAgreement<ClusterStatus>>(http, "/v1/operator/cluster?stale", deadline)),
         Box::pin(read::<Diagnosis>(http, "/v1/operator/problems?stale&details", deadline)),
+        Box::pin(read::<Federation>(http, "/v1/operator/datacenters?stale", deadline)),
     );
     if let (Err(error), Err(other), Err(_)) = (&leader, &members, &diagnosis)
         && error.http_status().or(other.http_status()).is_none()
     {
         return Err(error.clone());
     }
-    Ok(Readings { leader, voters, servers, members, services, cluster, diagnosis })
+    Ok(Readings { leader, voters, servers, members, services, cluster, diagnosis, federation })
 }
 
 async fn read<T: DeserializeOwned>(http: &Http, path: &str, deadline: Instant) -> Result<Reading<T>> {

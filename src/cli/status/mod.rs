@@ -27,6 +27,7 @@ const UNHEALTHY: u8 = 2;
 ///
 /// The first line is the verdict. The others show the leader, the servers with their lag in log entries, the hosts, the
 /// failing services, the storage quota, the last scheduled backup, the next certificate to expire, and the problems.
+/// Other datacenters and a rotation under way appear if there are any.
 ///
 /// The command works without a leader. It needs operator:read, and the permission to read all nodes and services. A
 /// part that it cannot read is shown as unknown.
@@ -81,7 +82,7 @@ fn verdict(parts: &[(&str, Part)], subject: &str) -> (Level, String) {
 
 fn screen(parts: &[(&str, Part)], (level, verdict): (Level, &str), has_colours: bool) -> String {
     let mut lines = vec![level.paint(&clean(verdict), has_colours), String::new()];
-    for (title, part) in parts {
+    for (title, part) in parts.iter().filter(|(_, part)| !part.is_hidden) {
         let level = part.level.paint(&format!("{:<7}", part.level.name()), has_colours);
         lines.push(format!("{level}  {title:<12}  {}", clip(&part.summary, limits::STATUS_SUMMARY)));
         lines.extend(part.lines.iter().map(|line| format!("{:23}{}", "", clip(line, limits::STATUS_LINE))));

@@ -13,6 +13,7 @@ use super::fetch::{Instances, Reading, Readings, Service, reason};
 use super::text::{Level, aligned, clip, counted, span};
 use crate::api::agent::{Member, STATUS};
 use crate::api::autopilot::{Health, ServerHealth};
+use crate::api::datacenter::Federation;
 use crate::api::phrase::NO_LEADER;
 use crate::api::problem::{CertificateExpiry, Diagnosis, Problem};
 use crate::api::time::unix_millis;
@@ -29,6 +30,9 @@ pub struct Part {
     /// The few lines below the summary.
     #[serde(skip)]
     pub lines: Vec<String>,
+    /// Whether the screen leaves it out, because most clusters have nothing to say here.
+    #[serde(skip)]
+    pub is_hidden: bool,
     /// An object with the further fields of the JSON.
     #[serde(flatten)]
     facts: Value,
@@ -36,7 +40,11 @@ pub struct Part {
 
 impl Part {
     fn new(level: Level, summary: String, facts: Value) -> Part {
-        Part { level, summary, lines: Vec::new(), facts }
+        Part { level, summary, lines: Vec::new(), is_hidden: false, facts }
+    }
+
+    fn hidden(summary: &str) -> Part {
+        Part { is_hidden: true, ..Part::new(Level::Off, summary.into(), json!({})) }
     }
 
     fn unknown(error: &Error) -> Part {
@@ -55,24 +63,32 @@ impl Part {
 
 /// All parts with their titles, in the order of the screen.
 pub fn judge(read: &Readings, now: WallTime) -> Vec<(&'static str, Part)> {
-    let [last_backup, next_expiry, open_problems] = match &read.diagnosis {
-        Ok(Reading { data, .. }) => [backup(data, now), certificates(data, now), problems(data)],
-        Err(error) => [error; 3].map(Part::unknown),
+    let [last_backup, next_expiry, running_rotation, open_problems] = match &read.diagnosis {
+        Ok(Reading { data, .. }) => [backup(data, now), certificates(data, now), rotation(data), problems(data)],
+        Err(error) => [error; 4].map(Part::unknown),
     };
     vec![
         ("Leader", leader(read)),
         ("Servers", servers(read)),
         ("Hosts", hosts(read)),
         ("Services", services(read)),
+        ("Datacenters", datacenters(read)),
         ("Quota", quota(read)),
         ("Backup", last_backup),
         ("Certificates", next_expiry),
+        ("Rotation", running_rotation),
         ("Problems", open_problems),
     ]
 }
 
 fn name(text: &str) -> String {
     clip(text, limits::STATUS_NAME)
+}
+
+/// The first few of a list.
+fn names(all: &[&str]) -> String {
+    let more = if all.len() > limits::STATUS_ROWS { ", …" } else { "" };
+    Vec::from_iter(all.iter().take(limits::STATUS_ROWS).copied().map(name)).join(", ") + more
 }
 
 fn life(member: &Member) -> &'static str {
@@ -206,9 +222,7 @@ fn hosts(read: &Readings) -> Part {
         Part::new(Level::Ok, format!("{alive} alive"), facts)
     } else {
         let summary = format!("{alive} alive, {} failed; see quorate members -status=failed", failed.len());
-        let names = Vec::from_iter(failed.iter().take(limits::STATUS_ROWS).copied().map(name)).join(", ");
-        let more = if failed.len() > limits::STATUS_ROWS { ", …" } else { "" };
-        Part::new(Level::Warning, summary, facts).with_lines([format!("failed: {names}{more}")])
+        Part::new(Level::Warning, summary, facts).with_lines([format!("failed: {}", names(&failed))])
     };
     part.doubted((unknown > 0).then_some("the status of others is unknown")).doubted(members.doubt)
 }
@@ -234,6 +248,28 @@ fn services(read: &Readings) -> Part {
         count => Part::new(level, format!("{count} of {} failing; see {command}", list.total), facts),
     };
     part.with_lines(aligned(&rows)).doubted(doubt)
+}
+
+/// This datacenter works without the others, so they cause only warnings.
+fn datacenters(read: &Readings) -> Part {
+    let Federation { links, replicas, .. } = match &read.federation {
+        Ok(federation) => &federation.data,
+        Err(error) => return Part::unknown(error),
+    };
+    if links.is_empty() && replicas.is_empty() {
+        return Part::hidden("there are no others");
+    }
+    let unreachable = Vec::from_iter(links.iter().filter(|link| !link.reachable).map(|link| &link.datacenter));
+    let mut lines = Vec::from_iter(unreachable.iter().map(|datacenter| format!("{} is unreachable", name(datacenter))));
+    // An unreachable source explains its copies.
+    for replica in replicas.iter().filter(|it| !it.error.is_empty() && !unreachable.contains(&&it.source_datacenter)) {
+        let copied = if replica.prefix.is_empty() { &replica.kind } else { &replica.prefix };
+        lines.push(format!("the copy of {} from {} is not current", name(copied), name(&replica.source_datacenter)));
+    }
+    let (level, cure) = if lines.is_empty() { (Level::Ok, "") } else { (Level::Warning, "; see quorate members -wan") };
+    let summary = format!("{} of {} reachable{cure}", links.len() - unreachable.len(), counted(links.len(), "other"));
+    lines.truncate(limits::STATUS_ROWS);
+    Part::new(level, summary, json!({ "Links": links, "Replicas": replicas })).with_lines(lines)
 }
 
 fn quota(read: &Readings) -> Part {
@@ -278,7 +314,7 @@ fn unused(diagnosis: &Diagnosis, summary: &str) -> Part {
     }
 }
 
-/// Each backup has all data, so only the newest of any server counts.
+/// Could the operator restore now? Each backup has all data, so the best one of any server counts.
 fn backup(diagnosis: &Diagnosis, now: WallTime) -> Part {
     let scheduled = Vec::from_iter(diagnosis.details.iter().filter_map(|it| Some((&it.node, it.backups.as_ref()?))));
     let Some(interval) = scheduled.iter().filter_map(|(_, backups)| backups.interval.to_std()).min() else {
@@ -288,20 +324,41 @@ fn backup(diagnosis: &Diagnosis, now: WallTime) -> Part {
         let file = backups.files.first()?;
         Some((unix_millis(&file.time)?, *node, *backups, file))
     });
-    let Some((time, node, backups, file)) = last.max_by_key(|(time, ..)| *time) else {
-        let part = Part::new(Level::Warning, "none has been written yet".into(), json!({}));
-        return part.doubted(missing_details(diagnosis).as_deref());
+    let Some((time, node, backups, file)) = last.max_by_key(|(time, _, backups, _)| (!backups.outdated, *time)) else {
+        let summary = "no server has a file in its backup.dir; to get one now, run quorate snapshot save FILE";
+        return Part::new(Level::Warning, summary.into(), json!({})).doubted(missing_details(diagnosis).as_deref());
     };
     let age = Duration::from_millis(now.0.saturating_sub(time));
+    let plain = Vec::from_iter(scheduled.iter().filter(|(_, it)| !it.encrypted).map(|(node, _)| node.as_str()));
     let facts = json!({
         "Node": node, "Directory": backups.directory, "Name": file.name, "Time": file.time, "Size": file.size,
-        "AgeSeconds": age.as_secs(),
+        "AgeSeconds": age.as_secs(), "Outdated": backups.outdated, "UnencryptedServers": plain,
     });
-    let summary = format!("{} ago on {}, {}", span(age), name(node), HumanBytes(file.size));
-    match age > interval.saturating_mul(2).max(limits::STATUS_BACKUP_AGE) {
-        true => Part::new(Level::Warning, format!("{summary}; one is due every {}", span(interval)), facts),
-        false => Part::new(Level::Ok, summary, facts),
+    let mut faults = Vec::new();
+    if age > interval.saturating_mul(2).max(limits::STATUS_BACKUP_AGE) {
+        faults.push(format!("one is due every {}", span(interval)));
     }
+    if backups.outdated {
+        faults.push("it is older than the last rotation, or revocation of a server".into());
+    }
+    if !plain.is_empty() && plain.len() < scheduled.len() {
+        faults.push(format!("not encrypted on {}: set backup.recipients there too", names(&plain)));
+    }
+    let level = if faults.is_empty() { Level::Ok } else { Level::Warning };
+    let encryption = if plain.is_empty() { ", encrypted" } else { "" };
+    let summary = format!("{} ago on {}, {}{encryption}", span(age), name(node), HumanBytes(file.size));
+    Part::new(level, summary, facts).with_lines(faults)
+}
+
+/// Until a rotation is done, the old secrets can be valid.
+fn rotation(diagnosis: &Diagnosis) -> Part {
+    let Some(running) = diagnosis.details.iter().find_map(|details| details.rotation.as_ref()) else {
+        return Part::hidden("none is under way");
+    };
+    let summary = format!("under way; {} of {} hosts have completed this step", running.hosts_done, running.hosts);
+    let waiting = Vec::from_iter(running.waiting_for.iter().map(String::as_str));
+    let lines = (!waiting.is_empty()).then(|| format!("it waits for {}", names(&waiting)));
+    Part::new(Level::Warning, summary, json!(running)).with_lines(lines)
 }
 
 /// The first to expire is usually one that renews itself. So a second line has the first that needs the operator.

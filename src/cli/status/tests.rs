@@ -61,6 +61,7 @@ fn healthy() -> Readings {
             "Servers": [],
         })),
         diagnosis: read(json!({"Nodes": 1, "Details": details()})),
+        federation: read(json!({})),
     }
 }
 
@@ -163,4 +164,41 @@ fn an_old_backup_and_an_expired_certificate_are_not_well() {
     };
     assert_eq!([level(2, "Backup"), level(2, "Certificates")], [Level::Warning, Level::Ok]);
     assert_eq!(level(62, "Certificates"), Level::Error);
+}
+
+#[test]
+fn a_backup_is_well_if_one_is_current_and_all_servers_encrypt() {
+    let server = |node: &str, minute: u8, outdated: bool, encrypted: bool| {
+        let files = [json!({"Time": format!("1970-01-01T23:{minute}:00Z")})];
+        json!({"Node": node, "Backups": {"Interval": "1h", "Outdated": outdated, "Encrypted": encrypted, "Files": files}})
+    };
+    let screen = |details: Value| shown(&Readings { diagnosis: read(json!({"Details": details})), ..healthy() }, false);
+    let (level, text) = screen(json!([server("h1", 50, true, true), server("h2", 40, false, true)]));
+    assert!(level == Level::Ok && text.contains("20m ago on h2, 0 B, encrypted"), "{text}");
+    for (details, fault) in [
+        (json!([server("h1", 50, true, true)]), "older than the last rotation"),
+        (json!([server("h1", 50, false, true), server("h2", 40, false, false)]), "not encrypted on h2"),
+        (json!([{"Backups": {"Interval": "1h"}}]), "no server has a file"),
+    ] {
+        let text = screen(details).1;
+        assert!(text.starts_with("Something needs attention in dc1: backup.") && text.contains(fault), "{text}");
+    }
+}
+
+#[test]
+fn an_unreachable_datacenter_and_a_rotation_appear() {
+    let links = json!([{"Datacenter": "dc2"}, {"Datacenter": "dc3", "Reachable": true}]);
+    let replica = |source: &str| json!({"Kind": "tokens", "SourceDatacenter": source, "Error": "failed"});
+    let rotation = json!({"Hosts": 3, "HostsDone": 2, "WaitingFor": ["h3"]});
+    let readings = Readings {
+        federation: read(json!({"Links": links, "Replicas": [replica("dc2"), replica("dc3")]})),
+        diagnosis: read(json!({"Details": [{"Rotation": rotation}]})),
+        ..healthy()
+    };
+    let text = shown(&readings, false).1;
+    assert!(text.starts_with("Something needs attention in dc1: datacenters, rotation.\n"), "{text}");
+    for line in ["1 of 2 others reachable", "dc2 is unreachable", "tokens from dc3 is not current", "it waits for h3"] {
+        assert!(text.contains(line), "{text}");
+    }
+    assert!(!text.contains("from dc2"), "{text}");
 }

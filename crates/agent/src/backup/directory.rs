@@ -119,14 +119,14 @@ impl Directory {
     }
 
     /// Describes the last of these backups, the newest first. It leaves out those that cannot be opened.
-    pub async fn newest(&self, entries: &[Entry]) -> Vec<BackupFile> {
+    pub async fn newest(&self, entries: &[Entry]) -> Vec<(Entry, BackupFile)> {
         let mut files = Vec::new();
         for entry in entries.iter().rev().take(DETAIL_BACKUPS) {
             let Ok(opened) = self.world.disk.open(&self.path(*entry), OpenMode::Read).await else { continue };
             let Ok(size) = opened.size().await else { continue };
             let mut file = BackupFile::default();
             (file.name, file.time, file.size) = (self.name(*entry), date(entry.time.0 / 1000), size);
-            files.push(file);
+            files.push((*entry, file));
         }
         files
     }

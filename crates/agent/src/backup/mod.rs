@@ -2,7 +2,8 @@
 //!
 //! Each server with the setting does this by itself, whether it leads or not. So an election changes nothing, and a
 //! broken directory shows at once, not when its server becomes the leader. Each backup is a linearizable read, so a
-//! server that is cut off cannot replace good backups with stale ones. A failure never stops the server.
+//! server that is cut off cannot replace good backups with stale ones. A failure never stops the server. A
+//! rotation makes the next backup due at once (`secrets.rs`).
 //!
 //! Start with [`start`]. `directory.rs` has the files. `steps.rs` also serves the API and the command line, and so
 //! do `writing.rs`, which encrypts, and `reading.rs`, which decrypts.
@@ -11,6 +12,7 @@ mod buffer;
 pub(crate) mod details;
 mod directory;
 pub(crate) mod reading;
+mod secrets;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -36,7 +38,8 @@ use crate::telemetry::metrics::Metric;
 use crate::telemetry::metrics::Value::{Counter, Gauge, Seconds};
 use crate::world::{Instant, Pool, ProblemKind, WallTime, World};
 
-use directory::{Directory, Listing, Progress};
+use directory::{Directory, Entry, Listing, Progress};
+use secrets::{SavedSecrets, Secrets};
 pub use steps::{Decoder, Encoder, Reader};
 
 /// The scheduled backups of one server.
@@ -55,8 +58,9 @@ struct Status {
     /// The size of the last backup, if this process has written it.
     bytes: Option<u64>,
     failures: u64,
-    /// The newest backups, so that no request waits for the disk.
-    files: Vec<BackupFile>,
+    /// The newest backups, the newest first, so that no request waits for the disk.
+    files: Vec<(Entry, BackupFile)>,
+    saved: Option<SavedSecrets>,
 }
 
 /// Returns the source of the metrics, and the task that writes the backups.
@@ -92,29 +96,71 @@ impl Backups {
 
     async fn run(&self) {
         let (world, interval) = (&self.world, self.schedule.interval);
-        let mut pause = self.resume().await;
+        let saved = SavedSecrets::load(world, &self.schedule.secrets_file).await;
+        self.status().saved = saved;
+        let (mut least, mut pause) = self.resume().await;
         let mut retry = Backoff::new(limits::BACKUP_RETRY, limits::MAX_BACKUP_RETRY);
         loop {
-            world.sleep(pause).await;
+            self.wait(least, pause).await;
             let saved = self.save_while_it_moves().await;
             world.problems().observe(ProblemKind::BackupFailed, self.schedule.dir.display(), &saved);
             match saved {
                 // Servers that started together drift apart, and do not need the memory at the same time.
                 Ok(()) => {
                     let early = interval / 1000 * u32::try_from(world.entropy.below(100)).unwrap_or_default();
-                    pause = interval - early;
+                    (least, pause) = (Duration::ZERO, interval - early);
                     retry.reset();
                 }
                 Err(_) => {
                     self.status().failures += 1;
                     pause = retry.advance().min(interval);
+                    least = pause;
                 }
             }
         }
     }
 
-    /// Learns from the directory where the last process has stopped. Returns the time until the next backup.
-    async fn resume(&self) -> Duration {
+    /// Waits until the pause is over, or until the cluster has new secrets and `least` is over. Meanwhile it keeps the list
+    /// of the files true. A file that disappears is not replaced early, because an operator's script may move each one away.
+    async fn wait(&self, least: Duration, pause: Duration) {
+        let (clock, began) = (&self.world.clock, self.world.clock.now());
+        loop {
+            self.world.sleep(pause.saturating_sub(clock.now().since(began)).min(limits::BACKUP_POLL)).await;
+            let waited = clock.now().since(began);
+            if waited >= pause || (waited >= least && self.has_new_secrets()) {
+                return;
+            }
+            self.world.timeout(limits::BACKUP_TIME, Box::pin(self.check_files())).await;
+        }
+    }
+
+    fn has_new_secrets(&self) -> bool {
+        let Some(present @ Secrets::Settled(_)) = self.store.here(Secrets::of) else { return false };
+        self.status().saved.as_ref().is_none_or(|saved| saved.secrets != present)
+    }
+
+    /// Whether the newest file lacks the present secrets of the cluster.
+    fn is_outdated(&self) -> bool {
+        let (present, status) = (self.store.here(Secrets::of), self.status());
+        let Some((present, (newest, _))) = present.zip(status.files.first()) else { return false };
+        let has_present = |saved: &SavedSecrets| saved.secrets == present && saved.since <= newest.revision;
+        present == Secrets::Changing || !status.saved.as_ref().is_some_and(has_present)
+    }
+
+    /// Opens the newest backups. Only if one has changed, or there is none, it lists the directory, which reads from all.
+    async fn check_files(&self) {
+        let Some(cluster) = self.store.raft().cluster() else { return };
+        let (directory, known) = (self.directory(cluster), self.status().files.clone());
+        let entries = Vec::from_iter(known.iter().rev().map(|(entry, _)| *entry));
+        if known.is_empty() || directory.newest(&entries).await != known {
+            // The next backup reports the error.
+            let _ = self.survey(&directory).await;
+        }
+    }
+
+    /// Learns from the directory where the last process has stopped. Returns the shortest and the usual time until the next
+    /// backup.
+    async fn resume(&self) -> (Duration, Duration) {
         let cluster = loop {
             match self.read(Consistency::Stale).await {
                 Ok(backup) => break backup.origin.cluster,
@@ -125,14 +171,14 @@ impl Backups {
         // If this fails, the first backup fails too, and reports the cause.
         let Some(Ok(listing)) = self.world.timeout(limits::BACKUP_TIME, self.survey(&self.directory(cluster))).await
         else {
-            return Duration::ZERO;
+            return (Duration::ZERO, Duration::ZERO);
         };
         let (age, pause) = first_pause(&listing, self.world.clock.wall(), self.schedule.interval);
         self.status().last = age.map(|age| (self.world.clock.now(), age));
         if listing.interrupted {
             warn!(next_in = ?pause, "the last process ended while it wrote a backup");
         }
-        pause
+        (least_pause(&listing, self.schedule.interval), pause)
     }
 
     async fn save_while_it_moves(&self) -> Result<()> {
@@ -156,7 +202,11 @@ impl Backups {
         let directory = self.directory(backup.origin.cluster);
         // A lower `retain` must make room also on a full disk. An error comes again below.
         let _ = directory.prune(self.schedule.retain, None).await;
+        let secrets = Secrets::of(&backup.state);
         let (entry, bytes) = directory.write(backup, time, progress).await?;
+        if let Some(secrets) = secrets {
+            self.note_secrets(SavedSecrets { secrets, since: entry.revision }).await;
+        }
         {
             let mut status = self.status();
             (status.last, status.bytes) = (Some((began, Duration::ZERO)), Some(bytes));
@@ -171,9 +221,16 @@ impl Backups {
         Ok(())
     }
 
+    async fn note_secrets(&self, new: SavedSecrets) {
+        if self.status().saved.as_ref().is_none_or(|saved| saved.secrets != new.secrets) {
+            new.store(&self.world, &self.schedule.secrets_file).await;
+            self.status().saved = Some(new);
+        }
+    }
+
     /// Lists the directory, and remembers its newest backups.
     async fn survey(&self, directory: &Directory) -> Result<Listing> {
-        let listing = directory.list().await?;
+        let listing = directory.list().await.inspect_err(|_| self.status().files.clear())?;
         let files = directory.newest(&listing.entries).await;
         self.status().files = files;
         Ok(listing)
@@ -200,7 +257,10 @@ impl Backups {
 fn first_pause(listing: &Listing, now: WallTime, interval: Duration) -> (Option<Duration>, Duration) {
     let age = listing.entries.last().and_then(|last| now.0.checked_sub(last.time.0)).map(Duration::from_millis);
     let due = age.map_or(Duration::ZERO, |age| interval.saturating_sub(age));
-    // The backup may have ended the process, by using up its memory. It must not do so again at each start.
-    let least = if listing.interrupted { interval.min(limits::MAX_BACKUP_RETRY) } else { Duration::ZERO };
-    (age, due.max(least))
+    (age, due.max(least_pause(listing, interval)))
+}
+
+/// A backup may have ended the last process, by using up its memory. It must not do so again at each start.
+fn least_pause(listing: &Listing, interval: Duration) -> Duration {
+    if listing.interrupted { interval.min(limits::MAX_BACKUP_RETRY) } else { Duration::ZERO }
 }

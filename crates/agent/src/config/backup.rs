@@ -22,6 +22,8 @@ pub struct BackupSchedule {
     pub retain: usize,
     /// `None` for no encryption.
     pub(crate) recipients: Option<Recipients>,
+    /// The file that says which backups have the present secrets of the cluster.
+    pub(crate) secrets_file: PathBuf,
 }
 
 /// Reads the settings. `None` if this node writes no backups.
@@ -50,5 +52,6 @@ pub(super) fn read(read: &Read, server: bool, data_dir: Option<&Path>) -> Result
     let retain = read.number(RETAIN, limits::BACKUPS_RETAINED, 1, limits::MAX_BACKUPS_RETAINED)?;
     let recipients = read.value(RECIPIENTS).map(|_| Recipients::parse(&read.texts(RECIPIENTS)));
     let recipients = recipients.transpose().map_err(|why| read.wrong(RECIPIENTS, why))?;
-    Ok(Some(BackupSchedule { dir, interval, retain: retain.unsigned_abs() as usize, recipients }))
+    let (retain, secrets_file) = (retain.unsigned_abs() as usize, data_dir.join("backup-secrets"));
+    Ok(Some(BackupSchedule { dir, interval, retain, recipients, secrets_file }))
 }

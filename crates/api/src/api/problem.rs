@@ -44,7 +44,7 @@ pub struct Problem {
     pub transient: bool,
 }
 
-/// The certificates and the backups of a node.
+/// The certificates and the backups of a node, and the rotation that it knows of.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 #[non_exhaustive]
@@ -56,6 +56,22 @@ pub struct NodeDetails {
     /// Missing if the node has no scheduled backups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backups: Option<ScheduledBackups>,
+    /// Only from a server, and only while a rotation is under way.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rotation: Option<RunningRotation>,
+}
+
+/// How far a rotation is.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct RunningRotation {
+    /// The number of enrolled hosts, with those that are off.
+    pub hosts: u64,
+    /// How many of them have completed the present step.
+    pub hosts_done: u64,
+    /// The first names of the running hosts that have not. At most 3.
+    pub waiting_for: Vec<String>,
 }
 
 /// When a certificate expires.
@@ -82,7 +98,9 @@ pub struct ScheduledBackups {
     pub interval: GoDuration,
     /// Whether new backups are encrypted.
     pub encrypted: bool,
-    /// The files that the server found at its start, or after its last backup. The newest is first. At most 10.
+    /// Whether the newest file is older than the last rotation, or than the last revocation of a server.
+    pub outdated: bool,
+    /// The files that the server has found in the last seconds. The newest is first. At most 10.
     pub files: Vec<BackupFile>,
 }
 

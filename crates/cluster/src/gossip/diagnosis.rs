@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
+use quorate_world::internal::Cures;
 
 use super::exchange::PROBLEMS;
 use super::{Gossip, Inner, Life, Member};
@@ -63,6 +64,11 @@ fn bounded(mut details: NodeDetails, node: &str) -> NodeDetails {
             texts.extend([&mut file.name, &mut file.time]);
         }
     }
+    if let Some(rotation) = &mut details.rotation {
+        rotation.waiting_for.truncate(limits::DETAIL_HOSTS);
+        rotation.waiting_for.shrink_to_fit();
+        texts.extend(&mut rotation.waiting_for);
+    }
     for text in texts {
         let end = text.floor_char_boundary(limits::DETAIL_TEXT);
         text.truncate(end);
@@ -76,7 +82,7 @@ pub fn local_diagnosis(world: &World, node: &str) -> Diagnosis {
     let mut diagnosis = Diagnosis::default();
     diagnosis.nodes = 1;
     for entry in world.problems().list() {
-        let mut problem = describe(node, entry.kind, entry.subject, entry.cause);
+        let mut problem = describe(world, node, entry.kind, entry.subject, entry.cause);
         problem.age_seconds = Some(entry.age.as_secs());
         problem.transient = entry.is_transient;
         diagnosis.problems.push(problem);
@@ -84,13 +90,13 @@ pub fn local_diagnosis(world: &World, node: &str) -> Diagnosis {
     diagnosis
 }
 
-fn describe(node: &str, kind: ProblemKind, subject: String, cause: String) -> Problem {
+fn describe(world: &World, node: &str, kind: ProblemKind, subject: String, cause: String) -> Problem {
     let mut problem = Problem::default();
     problem.node = node.into();
     problem.kind = kind.name().into();
     problem.severity = kind.severity().name().into();
     problem.summary = kind.summary().into();
-    problem.cure = kind.cure().into();
+    problem.cure = world.problems().cure(kind).into();
     problem.subject = subject;
     problem.cause = cause;
     problem
@@ -119,7 +125,7 @@ impl Gossip {
                     all.details.extend(report.details);
                     report.problems
                 }
-                Err((kind, cause)) => vec![describe(&own.name, kind, member, cause)],
+                Err((kind, cause)) => vec![describe(&inner.world, &own.name, kind, member, cause)],
             };
             let capacity = limits::DIAGNOSIS_PROBLEMS.saturating_sub(all.problems.len());
             all.omitted += problems.len().saturating_sub(capacity);

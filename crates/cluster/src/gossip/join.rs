@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{self, join_all};
 use quorate_base::internal::probe;
+use quorate_world::internal::Cures;
 
 use super::card::Gone;
 use super::exchange::{read, unknown_exchange, write};
@@ -95,8 +96,10 @@ async fn first_join(inner: &Inner, mut known: &[SocketAddr]) -> Result<()> {
                  whether their gossip port (serf_{area}) is reached from here by TCP and UDP"
             )));
         }
-        // The only server of a cluster does not need the client agents that it remembers.
-        if !settings.join.is_empty() || !inner.server || inner.area.is_wan() {
+        // The only server of a cluster does not need the client agents that it remembers. With join tokens, the leader
+        // reports the datacenters that it cannot reach, and knows which of them are revoked.
+        let misses_datacenters = inner.area.is_wan() && !inner.world.problems().has_join_tokens();
+        if !settings.join.is_empty() || !inner.server || misses_datacenters {
             inner.report_join(&failed);
         }
         inner.world.sleep(backoff.advance().min(next_round.since(now))).await;

@@ -406,13 +406,13 @@ impl Guard {
 fn handshake_error(error: io::Error) -> Lost {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
     if matches!(cause, Some(rustls::Error::InvalidMessage(_))) {
-        return Lost::Protocol("it does not encrypt: it may have no key (encrypt)");
+        return Lost::Protocol("it does not encrypt: it may have neither a join token nor a gossip key");
     }
     match Lost::in_handshake(error) {
         // A node of an earlier release does the same if it has no key.
         Lost::Closed => Lost::Io(
             "the peer closed it in the handshake, as a node does while it stops; if that goes on, \
-             compare encrypt and tls on both"
+             compare the keys and the certificates of both"
                 .into(),
         ),
         lost => lost,

@@ -1,20 +1,29 @@
-//! Describes the certificates and the backups of this node for `?details`. It reads no file.
+//! Describes the certificates and the backups of this node, and a rotation, for `?details`. It reads no file.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use quorate_agent::internal::describe_backups;
 use quorate_cluster::internal::details::DetailSource;
+use quorate_state::internal::enrollment::EnrollmentView;
 
 use super::protection::Protection;
-use crate::api::problem::{CertificateExpiry, NodeDetails};
+use crate::api::problem::{CertificateExpiry, NodeDetails, RunningRotation};
+use crate::api::rotation::RotationStep;
 use crate::api::time::date;
 use crate::backup::Backups;
 use crate::config::{Config, Managed};
+use crate::state::State;
+use crate::store::Store;
 use crate::tls::expiry::Role;
 use crate::world::WallTime;
 
-pub(super) fn source(config: &Config, protection: &Protection, backups: Option<Arc<Backups>>) -> Arc<DetailSource> {
+pub(super) fn source(
+    config: &Config,
+    protection: &Protection,
+    store: Option<Store>,
+    backups: Option<Arc<Backups>>,
+) -> Arc<DetailSource> {
     let (monitor, issued) = (protection.expiry(), protection.issued.clone());
     let managed_dir = config.managed.as_ref().map(|managed| managed.dir.clone());
     Arc::new(move || {
@@ -30,8 +39,16 @@ pub(super) fn source(config: &Config, protection: &Protection, backups: Option<A
         }
         details.certificates.sort_by(|a, b| a.expiration_time.cmp(&b.expiration_time));
         details.backups = backups.as_deref().map(describe_backups);
+        details.rotation = store.as_ref().and_then(|store| store.here(running_rotation));
         details
     })
+}
+
+fn running_rotation(state: &State) -> Option<RunningRotation> {
+    let (row, mut running) = (EnrollmentView::of(state).rotation(), RunningRotation::default());
+    (running.hosts, running.hosts_done) = (row.progress.hosts, row.progress.done);
+    running.waiting_for = row.progress.waiting_for;
+    (row.step != RotationStep::Done).then_some(running)
 }
 
 /// The name of a file for people, and whether quorate renews it.

@@ -56,6 +56,7 @@ pub(super) struct Joined {
 /// No connection is accepted until the sender of `opened` is dropped.
 pub(super) async fn start(world: World, config: Config, joined: Joined, opened: watch::Receiver<()>) -> Result<Node> {
     let Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, mut host, lock } = joined;
+    let hosts = host.as_ref().map(|host| host.hosts());
     let (world, config, store) = (&world, &config, server.as_ref().map(|server| &server.store));
     let spawn = |task: BoxFuture<'static, ()>| Stopping(world.spawn(task));
     let file = config.data_dir.as_ref().filter(|_| config.acl.persist).map(|dir| dir.join(TOKENS));
@@ -107,7 +108,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let auto_encrypt = auto_encrypt_task(&context, config, &protection, server.as_ref(), gossip.clone()).map(spawn);
     let _mesh = store.and_then(|store| mesh::task(store, config)).map(spawn);
     let (scheduled, backups) = schedule_backups(&context, config)?.unzip();
-    let details = details::source(config, &protection, scheduled);
+    let details = details::source(config, &protection, context.backend.store().cloned(), scheduled);
     if let Some(gossip) = &gossip {
         gossip.share_details(&details);
     }
@@ -163,6 +164,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         ports: ports.connections.clone(),
         etcd: ExposedPort::of_etcd(config),
         data_dir: config.data_dir.clone(),
+        hosts,
     };
     let files = CertificateFiles {
         context: context.clone(),

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_cluster::internal::StoreExt;
+use quorate_cluster::internal::enrollment::Hosts;
 use quorate_state::internal::enrollment::EnrollmentView;
+use quorate_world::internal::Cures;
 use tokio::sync::watch;
 
 use super::obstacles::{Importers, delayed_locks, lost_secrets};
@@ -32,6 +34,8 @@ pub(super) struct Monitor {
     pub ports: Vec<(&'static str, Arc<Seats>)>,
     pub etcd: Option<ExposedPort>,
     pub data_dir: Option<PathBuf>,
+    /// Those of a host with a join token. It has a roll once a move to join tokens is finished.
+    pub hosts: Option<Hosts>,
 }
 
 #[derive(Default)]
@@ -85,6 +89,9 @@ impl Monitor {
         let mut importers = Importers::default();
         let mut measured = world.clock.now();
         loop {
+            if self.hosts.as_ref().is_some_and(|hosts| hosts.roll().is_some()) {
+                world.problems().note_join_tokens();
+            }
             world.sleep(limits::MONITOR_INTERVAL).await;
             if world.spawn.memory_limit().is_some() && world.clock.now().since(measured) >= limits::MEMORY_INTERVAL {
                 let process = world.spawn.clone();

@@ -7,6 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use quorate_agent::internal::is_encrypted;
 use quorate_cluster::internal::StoreExt;
 use quorate_world::internal::Retry;
 
@@ -60,6 +61,10 @@ pub(super) fn shared(config: &Config) -> SharedSettings {
             ("acl.token_ttl", duration(acl.token_ttl)),
             ("acl.tokens.replication", text(acl.tokens.contains_key(&Purpose::Replication).then_some("set"))),
         ]);
+    }
+    // One plain backup gives away what the others encrypt. The keys themselves may differ.
+    if let Some(schedule) = &config.backup {
+        settings.push(("backup.recipients", text(is_encrypted(schedule).then_some("set"))));
     }
     settings.into_iter().map(|(key, value)| (key.into(), value)).collect()
 }

@@ -10,7 +10,7 @@ pub fn explain(error: &io::Error) -> String {
     match inner {
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
             "its certificate is not signed by a trusted authority; a command needs CONSUL_CACERT or -ca-file, and \
-             between agents, it may have another key (encrypt)"
+             between agents, it may belong to another cluster, or have another gossip key"
                 .into()
         }
         _ if let Some(advice) = advice(error) => advice,
@@ -19,7 +19,7 @@ pub fn explain(error: &io::Error) -> String {
         )) => format!("its certificate is not accepted: {why}; check the clocks of both hosts"),
         Some(Error::InvalidCertificate(why)) => format!("its certificate is not accepted: {why}"),
         Some(Error::AlertReceived(alert)) if is_distrust(*alert) => {
-            "it wants a certificate that it trusts; between agents, it may have another key (encrypt)".into()
+            "it wants a certificate that it trusts; between agents, it may belong to another cluster, or have another gossip key".into()
         }
         Some(Error::InvalidMessage(_)) => "it does not encrypt".into(),
         _ => error.to_string(),

@@ -14,7 +14,7 @@ mod fault_point;
 mod machine;
 mod memory;
 mod net;
-mod problems;
+pub(crate) mod problems;
 pub mod real;
 pub(crate) mod retry;
 mod scoped;

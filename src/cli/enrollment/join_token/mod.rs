@@ -168,7 +168,7 @@ fn next_step(status: &EnrollmentStatus) -> String {
         0 => "All hosts have joined. To finish the move, run: quorate join-token enforce\n".into(),
         count => format!(
             "Hosts that have not joined yet ({count}): {}{more}\nRestart them one by one, the servers first, each with a \
-             token from: quorate join-token create\n",
+             token.\nFor servers: quorate join-token create -server\nFor client agents: quorate join-token create\n",
             status.missing.join(", ")
         ),
     }

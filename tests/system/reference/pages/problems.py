@@ -61,7 +61,8 @@ check-and-set, causes no problem.
 TABLE = "crates/world/src/world/problems/kind.rs"
 ITEM = re.compile(
     r"^ +// --- (?P<title>.+?) -+$"
-    r'|(?P<comment>(?:^ +///.*\n)+) +\w+, "(?P<name>\w+)", (?P<severity>\w+), \w+,\s+"(?P<summary>[^"]+)",\s+"(?P<cure>[^"]+)";',
+    r'|(?P<comment>(?:^ +///.*\n)+) +\w+, "(?P<name>\w+)", (?P<severity>\w+), \w+,\s+"(?P<summary>[^"]+)",\s+"(?P<cure>[^"]+)"'
+    r'(?:,\s+"(?P<with_join_tokens>[^"]+)")?;',
     re.M,
 )
 
@@ -82,7 +83,9 @@ def page(root: Path) -> Iterator[str]:
         if item["title"]:
             yield f"## {item['title']}"
             continue
-        cure = re.sub(r"\\\n *", "", item["cure"])
+        cure, other = (prose(re.sub(r"\\\n *", "", item[name] or "")) for name in ("cure", "with_join_tokens"))
         yield f"### {item['summary']}"
         yield f"`{item['name']}`, {item['severity'].lower()}. {comment(item['comment'])}"
-        yield f"**Cure:** {prose(cure)}."
+        if other:
+            yield f"**Cure with join tokens:** {other}."
+        yield f"**Cure{' without join tokens' if other else ''}:** {cure}."

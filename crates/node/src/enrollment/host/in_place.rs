@@ -3,7 +3,7 @@
 //! A server enrolls with its own state, which has the CA, so the first one needs no other. Until the roll begins, enrolled
 //! hosts know each other by that CA, and all other peers by the gossip key or the operator's certificates.
 
-use quorate_cluster::internal::enrollment::InPlace;
+use quorate_cluster::internal::enrollment::{Hosts, InPlace};
 use uuid::Uuid;
 
 use super::Host;
@@ -23,6 +23,10 @@ pub(super) fn for_guards(credentials: &Credentials, has_certificate: bool) -> Re
 impl Host {
     pub fn is_in_place(&self) -> bool {
         self.credentials.in_place
+    }
+
+    pub fn hosts(&self) -> Hosts {
+        self.guards.hosts.clone()
     }
 
     /// Whether the cluster may still have servers that answer no enrollment.

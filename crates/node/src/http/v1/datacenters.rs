@@ -23,7 +23,7 @@ pub static ROUTES: &[Route] = &[
         method: Method::GET,
         path: "/v1/operator/datacenters",
         docs: "Shows the links to other datacenters, and the replication lag.",
-        parameters: &[],
+        parameters: &[super::problems::STALE],
         body: Content::Nothing,
         needs: &[Right::Operator(Access::Read)],
         by: By::Server,

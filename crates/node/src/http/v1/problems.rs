@@ -11,12 +11,13 @@ use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Call, Outcome};
 
-const STALE: &[Parameter] = &[flag(
+pub(super) const STALE: &[Parameter] = &[flag(
     "stale",
     "Lets a server check the token against its own data, even if it has had no leader since it started.",
 )];
 
-const DETAILS: &[Parameter] = &[flag("details", "Adds the certificates and the scheduled backups of each node.")];
+const DETAILS: &[Parameter] =
+    &[flag("details", "Adds the certificates and the scheduled backups of each node, and a rotation under way.")];
 
 pub static ROUTES: &[Route] = &[
     Route {

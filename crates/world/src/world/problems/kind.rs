@@ -1,7 +1,8 @@
 //! The kinds of problems. `tests/run reference` generates docs/reference/problems.md from their table.
 //!
 //! The comment of a kind is for operators, and says what its summary and its cure leave out. Links start at the root of
-//! the repository. The summary is also the heading of the kind's section, to which other pages link.
+//! the repository. The summary is also the heading of the kind's section, to which other pages link. A second
+//! cure is for clusters with join tokens, whose hosts have neither `encrypt` nor `retry_join`.
 
 use std::time::Duration;
 
@@ -49,7 +50,8 @@ const SUSTAINED: Timing = Timing { delay: PROBLEM_DELAY, ..RETRIED };
 macro_rules! kinds {
     ($(
         $(#[$about:meta])+
-        $variant:ident, $name:literal, $severity:ident, $timing:ident, $summary:literal, $cure:literal;
+        $variant:ident, $name:literal, $severity:ident, $timing:ident, $summary:literal, $cure:literal
+        $(, $with_join_tokens:literal)?;
     )*) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         #[non_exhaustive]
@@ -75,6 +77,10 @@ macro_rules! kinds {
 
             pub fn cure(self) -> &'static str {
                 match self { $(Self::$variant => $cure,)* }
+            }
+
+            pub(super) fn cure_with_join_tokens(self) -> &'static str {
+                match self { $(Self::$variant => [$($with_join_tokens,)? $cure][0],)* }
             }
 
             pub(super) fn timing(self) -> Timing {
@@ -109,17 +115,20 @@ kinds! {
         "members respond over TCP, but not over UDP",
         "open the port for gossip for UDP too, in both directions";
 
-    /// The agent could not join any of its configured addresses, and the message gives the error for each. Check
-    /// `retry_join`, TCP port 8301 and `encrypt`. If the message says `wan`, check `retry_join_wan` and port 8302
-    /// instead. The agent [keeps trying](docs/operate/without-join-tokens.md#joining).
+    /// The agent could not join any of its addresses, and the message gives the error for each. Check TCP port 8301, or
+    /// port 8302 if the message says `wan` or names a datacenter. Without join tokens, also check `encrypt`, and
+    /// `retry_join` or `retry_join_wan`. The agent [keeps trying](docs/operate/without-join-tokens.md#joining).
     JoinFailed, "join_failed", Warning, CONDITION,
         "no node to join has answered",
-        "check retry_join, that the port for gossip is open, and that both nodes have the same key (encrypt)";
+        "check retry_join, that the port for gossip is open, and that both nodes have the same key (encrypt)",
+        "start the servers, and open their ports. If they have new addresses, restart this agent with a new join token. \
+         If a datacenter is gone for good, run quorate join-token revoke -whole-datacenter=NAME";
 
     /// For 10 s, gossip has listed no live server, so requests for the cluster's data fail.
     NoServer, "no_server", Error, SUSTAINED,
         "this agent has no server",
-        "start the servers, and name them in retry_join";
+        "start the servers, and name them in retry_join",
+        "start the servers, and open their ports. If they have new addresses, restart this agent with a new join token";
 
     /// The peer was revoked, has a different gossip key, CA or cluster id, or has opened too many connections. Run
     /// `quorate doctor -local` on that host to see its view. If the address does not belong to a node, a scanner or an
@@ -127,7 +136,8 @@ kinds! {
     PeerRefused, "peer_refused", Warning, EXTERNAL,
         "refused a connection from a node",
         "stop that node if it was revoked. Otherwise give it the key (encrypt) and the CA of this cluster, or correct the \
-         addresses that it joins";
+         addresses that it joins",
+        "stop that node if it was revoked or belongs to another cluster. Otherwise restart it with a new join token";
 
     /// A data directory was cloned, or two configurations have the same `node_id`. The first host keeps the id. Stop
     /// the agent on the other host. Start it again with an empty data directory, a node name of its own, and without
@@ -139,15 +149,20 @@ kinds! {
     /// original.
     IdConflict, "id_conflict", Error, EVENT,
         "two hosts have one node id",
-        "find out which host is the clone, and start it with an empty data directory, a node name of its own, and without node_id";
+        "find out which host is the clone, and start it with an empty data directory, a node name of its own, and without node_id",
+        "find out which host is the clone, and start it with an empty data directory, a node name of its own, a join \
+         token, and without node_id";
 
-    /// The other agents cannot reach this member. Run `quorate force-leave NAME` only if the host is gone.
+    /// The other agents cannot reach this member. Remove it only if the host is gone. A failed server
+    /// counts for the quorum until it is removed, and `quorate force-leave` alone does not take its vote.
     ///
     /// A failed member appears in cluster-wide reports such as `quorate doctor`, but not in the metric
     /// `quorate_problems`. In the log, look for `a node does not answer`.
     MemberFailed, "member_failed", Warning, EVENT,
         "a member has failed",
-        "start its agent and open its port for gossip, or remove it with quorate force-leave";
+        "start its agent, and open its port for gossip. If it is gone for good, run quorate force-leave NODE. If it is a \
+         server, first run quorate operator raft remove-peer -address=HOST:8300",
+        "start its agent, and open its port for gossip. If it is gone for good, run quorate join-token revoke -host NODE";
 
     /// The leader has this host in its catalog, but has not heard of it for a minute. Usually the cluster was
     /// [rebuilt](docs/operate/recovery.md#all-servers-are-lost) at new addresses. To revoke a host that is gone, run
@@ -190,7 +205,8 @@ kinds! {
     /// lost, [recover the cluster](docs/operate/recovery.md).
     NoLeader, "no_leader", Error, CONDITION,
         "this server has no leader",
-        "start a majority of the servers (in a new cluster: bootstrap_expect), and let them reach each other";
+        "start a majority of the servers (in a new cluster: bootstrap_expect), and let them reach each other",
+        "start a majority of the servers, and let them reach each other";
 
     /// This server cannot keep up, and sends its clients to other servers. Check its disk (`quorate_log_sync_seconds`),
     /// CPU and network. The message gives the reason:
@@ -398,7 +414,8 @@ kinds! {
     /// `quorate_agent_tls_cert_expiry_seconds` instead.
     CertificateExpiring, "certificate_expiring", Warning, CONDITION,
         "a certificate expires soon",
-        "replace the file; the agent reads it again by itself. For the CA of a cluster of -init, run quorate rotate ca";
+        "replace the file; the agent reads it again by itself",
+        "for the cluster's CA, run quorate rotate ca. Replace any other file; the agent reads it again by itself";
 
     /// Peers refuse new connections. If the dates in the file are right, the host's clock is wrong.
     CertificateExpired, "certificate_expired", Error, CONDITION,
@@ -419,7 +436,8 @@ kinds! {
     /// old for the host. Restart the host with a new [join token](docs/operate/cluster.md#join-tokens).
     RenewalFailed, "renewal_failed", Error, CONDITION,
         "cannot obtain or renew a certificate",
-        "check that this node reaches a server, and that its agent token exists and may write its node";
+        "check that this node reaches a server, and that its agent token exists and may write its node",
+        "check that this host reaches a server. If the servers reject the host, restart it with a new join token";
 
     // --- Background work ---
 
@@ -441,7 +459,9 @@ kinds! {
     /// enough permissions there.
     ReplicationFailed, "replication_failed", Error, SUSTAINED,
         "cannot replicate from another datacenter",
-        "check that quorate members -wan lists its servers as alive, and acl.tokens.replication";
+        "check that quorate members -wan lists its servers as alive, and acl.tokens.replication",
+        "check that quorate members -wan lists its servers as alive. If that datacenter is gone for good, rebuild it, or \
+         promote another one";
 
     /// The address of statsd cannot be resolved or reached.
     MetricsFailed, "metrics_failed", Warning, CONDITION,
@@ -468,4 +488,11 @@ kinds! {
     ClusterChanged, "cluster_changed", Warning, CONDITION,
         "now follows a recovered or rebuilt cluster",
         "nothing after a recovery of yours; otherwise stop that cluster, and go back with quorate operator unfollow";
+
+    /// The agent has refused its configuration at the last reload, and the message says why. `systemctl reload` succeeds
+    /// all the same. The agent runs with its old configuration, but its next start can fail. The problem ends with the next
+    /// successful reload.
+    ReloadFailed, "reload_failed", Warning, CONDITION,
+        "the last reload of the configuration has failed",
+        "correct the configuration, and run quorate reload on that host";
 }

@@ -10,6 +10,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 pub use self::kind::{ProblemKind, Severity};
@@ -43,6 +44,32 @@ struct Register {
     clock: Arc<dyn Clock>,
     /// Each kind has its own bounds and lock, so what a stranger can cause displaces no other kind.
     sections: Vec<Mutex<Section>>,
+    has_join_tokens: AtomicBool,
+}
+
+/// The methods of [`Problems`] that fit the cures to the cluster, which only quorate's own crates call.
+pub trait Cures {
+    /// Notes that the cluster admits only hosts with join tokens. That never ends.
+    fn note_join_tokens(&self);
+
+    fn has_join_tokens(&self) -> bool;
+
+    /// What the operator of this cluster can do.
+    fn cure(&self, kind: ProblemKind) -> &'static str;
+}
+
+impl Cures for Problems {
+    fn note_join_tokens(&self) {
+        self.0.has_join_tokens.store(true, Relaxed);
+    }
+
+    fn has_join_tokens(&self) -> bool {
+        self.0.has_join_tokens.load(Relaxed)
+    }
+
+    fn cure(&self, kind: ProblemKind) -> &'static str {
+        if self.has_join_tokens() { kind.cure_with_join_tokens() } else { kind.cure() }
+    }
 }
 
 #[derive(Default)]
@@ -71,14 +98,14 @@ struct LogQuota {
 impl Problems {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Problems {
         let sections = ProblemKind::ALL.iter().map(|_| Mutex::default()).collect();
-        Problems(Arc::new(Register { clock, sections }))
+        Problems(Arc::new(Register { clock, sections, has_join_tokens: AtomicBool::new(false) }))
     }
 
     /// Enters a problem, or prolongs the one with this kind and subject. Neither text may contain a secret.
     pub fn report(&self, kind: ProblemKind, subject: impl Display, cause: impl Display) {
         let subject = printable(&subject);
         let cause = printable(&cause);
-        self.section(kind).locked().report(kind, subject, cause, self.0.clock.now());
+        self.section(kind).locked().report(kind, subject, cause, self.cure(kind), self.0.clock.now());
     }
 
     /// Ends a problem, if there is one.
@@ -108,7 +135,7 @@ impl Problems {
         let mut section = self.section(kind).locked();
         section.retain(kind, now, |subject, _| current.contains_key(subject) || (overflows && subject == OVERFLOW));
         for (subject, cause) in current {
-            section.report(kind, subject, printable(&cause), now);
+            section.report(kind, subject, printable(&cause), self.cure(kind), now);
         }
     }
 
@@ -119,7 +146,7 @@ impl Problems {
             let section = &mut *self.section(kind).locked();
             section.retain(kind, now, |_, entry| !entry.has_expired(now));
             for (subject, entry) in &mut section.entries {
-                entry.log(kind, subject, now, &mut section.log);
+                entry.log(kind, subject, self.cure(kind), now, &mut section.log);
             }
         }
     }
@@ -149,7 +176,7 @@ impl Problems {
 }
 
 impl Section {
-    fn report(&mut self, kind: ProblemKind, mut subject: String, mut cause: String, now: Instant) {
+    fn report(&mut self, kind: ProblemKind, mut subject: String, mut cause: String, cure: &str, now: Instant) {
         self.retain(kind, now, |_, entry| !entry.has_expired(now));
         let mut timing = kind.timing();
         if self.entries.len() >= limits::PROBLEM_SUBJECTS && !self.entries.contains_key(&subject) {
@@ -164,7 +191,7 @@ impl Section {
         entry.reports += 1;
         entry.has_begun = now.since(entry.first) >= timing.delay;
         entry.is_transient = now.since(entry.first) < timing.grace;
-        entry.log(kind, &subject, now, &mut self.log);
+        entry.log(kind, &subject, cure, now, &mut self.log);
     }
 
     fn retain(&mut self, kind: ProblemKind, now: Instant, lasts: impl Fn(&str, &Entry) -> bool) {
@@ -184,7 +211,7 @@ impl Entry {
     }
 
     /// Logs the start or a reminder, if one is due.
-    fn log(&mut self, kind: ProblemKind, subject: &str, now: Instant, quota: &mut LogQuota) {
+    fn log(&mut self, kind: ProblemKind, subject: &str, cure: &str, now: Instant, quota: &mut LogQuota) {
         let is_due = self.has_begun && self.logged.is_none_or(|at| now.since(at) >= limits::PROBLEM_REMINDER);
         if !is_due || !quota.take(now) {
             return;
@@ -193,8 +220,8 @@ impl Entry {
         let message = format!("{} ({subject}): {}", kind.summary(), self.cause);
         let problem = kind.name();
         match kind.severity() {
-            Severity::Error => tracing::error!(target: "quorate::problems", problem, cure = kind.cure(), "{message}"),
-            Severity::Warning => tracing::warn!(target: "quorate::problems", problem, cure = kind.cure(), "{message}"),
+            Severity::Error => tracing::error!(target: "quorate::problems", problem, cure, "{message}"),
+            Severity::Warning => tracing::warn!(target: "quorate::problems", problem, cure, "{message}"),
         }
     }
 
