@@ -99,6 +99,7 @@ const COMMANDS: &[(&str, Scope, Effect)] = &[
     ("intention match", Cluster, Keeps),
     ("join", Host, Keeps),
     ("join-token create", Cluster, Keeps),
+    ("join-token disable", Cluster, Destroys),
     ("join-token enable", Cluster, Keeps),
     ("join-token enforce", Cluster, Destroys),
     ("join-token hosts", Cluster, Keeps),

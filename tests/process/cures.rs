@@ -13,7 +13,7 @@ use crate::support::{Agent, free_port, stderr, stdout, wait_until};
 
 const QUICK_FAILURES: &str = r#"gossip_lan { probe_interval = "300ms", probe_timeout = "200ms" }"#;
 
-/// A cluster of `-init`, whose first server is `s1`.
+/// A cluster with join tokens, whose first server is `s1`.
 struct Managed {
     first: Agent,
     token: String,
@@ -61,12 +61,16 @@ fn spawn(dir: &Path, name: &str, flags: &[&str]) -> Agent {
     let own = [
         format!("-node={name}"),
         format!("-data-dir={}", dir.join(name).display()),
-        format!("-server-port={}", free_port()),
         format!("-hcl={QUICK_FAILURES}"),
         "-hcl=ports { https = -1, etcd = -1, zookeeper = -1, serf_wan = -1 }".into(),
         "-bind=127.0.0.1".into(),
     ];
-    Agent::spawn(&[&own.each_ref().map(String::as_str)[..], flags].concat())
+    let port = format!("-server-port={}", free_port());
+    let mut all = [&own.each_ref().map(String::as_str)[..], flags].concat();
+    if !flags.iter().any(|flag| flag.starts_with("-server-port=")) {
+        all.push(&port);
+    }
+    Agent::spawn(&all)
 }
 
 /// Runs the commands of the cure for the dead server `s3`, the last one first, and waits until nothing is left of it.
@@ -149,4 +153,32 @@ fn a_refused_reload_is_a_problem_until_one_succeeds() {
     fs::write(dir.path().join("web.json"), "{}").unwrap();
     assert!(agent.run(&["reload"]).status.success());
     assert!(!stdout(&agent.run(&["doctor"])).contains("reload_failed"));
+}
+
+#[test]
+fn a_move_to_join_tokens_can_be_given_up_until_a_host_has_moved() {
+    let dir = tempfile::tempdir().unwrap();
+    let acl = r#"-hcl=acl { enabled = true, tokens { initial_management = "root", agent = "root" } }"#;
+    let key = format!("-encrypt={}=", "A".repeat(43));
+    let port = format!("-server-port={}", free_port());
+    let flags = ["-server", "-bootstrap-expect=1", acl, &key, &port];
+    let mut cluster = Managed { first: spawn(dir.path(), "s1", &flags), token: "root".into(), dir };
+    let advice = retry("the move", || cluster.run("join-token enable"));
+    assert!(advice.contains("For servers: quorate join-token create -server\n"), "{advice}");
+    cluster.run("join-token create -server").unwrap();
+    assert!(cluster.run("rotate gossip").unwrap_err().contains("join-token disable"));
+
+    cluster.run("join-token disable").unwrap();
+    assert_eq!(cluster.get("/v1/operator/enrollment")["Enabled"], false);
+    cluster.run("rotate gossip").unwrap();
+
+    cluster.run("join-token enable").unwrap();
+    assert_eq!(cluster.get("/v1/operator/join-tokens"), json!([]));
+    let token = cluster.run("join-token create -server").unwrap();
+    cluster.first.kill();
+    cluster.first = spawn(cluster.dir.path(), "s1", &[&flags[..], &["-join-token", token.trim()]].concat());
+    retry("the host", || cluster.run("join-token hosts").and_then(|text| text.find("All hosts").ok_or(text)));
+    assert!(cluster.run("join-token disable").unwrap_err().contains("s1 has already joined"));
+    cluster.run("join-token enforce").unwrap();
+    assert!(cluster.run("join-token disable").unwrap_err().contains("cannot go back"));
 }

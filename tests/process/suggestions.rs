@@ -39,6 +39,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ),
     ("join", "join $S2_GOSSIP", "Successfully joined"),
     ("join-token prepare", "join-token prepare -address=127.0.0.1 secrets", "hosts can join until"),
+    ("join-token disable", "join-token disable", "has no join tokens"),
     ("keygen", "keygen", "="),
     ("kv rule set", "kv rule set app/ && mkdir app && echo 1 >app/a", "Set the rule"),
     ("kv push -draft", "kv push -draft=d app app/", "Stored"),
@@ -57,6 +58,8 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("operator cluster set -enforce-agent-tokens=true", "operator cluster set -enforce-agent-tokens=true", "updated"),
     ("operator cluster set -lock-delay=0s", "operator cluster set -lock-delay=0s", "updated"),
     ("operator cluster set -quota-bytes", "operator cluster set -quota-bytes=4000000000", "updated"),
+    ("operator unfollow", "operator unfollow dc9 2>&1 | cat", "answered 4"),
+    ("operator unfollow -data-dir", "operator unfollow -data-dir=$S3_DATA 2>&1 | cat", "Error"),
     ("operator cluster status", "operator cluster status", "QuotaBytes = 4000000000"),
     ("snapshot save", "snapshot save backup.snap", "Saved"),
     ("snapshot restore", "snapshot restore backup.snap", "Restored"),
@@ -96,6 +99,8 @@ const INIT_ROWS: &[(&str, &str, &str)] = &[
         "kv rollback -to=$(\"$0\" kv put a/k 1 >log && \"$0\" kv get -detailed a/k | sed -n 's/^ModifyIndex *//p' && \"$0\" kv put a/k 2 >log) a/ && \"$0\" kv get a/k",
         "\n1\n",
     ),
+    ("operator unfollow", "operator unfollow dc9 2>&1 | cat", "answered 4"),
+    ("operator declare-successor", "operator declare-successor -dry-run 2>&1 | cat", "has no original"),
     ("snapshot save", "snapshot save backup.snap", "Saved"),
     ("snapshot restore", "snapshot restore backup.snap", "Restored"),
     ("context add", "context add prod", "prod"),
@@ -207,7 +212,7 @@ fn each_cure_names_only_what_its_cluster_has() {
     with.note_join_tokens();
     let mut help = Help::default();
     for &kind in ProblemKind::ALL {
-        let mut clusters = vec![(with.cure(kind), INIT_ROWS, ["encrypt", "retry_join", "bootstrap_expect"])];
+        let mut clusters = vec![(with.cure(kind), INIT_ROWS, ["encrypt", "retry_join", "retry-join"])];
         if !only_with_join_tokens.contains(&kind) {
             clusters.push((without.cure(kind), ROWS, ["join token", "join-token", "-init"]));
         }

@@ -148,6 +148,7 @@ def cluster(op):
     op.check("join-token hosts", [{"Node": "host4", "Server": False}])
     op.check("join-token enable", {"Enforced": True})
     op.check("join-token enforce", {"Enforced": True})
+    assert op.type(op.with_flag("join-token disable"), codes=[1]) == "", "a cluster of -init cannot go back"
 
 
 def files(op):

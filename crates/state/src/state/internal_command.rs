@@ -16,6 +16,8 @@ use super::{Command, State, enrollment};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum InternalCommand {
     Fork(ForkChange),
+    /// Takes back the beginning of a move to join tokens, unless a host has enrolled.
+    CancelMove,
 }
 
 /// Keeps an [`InternalCommand`] out of the public API.
@@ -33,7 +35,7 @@ impl SealedCommand {
     /// See [`Command::first_version`].
     pub(super) fn first_version(&self) -> u8 {
         match *self.0 {
-            InternalCommand::Fork(_) => FORK_VERSION,
+            InternalCommand::Fork(_) | InternalCommand::CancelMove => FORK_VERSION,
         }
     }
 
@@ -41,6 +43,7 @@ impl SealedCommand {
     pub(super) fn apply(&self, state: &mut State) -> Result<bool> {
         match &*self.0 {
             InternalCommand::Fork(change) => state.change_fork(change),
+            InternalCommand::CancelMove => Ok(state.cancel_move()),
         }
     }
 }

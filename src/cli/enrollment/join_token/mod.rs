@@ -26,6 +26,9 @@ use quorate_api::api::join_token::{
 pub enum JoinToken {
     /// Prints a new join token, for quorate agent -join-token
     Create(Create),
+    /// Gives up the move to join tokens, unless a host has already joined with one
+    #[command(after_help = "Examples:\n  quorate join-token disable")]
+    Disable(HttpFlags),
     /// Begins to move a running cluster to join tokens
     #[command(after_help = "Examples:\n  quorate join-token enable")]
     Enable(HttpFlags),
@@ -100,6 +103,10 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
             let body = serde_json::to_vec(&CreateJoinTokenRequest { server, ttl, uses, addresses: address })?;
             let created: JoinTokenInfo = send(cx, &http, Method::PUT, &path, body).await?;
             (json!(created), created.token.unwrap_or_default() + "\n")
+        }
+        JoinToken::Disable(http) => {
+            let status: EnrollmentStatus = send(cx, &http, Method::DELETE, "enrollment", Vec::new()).await?;
+            (json!(status), "The cluster has no join tokens. Remove any from the settings of its hosts.\n".into())
         }
         JoinToken::Enable(http) => change_enrollment(cx, &http, false).await?,
         JoinToken::Enforce(http) => change_enrollment(cx, &http, true).await?,

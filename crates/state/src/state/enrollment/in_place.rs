@@ -23,4 +23,14 @@ impl State {
         tables.ca.insert(Key::from(""), CaRow { certificate: certificate.into(), key: key.clone(), admin: NO_ADMIN });
         true
     }
+
+    /// Drops the CA and the join tokens. Returns `false` if there is no such move, or a host already relies on that CA.
+    pub(in crate::state) fn cancel_move(&mut self) -> bool {
+        if !self.enrollment().is_moving() || self.enrolled_hosts().next().is_some() {
+            return false;
+        }
+        let tables = tables(self);
+        (tables.ca, tables.tokens) = Default::default();
+        true
+    }
 }

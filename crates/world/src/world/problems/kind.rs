@@ -169,7 +169,8 @@ kinds! {
     /// `quorate join-token revoke -host NODE`.
     HostMissing, "host_missing", Warning, CONDITION,
         "an enrolled host has not found the servers",
-        "restart its agent with -retry-join and the address of a server, or revoke the host if it is gone";
+        "after a rebuild, run quorate operator declare-successor. Otherwise restart that agent with a new join token, or \
+         revoke the host if it is gone";
 
     /// The cluster has begun to [move to join
     /// tokens](docs/operate/without-join-tokens.md#move-a-running-cluster-to-join-tokens), and still admits nodes

@@ -1,13 +1,14 @@
 //! `/v1/operator/enrollment`: the first and the last step of a running cluster's move to join tokens.
 //!
-//! Each step is one entry, and can be repeated. Between them, the operator restarts the hosts.
+//! Each step is one entry, and can be repeated. Between them, the operator restarts the hosts. The first step can
+//! be taken back until a host has enrolled.
 
 use std::collections::BTreeSet;
 
 use axum::body::Body;
 use http::{HeaderMap, Method, StatusCode};
-use quorate_state::internal::ROLL_VERSION;
 use quorate_state::internal::enrollment::{EnrollmentView, RebuildKey, RollChange};
+use quorate_state::internal::{InternalCommand, ROLL_VERSION};
 use quorate_world::internal::enrollment::HostKey;
 
 use crate::acl::Authorizer;
@@ -44,6 +45,16 @@ pub static ROUTES: &[Route] = &[
         needs: &[Right::Acl(Access::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, body))),
+    },
+    Route {
+        method: Method::DELETE,
+        path: "/v1/operator/enrollment",
+        docs: "Gives up a move to join tokens, unless a host has already joined with one.",
+        parameters: &[],
+        body: Content::Nothing,
+        needs: &[Right::Acl(Access::Write)],
+        by: By::Server,
+        handler: Handler::Server(|call, _| boxed(disable(call))),
     },
 ];
 
@@ -94,6 +105,23 @@ async fn change(call: ServerCall, body: Body) -> Outcome {
         call.write(change.into()).await?;
     }
     show(&call, &ReadOptions::default()).await
+}
+
+async fn disable(call: ServerCall) -> Outcome {
+    // The state machine decides, because a host may enroll at this moment.
+    call.write(InternalCommand::CancelMove.into()).await?;
+    let state = snapshot(&call, &ReadOptions::default()).await?;
+    if state.cluster_ca().is_none() {
+        return show(&call, &ReadOptions::default()).await;
+    }
+    Err(conflict(match state.enrolled_hosts().next().filter(|_| EnrollmentView::of(&state).is_moving()) {
+        Some(host) => format!(
+            "The move cannot be given up, because {} has already joined with a token. To see which hosts have not, run \
+             quorate join-token hosts",
+            host.name
+        ),
+        None => "This cluster admits only hosts with join tokens, and cannot go back".into(),
+    }))
 }
 
 /// The other datacenters know this one by the protection that the move ends.

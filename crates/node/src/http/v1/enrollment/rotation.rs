@@ -150,7 +150,10 @@ fn require_roll(state: &State) -> Result<&CaRow, Failure> {
         )
     })?;
     if EnrollmentView::of(state).is_moving() {
-        return Err(conflict("A rotation needs all hosts enrolled: finish the move with quorate join-token enforce"));
+        return Err(conflict(
+            "A rotation needs all hosts enrolled: finish the move with quorate join-token enforce, or give it up with \
+             quorate join-token disable",
+        ));
     }
     let old = || conflict("A rotation needs cluster version 11: upgrade and start all servers, or revoke the others");
     EnrollmentView::of(state).roll().map(|_| ca).ok_or_else(old)
