@@ -105,5 +105,7 @@ fn the_deleted_tokens_that_return_are_named() {
 
     site.send("DELETE", &format!("/v1/acl/token/{deleted}"), b"");
     assert_eq!(site.send("PUT", "/v1/snapshot", &backup).text(), "", "Consul's clients get no report");
-    assert_eq!(Site::plain().restore(&backup, &["-token=root"]), "", "a new cluster has deleted none");
+    let warnings = Site::plain().restore(&backup, &["-token=root"]);
+    assert!(warnings.contains("of another cluster"), "{warnings}");
+    assert_eq!(warnings.lines().count(), 1, "a new cluster has deleted none: {warnings}");
 }

@@ -168,6 +168,8 @@ pub async fn agent_follows_a_second_recovery_with_a_lower_id(t: &Testbed) -> Che
     for agent in ["a1", "a2"] {
         cluster.has_followed(agent, "s3").await?;
     }
+    // Without servers, an agent accepts only a token that it has resolved before.
+    cluster.at("a1").get("/v1/agent/self").await?;
     t.move_disk("s3", "s4").await;
     let (lineage, generation) = original.trim().split_at(28);
     let lower = u32::from_str_radix(generation, 16).unwrap().wrapping_sub(1 << 24);
