@@ -258,9 +258,8 @@ async fn launch(
     let server = Box::pin(bound.start(&world, &config, &identity, nodes, data, (open_checkpoint, observers))).await?;
     // Raft publishes only the views after its first.
     host.iter().for_each(|host| host.observer().published(&server.raft.view(), None));
-    // A copy stops if its original calls. Until it has listened for that, it misleads no client with its old data.
-    if is_copy && let Some(error) = world.timeout(limits::COPY_LISTENS, server.raft.failed()).await {
-        return Err(error);
+    if is_copy {
+        recovery::listen(&world, &dir, &server.raft).await?;
     }
     let data = Data::Here(server.store.clone());
     let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;

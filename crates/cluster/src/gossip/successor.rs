@@ -157,8 +157,8 @@ impl Inner {
     pub(super) async fn follow_cluster(&self, at: SocketAddr, cluster: Uuid, configured: bool) -> bool {
         let Some(old) = self.identity.cluster() else { return false };
         if self.server {
-            // The configuration of a copy can lead it to its original.
-            if rpc::is_copy_of(old, cluster) && self.any_serves(&[at], cluster).await {
+            // The configuration of a copy can lead it to its original. With a roll, only a key shows who is a server.
+            if !self.has_roll() && rpc::are_relatives(old, cluster) && self.any_serves(&[at], cluster).await {
                 self.identity.guard.note_original(cluster, at);
             }
             return false;

@@ -28,19 +28,21 @@ pub fn supersedes(new: Uuid, old: Uuid) -> bool {
     new.0 == old.0 && new.1.wrapping_sub(old.1).cast_signed() > 0
 }
 
-/// An id for the copy of a cluster's only server.
+/// An id for the copy of a cluster's only server. It begins a lineage of its own, so it supersedes no other copy either.
 pub(crate) fn copy_of(original: Uuid, entropy: &dyn Entropy) -> Uuid {
-    Uuid::from_u128(lineage_of_copies(original) << 32 | u128::from(entropy.u64() as u32))
+    let lineage = split(original).0 ^ u128::from((entropy.u64() as u32).max(1));
+    Uuid::from_u128(lineage << 32 | u128::from(crc32c::crc32c(original.as_bytes())))
 }
 
-fn lineage_of_copies(original: Uuid) -> u128 {
-    // Never zero, so that the lineage changes.
-    split(original).0 ^ u128::from(crc32c::crc32c(original.as_bytes()).max(1))
+/// Whether two ids can come from one cluster, by any number of copies and recoveries.
+pub(crate) fn are_relatives(one: Uuid, other: Uuid) -> bool {
+    one != other && one.as_u64_pair().0 == other.as_u64_pair().0
 }
 
-/// Whether the cluster `new` has started from a copy of the only server of `old`.
-pub(crate) fn is_copy_of(new: Uuid, old: Uuid) -> bool {
-    split(new).0 == lineage_of_copies(old)
+/// Whether the cluster `new` says that it has started from a copy of the only server of `old`. Anybody can make up an `old`
+/// that fits, so a copy itself knows its original from its state.
+fn is_copy_of(new: Uuid, old: Uuid) -> bool {
+    are_relatives(new, old) && split(new).0 != split(old).0 && split(new).1 == crc32c::crc32c(old.as_bytes())
 }
 
 /// Whether `new` is such a copy, or was recovered from `old`.
@@ -106,7 +108,7 @@ mod tests {
         let original = Uuid::from_u128(0x1234 << 90 | 7);
         let (copy, sibling) = (copy_of(original, &Always(1)), copy_of(original, &Always(2)));
         assert!(is_copy_of(copy, original) && is_fork_of(copy, original) && !supersedes(copy, original));
-        assert!(!is_fork_of(original, copy) && !is_copy_of(copy, sibling) && !is_copy_of(copy, copy));
+        assert!(!is_fork_of(original, copy) && !is_fork_of(copy, sibling) && !is_fork_of(sibling, copy));
         assert_eq!(copy.as_bytes()[..8], original.as_bytes()[..8], "the id has the cluster's first version");
     }
 

@@ -76,7 +76,7 @@ pub use enrollment::exchange::{enroll, enroll_pinned};
 pub use error::{Refusal, RpcError};
 pub use guard::{Guard, Own, Rules};
 pub use lineage::supersedes;
-pub(crate) use lineage::{is_copy_of, is_fork_of, successor};
+pub(crate) use lineage::{are_relatives, is_fork_of, successor};
 pub use pool::Pool;
 pub use server::{Server, Service, serve};
 pub use stream::{Receiver, Sender};

@@ -22,7 +22,7 @@ use super::queue::{Push, Queued, queue};
 use super::share::{Seat, Shares};
 use super::stream::{Receiver, Sender, pair};
 use super::tasks::{StopOnDrop, Tasks};
-use super::{Guard, Identity, Peer, hold, is_copy_of, is_fork_of, supersedes};
+use super::{Guard, Identity, Peer, are_relatives, hold, is_fork_of, supersedes};
 use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -251,11 +251,11 @@ impl Node {
         Ok(Some((lane?, seat, stream)))
     }
 
-    /// Notes a server of the cluster from which this one was copied. It comes before the admission, because the copy's roll
+    /// Notes a server of a cluster from which this one may have been copied. It comes before the admission, because the copy's roll
     /// lacks the servers that have joined since.
     fn notice_original(&self, unjudged: &Unjudged, hello: &Hello, has_server_certificate: bool, at: SocketAddr) {
         let (Some(ours), Some(theirs)) = (self.identity.cluster(), hello.cluster) else { return };
-        if !is_copy_of(ours, theirs) {
+        if !are_relatives(ours, theirs) {
             return;
         }
         let is_server = match unjudged {

@@ -20,7 +20,7 @@ use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::fork::{LAN_MEMBERS, WAN_MEMBERS};
 use crate::raft::recovery::{Election, Outcome, Peer, Peers, Survivor, enter_cluster};
-use crate::raft::{self, Cluster, Member, Records};
+use crate::raft::{self, Cluster, Member, Raft, Records};
 use crate::storage::checkpoint::FjallCheckpoint;
 use crate::storage::{self, Wal, original, small};
 use crate::world::{Lock, World};
@@ -31,7 +31,8 @@ const PEERS: &str = "raft/peers.json";
 const APPLIED: &str = "raft/peers.applied";
 /// The id of the recovered cluster, while this server sets its data aside. After a crash, nothing else would have it.
 const JOINING: &str = "raft/recovered-cluster-id";
-/// The id of the original cluster, while a copy becomes a fork. After a crash, nothing else would have it.
+/// The id of the original cluster, until a copy has become a fork and has listened for it. After a crash, nothing else
+/// would have it.
 const COPIED: &str = "raft/copied-cluster-id";
 
 /// The data directory of a stopped server.
@@ -157,7 +158,8 @@ pub(super) async fn is_pending(world: &World, dir: &Path, data: &Data) -> bool {
     data.copied.is_some() || matches!(small::read(world, &dir.join(PEERS)).await, Ok(Some(_)))
 }
 
-/// Makes the copy of a cluster's only server a fork. Returns how to open the checkpoint afterwards, and whether it has done so.
+/// Makes the copy of a cluster's only server a fork. Returns how to open the checkpoint afterwards, and whether the server
+/// has yet to [`listen`].
 ///
 /// # Errors
 /// [`Error::Operator`] with the cure.
@@ -170,7 +172,7 @@ pub(super) async fn fork_copy(
     open_checkpoint: OpenCheckpoint,
 ) -> Result<(OpenCheckpoint, bool)> {
     if data.copied.is_none() {
-        return remove_note(world, dir, COPIED).await.map(|()| (open_checkpoint, false));
+        return Ok((open_checkpoint, raft::read_id(world, dir, COPIED).await?.is_some()));
     }
     let Records { refused, .. } = raft::records(world, dir).await?;
     if let Some(why) = refused {
@@ -191,7 +193,6 @@ pub(super) async fn fork_copy(
         .await?;
     probe!("the copy of an only server becomes a fork");
     begin_as_fork(world, dir, data).await?;
-    remove_note(world, dir, COPIED).await?;
     tracing::warn!(
         index = survivor.state().revision(),
         lock_delay = ?survivor.state().lock_delay(),
@@ -201,6 +202,17 @@ pub(super) async fn fork_copy(
         limits::COPY_LISTENS
     );
     Ok((reopen, true))
+}
+
+/// A copy stops if its original calls. Until it has listened for that, it misleads no client with its old data.
+///
+/// # Errors
+/// The reason why it has stopped.
+pub(super) async fn listen(world: &World, dir: &Path, raft: &Raft) -> Result<()> {
+    match world.timeout(limits::COPY_LISTENS, raft.failed()).await {
+        Some(error) => Err(error),
+        None => remove_note(world, dir, COPIED).await,
+    }
 }
 
 async fn plan(

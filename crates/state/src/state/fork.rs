@@ -20,6 +20,9 @@ use super::table::{self, Row, Table};
 use super::{Command, Key, State};
 use crate::codec::stored;
 
+/// How many of its originals the copy of a copy remembers.
+const MAX_COPIED_CLUSTERS: usize = 8;
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForkRow {
     /// When an administrator has declared it the successor, in milliseconds since 1970.
@@ -27,6 +30,8 @@ pub struct ForkRow {
     /// The other datacenters that have called it, and that it may therefore call.
     pub dialed_by: BTreeSet<String>,
     pub remembered: RememberedAddresses,
+    /// The clusters from which it was copied without an operator's decision, the last one last.
+    pub copied_from: Vec<Uuid>,
     /// The backup of `-init-from`.
     pub rebuilt_from: Option<BackupPosition>,
 }
@@ -127,7 +132,7 @@ impl<'a> ForkView<'a> {
 
 /// Makes the state of a stopped server that of a fork. Its first leader would raise the cluster version anyway, because it
 /// is alone. It is safe to do this again.
-pub fn begin_fork(state: &mut State, supported_version: u8, remembered: RememberedAddresses) {
+pub fn begin_fork(state: &mut State, supported_version: u8, remembered: RememberedAddresses, copy_of: Option<Uuid>) {
     if supported_version < FORK_VERSION {
         return;
     }
@@ -139,7 +144,11 @@ pub fn begin_fork(state: &mut State, supported_version: u8, remembered: Remember
         lan: newest(remembered.lan, earlier.remembered.lan),
         wan: newest(remembered.wan, earlier.remembered.wan),
     };
-    state.set_fork(ForkRow { remembered, ..ForkRow::default() });
+    // A recovery is an operator's decision against all of them.
+    let mut copied_from = if copy_of.is_some() { earlier.copied_from } else { Vec::new() };
+    copied_from.drain(..copied_from.len().saturating_sub(MAX_COPIED_CLUSTERS - 1));
+    copied_from.extend(copy_of);
+    state.set_fork(ForkRow { remembered, copied_from, ..ForkRow::default() });
 }
 
 fn tables(state: &mut State) -> &mut Tables {

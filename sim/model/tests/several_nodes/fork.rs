@@ -177,3 +177,21 @@ pub async fn rebuild_keeps_its_revocations_and_its_name(t: &Testbed) -> Checked 
     let report = Cluster::of(t, "s1").await?.at("s1").restore_with_report(&newest).await?;
     ensure!(report["OtherCluster"] == true, "{report}")
 }
+
+/// The primary datacenter follows the fork, because it is cut off from the original. The third one is not.
+pub async fn third_datacenter_decides_for_itself(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, INIT).await?;
+    cluster.add_datacenter("dc2", &["t1"]).await?;
+    cluster.add_datacenter("dc3", &["u1"]).await?;
+    t.kill("t1").await;
+    t.forget_addresses("t7");
+    t.copy_disk("t1", "t7").await;
+    t.start("t1", &[]).await?;
+    t.start("t7", &[]).await?;
+    cluster.at("t7").soon(20.0, "PUT /v1/kv/copy", status(200)).await?;
+    t.cut(&["s1"], &["t1"]);
+    cluster.at("t7").put(SUCCESSOR, Value::Null).await?;
+    ensure!(has_changed_cluster(&cluster, "s1").await?, "dc1 does not follow the fork")?;
+    t.sleep(30.0).await;
+    cluster.at("u1").expect("GET /v1/kv/copy?dc=dc2", Value::Null, status(404)).await.map(drop)
+}

@@ -208,6 +208,7 @@ slow_cases! {
     federation: servers_of_a_new_datacenter_start_at_once first_server_of_a_datacenter_loses_power
         revoked_servers_are_out_of_all_datacenters rotations_reach_all_datacenters
         recovered_copy_replaces_no_running_datacenter;
+    fork: third_datacenter_decides_for_itself;
     in_place: move_from_a_gossip_key move_from_own_certificates;
     managed: certificates_renew_themselves;
     rotation: each_secret_alone old_ca_until_the_overlap_ends leader_crashes_in_each_step hosts_that_are_off_throughout

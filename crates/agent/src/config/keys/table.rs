@@ -145,7 +145,7 @@ pub(super) static TABLE: &[Key] = &[
     key("await_restore", Bool, Used),
     key("backup", Section, Used),
     // Where a server writes [scheduled backups](docs/operate/backups.md#scheduled-backups), outside `data_dir`.
-    // Default: off
+    // Default: off; with a join token or `init`, `backups` in `data_dir`
     key("backup.dir", Text, Used),
     // The longest time between two backups. Default: `1h`
     key("backup.interval", Duration, Used),

@@ -5,7 +5,7 @@
 
 use uuid::Uuid;
 
-use crate::rpc::{is_copy_of, supersedes};
+use crate::rpc::supersedes;
 
 /// This server has met a server of another cluster.
 #[derive(Debug, Clone, Copy)]
@@ -14,6 +14,8 @@ pub(super) struct Meeting {
     pub other_cluster: Uuid,
     /// The other server has answered at the address that this cluster's membership has for it.
     pub is_at_member_address: bool,
+    /// The state of this server has the other cluster among those from which it was copied.
+    pub is_copy_of_other: bool,
     /// This server is the only member of its cluster.
     pub is_alone: bool,
     /// An administrator has declared this cluster the successor of its original.
@@ -36,7 +38,7 @@ impl Meeting {
             return Reaction::StopAsLost;
         }
         // The original runs, and nobody has decided for this copy, by a declaration or by adding servers to it.
-        if is_copy_of(self.own_cluster, self.other_cluster) && self.is_alone && !self.is_declared {
+        if self.is_copy_of_other && self.is_alone && !self.is_declared {
             return Reaction::StopAsCopy;
         }
         Reaction::Refuse
@@ -50,18 +52,19 @@ mod tests {
     use crate::rpc::lineage::{copy_of, successor};
     use crate::world::Entropy;
 
-    struct Ones;
+    struct Always(u8);
 
-    impl Entropy for Ones {
+    impl Entropy for Always {
         fn fill(&self, buffer: &mut [u8]) {
-            buffer.fill(1);
+            buffer.fill(self.0);
         }
     }
 
     #[test]
     fn only_a_lost_server_and_a_lone_undeclared_copy_stop() {
         let (original, stranger) = (Uuid::from_u128(7 << 90), Uuid::from_u128(9 << 90));
-        let (recovered, copy) = (successor(original, &Ones), copy_of(original, &Ones));
+        let (recovered, copy) = (successor(original, &Always(1)), copy_of(original, &Always(1)));
+        let sibling = copy_of(original, &Always(2));
         // The two clusters, and then: at a member's address, alone, declared.
         for (name, own_cluster, other_cluster, [is_at_member_address, is_alone, is_declared], expected) in [
             ("a lost server meets the survivor", original, recovered, [true, false, false], StopAsLost),
@@ -71,10 +74,14 @@ mod tests {
             ("a copy meets its original", copy, original, [false, true, false], StopAsCopy),
             ("a declared copy does", copy, original, [false, true, true], Refuse),
             ("a copy with further servers does", copy, original, [false, false, false], Refuse),
-            ("a copy meets a copy of itself", copy, copy_of(copy, &Ones), [false, true, false], Refuse),
+            ("a copy meets a second one in a member's place", copy, sibling, [true, false, false], Refuse),
+            ("a second copy meets the first", sibling, copy, [true, false, false], Refuse),
+            ("a copy meets a copy of itself", copy, copy_of(copy, &Always(1)), [false, true, false], Refuse),
             ("a copy meets a stranger", copy, stranger, [true, true, false], Refuse),
         ] {
-            let meeting = Meeting { own_cluster, other_cluster, is_at_member_address, is_alone, is_declared };
+            let is_copy_of_other = own_cluster == copy && other_cluster == original;
+            let meeting =
+                Meeting { own_cluster, other_cluster, is_copy_of_other, is_at_member_address, is_alone, is_declared };
             assert_eq!(meeting.reaction(), expected, "{name}");
         }
     }

@@ -294,8 +294,12 @@ impl Recall {
         let Some(own_cluster) = self.links.cluster.id() else { return Ok(()) };
         let view = self.published.view();
         let is_alone = view.membership.membership().nodes().all(|(id, _)| *id == self.id());
-        let is_declared = ForkView::of(&view.state).is_declared();
-        match (Meeting { own_cluster, other_cluster, is_at_member_address, is_alone, is_declared }).reaction() {
+        let fork = ForkView::of(&view.state);
+        let is_copy_of_other = fork.row().is_some_and(|row| row.copied_from.contains(&other_cluster));
+        let is_declared = fork.is_declared();
+        match (Meeting { own_cluster, other_cluster, is_at_member_address, is_copy_of_other, is_alone, is_declared })
+            .reaction()
+        {
             Reaction::Refuse => Ok(()),
             Reaction::StopAsLost => {
                 probe!("a server hears that the cluster was recovered without it");
@@ -309,9 +313,9 @@ impl Recall {
                 Err(self.stop(format!(
                     "this server has started from an old copy of its data, and the original cluster still has a server at {}. \
                      Leave the original running. To add this machine to it, move this data directory away, and join as a new \
-                     server. Only if the copy is to replace the original, stop all servers of that, and remove {}",
-                    at.ip().to_canonical(),
-                    self.links.cluster.file(REFUSED).display()
+                     server. Only if the copy is to replace the original, stop all servers of that, and run \
+                     quorate operator raft recover here",
+                    at.ip().to_canonical()
                 )))
             }
         }

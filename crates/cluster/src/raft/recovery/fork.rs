@@ -31,11 +31,12 @@ pub struct ForkPlan {
 /// # Errors
 /// The same.
 pub async fn fork(survivor: &mut Survivor, world: &World, dir: &Path, plan: ForkPlan) -> Result<()> {
+    let copied = matches!(plan.cause, ForkCause::Copy).then_some(plan.original);
     let (cluster, kept) = match plan.cause {
         ForkCause::Recovery(listed) => (successor(plan.original, &*world.entropy), listed),
         ForkCause::Copy => (copy_of(plan.original, &*world.entropy), vec![plan.own.0]),
     };
     recover_roll(&mut survivor.view.state, &kept, world.clock.wall().0)?;
-    begin_fork(&mut survivor.view.state, plan.supported_version, plan.remembered);
+    begin_fork(&mut survivor.view.state, plan.supported_version, plan.remembered, copied);
     survivor.continue_as(world, dir, cluster, plan.own).await
 }

@@ -118,7 +118,8 @@ impl Hosts {
 
     /// Whether the roll from before this fork leads to a peer.
     pub(in crate::rpc) fn is_server_of_original(&self, id: Uuid, proof: &Proof) -> bool {
-        self.0.known.borrow().before_fork.as_ref().is_some_and(|roll| server_in(roll, proof) == Some(id))
+        let Some(roll) = self.0.known.borrow().before_fork.clone() else { return false };
+        server_in(&roll, proof) == Some(id) && roll.revocation(id).is_none()
     }
 
     /// [`Roll::recovered_at`] in the state of this server.

@@ -1,8 +1,8 @@
 //! Decides who may connect to an enrolled host: by the roll, and never by a signature of the CA alone.
 //!
 //! Every server has the CA's key, and keeps it after its revocation. So a peer must prove a key that the cluster still lists.
-//! That is why a revoked server cannot vote: its connections end, and no new one is admitted. Start with
-//! [`KnownHosts::judge_at`].
+//! A revoked server first loses its vote, because the leader removes it from Raft. It then leaves the roll, so its connections
+//! end, and no new one is admitted. Start with [`KnownHosts::judge_at`].
 
 use std::sync::Arc;
 
@@ -82,6 +82,7 @@ impl KnownHosts {
     fn judge_in_datacenter(&self, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
         // Until this node has a roll, only the CA can decide.
         let Some(roll) = self.roll() else { return if_certified(proof, Role::Certified) };
+        // A revoked server is not listed, and its endorsement is older than the roll.
         if server_in(roll, proof) == Some(id) {
             return Ok(Role::Server);
         }

@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use quorate_cluster::internal::StoreExt;
 use quorate_cluster::internal::enrollment::{enroll_host, is_rebuilt_from, server_in};
 use quorate_state::internal::enrollment::{
-    Datacenter, DatacenterChange, Datacenters, Directory, EnrollmentView, Report, Roll,
+    Datacenter, DatacenterChange, DatacenterRow, Datacenters, Directory, EnrollmentView, Report, Roll,
 };
 use quorate_world::internal::enrollment::Proof;
 use uuid::Uuid;
@@ -187,12 +187,22 @@ impl OtherDatacenters {
         if !is_listed || report.sender.roll.recovered_at != roll.recovered_at {
             self.note_offer(report);
             return Err(EnrollError::Unavailable(
-                "it follows this fork only while no server of the original answers. At new addresses, the fork also needs \
+                "it follows this fork only while no server of the original answers. The fork needs cluster version 12, and at new addresses also \
                  quorate operator declare-successor"
                     .into(),
             ));
         }
         self.note_dialed_by(&report.sender.name).await?;
+        // Each datacenter decides for itself whether it follows the fork of a third one.
+        for other in report.directory.iter_mut().flat_map(|directory| &mut directory.others) {
+            if let Some(DatacenterRow { datacenter: own, .. }) = known.get(&other.name)
+                && own.founder == other.founder
+                && own.roll.version > 0
+                && own.roll.recovered_at != other.roll.recovered_at
+            {
+                other.clone_from(own);
+            }
+        }
         if report.is_news(&state) {
             let change = DatacenterChange::Hear { report, seen: Some(roll.version), now: self.now() };
             if self.store.submit(None, Command::from(change)).await?.reply? != Reply::Done(true) {

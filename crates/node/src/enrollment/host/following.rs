@@ -20,12 +20,7 @@ pub(super) enum Voucher {
 }
 
 /// Why a host with this roll trusts a server that has shown this proof.
-pub(super) fn voucher(
-    roll: Option<&Roll>,
-    proof: &Proof,
-    is_server: bool,
-    has_new_join_token: bool,
-) -> Result<Voucher, String> {
+pub(super) fn voucher(roll: Option<&Roll>, proof: &Proof, is_server: bool, trusts_ca: bool) -> Result<Voucher, String> {
     if let Some(roll) = roll {
         if server_in(roll, proof).is_some() {
             return Ok(Voucher::Roll);
@@ -34,7 +29,7 @@ pub(super) fn voucher(
             return Ok(Voucher::RebuildKey);
         }
         // A revoked server has the CA's key too. So the CA counts only if an operator has given this host a new join token.
-        if !has_new_join_token {
+        if !trusts_ca {
             return Err(
                 "it is no server that this host knows, so it was sent no secret. If it has replaced the cluster, \
                         restart this host with a new join token"

@@ -64,15 +64,15 @@ impl Host {
     /// version of the roll, or 0.
     pub(super) async fn enroll(&mut self, keyring: &Keyring, via: Via) -> Result<u64, EnrollError> {
         let (Claim { secret, key }, response) = Box::pin(self.authenticate(via)).await?;
-        let is_other_cluster = self.credentials.cluster.zip(response.cluster).is_some_and(|(own, new)| own != new);
-        if is_other_cluster && !self.credentials.identity.server {
-            self.credentials.save_as_former(&self.world, &self.settings.dir).await?;
-        }
         let roll = response.roll.clone().map(|roll| roll.0);
         // Before any write, because a full disk must not keep a revoked server trusted.
         if let Some(roll) = &roll {
             self.guards.hosts.set_issued(roll.clone());
             self.guards.hosts.set_cluster(response.cluster);
+        }
+        let is_other_cluster = self.credentials.cluster.zip(response.cluster).is_some_and(|(own, new)| own != new);
+        if is_other_cluster && !self.credentials.identity.server {
+            self.credentials.save_as_former(&self.world, &self.settings.dir).await?;
         }
         match response.grant {
             Grant::Client { .. } if roll.is_some() => adopt_keys(keyring, &response.keyring).await?,

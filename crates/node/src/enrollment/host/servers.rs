@@ -42,10 +42,12 @@ impl Host {
                 (request.cluster, servers) = (None, last.forks());
             }
             for server in &servers {
-                let Some(response) = self.ask(*server, (&own, &request), wanted, &mut round).await? else { continue };
+                let is_dialed = invitation.is_named || dialed.contains(server);
+                let Some(response) = self.ask((*server, is_dialed), (&own, &request), wanted, &mut round).await? else {
+                    continue;
+                };
                 if wanted == Wanted::Fork
-                    && let Err(stay) =
-                        last.may_follow(invitation.is_named || dialed.contains(server), response.is_declared)
+                    && let Err(stay) = last.may_follow(is_dialed, response.is_declared)
                 {
                     probe!("a client agent does not follow an undeclared fork");
                     round.failures.push(format!("{server}: {stay}"));
@@ -69,21 +71,19 @@ impl Host {
     /// `None` if this server does not decide. The round then has the reason.
     async fn ask(
         &self,
-        server: SocketAddr,
+        (server, is_dialed): (SocketAddr, bool),
         (own, request): (&HostCertificate, &EnrollRequest),
         wanted: Wanted,
         round: &mut Round,
     ) -> Result<Option<EnrollResponse>, EnrollError> {
         let request = serde_json::to_vec(request).map_err(|error| Error::Bug(error.to_string()))?;
         let pin = (self.pinned_ca(), &*server_name(&self.credentials.identity.datacenter));
+        // A revoked server can invite this host to any address, so there a new join token does not make the CA count.
+        let trusts_ca = is_dialed && self.has_new_join_token();
         let vouched = OnceLock::new();
         let check = |proof: &Proof| {
-            let found = voucher(
-                self.guards.hosts.roll().as_deref(),
-                proof,
-                self.credentials.identity.server,
-                self.has_new_join_token(),
-            )?;
+            let found =
+                voucher(self.guards.hosts.roll().as_deref(), proof, self.credentials.identity.server, trusts_ca)?;
             match (vouched.get_or_init(|| found), wanted) {
                 (Voucher::RebuildKey, Wanted::Original) => Err("it belongs to a rebuilt cluster".to_owned()),
                 _ => Ok(()),
