@@ -77,13 +77,26 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
     (
         "crates/node",
-        &["limits", "serve", "dns", "http", "etcd", "zookeeper", "enrollment", "fork", "node", "internal", "compat"],
+        &[
+            "limits",
+            "lineage",
+            "serve",
+            "dns",
+            "http",
+            "etcd",
+            "zookeeper",
+            "enrollment",
+            "fork",
+            "node",
+            "internal",
+            "compat",
+        ],
     ),
     (".", &["allocator", "internals", "limits", "proxy", "cli", "compat", "main"]),
 ];
 
 /// The modules of `crates/node` that are no protocol.
-const AROUND_PROTOCOLS: &[&str] = &["limits", "serve", "enrollment", "fork", "node", "internal", "compat"];
+const AROUND_PROTOCOLS: &[&str] = &["limits", "lineage", "serve", "enrollment", "fork", "node", "internal", "compat"];
 
 /// The modules of `src/compat.rs`, which are for other programs.
 const MOVED: &[&str] = &[

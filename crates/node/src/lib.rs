@@ -16,6 +16,7 @@ pub mod http;
 pub mod internal;
 #[doc(hidden)]
 pub mod limits;
+mod lineage;
 pub mod node;
 mod serve;
 #[doc(hidden)]

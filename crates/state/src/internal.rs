@@ -41,6 +41,8 @@ pub mod enrollment {
     };
     pub use crate::state::enrollment::view::EnrollmentView;
 
+    /// See `limits::MAX_FORMER_CAS`.
+    pub const MAX_FORMER_CAS: usize = crate::limits::MAX_FORMER_CAS;
     /// See `limits::ROTATION_NAMES`.
     pub const ROTATION_NAMES: usize = crate::limits::ROTATION_NAMES;
 }

@@ -7,6 +7,8 @@ pub use crate::world::retry::Retry;
 /// TLS between hosts that know each other by their keys, and the replacement of their CA.
 pub mod enrollment {
     pub use crate::tls::enrollment::host::{HostCertificate, HostKey, Proof, Verifier, is_signed_by};
+    pub use crate::tls::enrollment::lineage::{Lineage, Predecessor};
+    pub use crate::tls::enrollment::paths::Library;
 
     /// The two sides of a connection between hosts, and the client's side of an enrollment.
     pub mod host {
@@ -15,7 +17,8 @@ pub mod enrollment {
 
     pub mod succession {
         pub use crate::tls::enrollment::succession::{
-            accept, certificates, cross_sign, end, have_same_key, is_intermediate, sign_permitted,
+            accept, certificates, cross_sign, end, have_same_chain, have_same_key, is_intermediate, is_isolated,
+            isolate, name,
         };
     }
 }

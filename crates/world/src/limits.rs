@@ -17,6 +17,10 @@ pub(crate) const CLUSTER_CA_LIFE: Duration = Duration::from_secs(100 * 365 * 24 
 /// User-facing: Longest chain of an operator's cluster CA, in bytes of PEM: three certificates with the largest RSA
 /// keys. A host gets it twice, with those of the former CAs, in one message of 64 KiB.
 pub(crate) const CLUSTER_CA_BYTES: usize = 7 * 1024;
+/// User-facing: Most certificates in the chain of an operator's cluster CA, with its root.
+pub(crate) const CLUSTER_CA_CERTIFICATES: usize = 6;
+/// Most certificates that a host sends in a handshake. Java refuses more (`jdk.tls.maxCertificateChainLength`).
+pub(crate) const SENT_CERTIFICATES: usize = 10;
 /// Certificates of the cluster CA are backdated by this time, so that a wrong time zone cannot split a cluster.
 pub(crate) const CLUSTER_CA_BACKDATE: Duration = Duration::from_secs(24 * 60 * 60);
 

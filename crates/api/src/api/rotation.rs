@@ -82,6 +82,35 @@ pub struct RotationStatus {
     pub overlap_end: String,
     /// After a theft: the secrets in the data, other than ACL tokens, that their owners must replace.
     pub remaining: Vec<String>,
+    /// The CAs whose overlap has not ended, the newest first. A stolen CA is not among them.
+    #[serde(rename = "FormerCAs", skip_serializing_if = "Vec::is_empty")]
+    pub former_cas: Vec<FormerCaStatus>,
+    /// The TLS libraries that reject the hosts, if a client trusts only the root above the cluster's intermediate CA.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub root_rejected_by: Vec<String>,
+    /// The accessor ids of the administrator's tokens that are valid in this datacenter. Older servers leave it out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub admin_tokens: Option<Vec<Uuid>>,
+    /// The other datacenters that have joined with a token.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub datacenters: Vec<String>,
+}
+
+/// A CA that signs no more, and the clients that still trust it.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct FormerCaStatus {
+    /// The subject of its certificate.
+    pub name: String,
+    /// The SHA-256 of its certificate, in hexadecimal.
+    pub fingerprint: String,
+    /// When its clients and its join tokens stop working, in RFC 3339.
+    pub overlap_end: String,
+    /// The TLS libraries that already reject the hosts, if a client has the `tls/ca.pem` from the time of this CA.
+    pub rejected_by: Vec<String>,
+    /// The same, if a client trusts only the root above this intermediate CA.
+    pub root_rejected_by: Vec<String>,
 }
 
 #[derive(Default, Serialize, Deserialize)]

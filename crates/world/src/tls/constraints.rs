@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, UnixTime};
+use x509_cert::ext::pkix::KeyUsage;
 
 use super::der::{self, OBJECT, SEQUENCE};
 use super::{provider, subject};
@@ -23,17 +24,13 @@ const ANY_USAGE: &[u8] = &[0x55, 0x1d, 0x25, 0];
 const TLS_USAGES: [&[u8]; 2] = [&[0x2b, 6, 1, 5, 5, 7, 3, 1], &[0x2b, 6, 1, 5, 5, 7, 3, 2]];
 /// The extensions below 2.5.29 that may be critical for Go and OpenSSL: usages, names, constraints and policies.
 const UNDERSTOOD: [u8; 10] = [15, 17, 19, 30, 31, 32, 33, 36, 37, 54];
-/// The bit `keyCertSign` of a key usage.
-const SIGNS_CERTIFICATES: u8 = 0b100;
 /// The tags of the two lists of name constraints.
 const PERMITTED: u8 = 0xa0;
 const EXCLUDED: u8 = 0xa1;
 
 /// Checks what Go and OpenSSL demand of a root for TLS in both directions. The library ignores all this in a root.
 pub fn check_authority(root: &[u8]) -> Result<(), String> {
-    if let Some(mut usage) = subject::extension(root, subject::KEY_USAGE)
-        && !matches!(der::expect(&mut usage, der::BITS), Some([_, bits, ..]) if bits & SIGNS_CERTIFICATES != 0)
-    {
+    if subject::decoded::<KeyUsage>(root).is_some_and(|usage| !usage.is_ok_and(|usage| usage.key_cert_sign())) {
         return Err("add keyCertSign to its key usage".into());
     }
     if let Some(mut value) = subject::extension(root, EXTENDED_USAGE) {

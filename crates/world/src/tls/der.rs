@@ -2,6 +2,7 @@
 //!
 //! It reads only tags and lengths, because the crates `der` and `x509-cert` refuse or respell parts of certificates
 //! that quorate accepts. The tests below list such cases.
+//! Only the chain of a cluster's CA must pass `x509-cert` as a whole.
 
 /// The tag of a sequence.
 pub const SEQUENCE: u8 = 0x30;

@@ -1,16 +1,16 @@
 //! Reads who a certificate is for (RFC 5280): its names and its key. Certificates that an authority signs must repeat
 //! its name exactly.
 
+use x509_cert::der::Decode;
+use x509_cert::der::oid::AssociatedOid;
+use x509_cert::ext::pkix::{KeyUsage, SubjectKeyIdentifier};
+
 use super::der::{self, OBJECT, OCTETS, SEQUENCE, SET};
 
 /// The tag of the version, which comes before the subject.
 pub const VERSION: u8 = 0xa0;
 /// The tag of the extensions, which come last.
 pub const EXTENSIONS: u8 = 0xa3;
-/// The extension with the id of the authority's key: 2.5.29.14.
-const KEY_ID: [u8; 3] = [0x55, 0x1d, 0x0e];
-/// 2.5.29.15
-pub const KEY_USAGE: [u8; 3] = [0x55, 0x1d, 0x0f];
 /// 2.5.29.17
 const ALTERNATIVE_NAMES: [u8; 3] = [0x55, 0x1d, 0x11];
 /// The basic constraints: 2.5.29.19.
@@ -47,8 +47,8 @@ pub fn read(certificate: &[u8]) -> Option<Subject> {
     let mut fields = from_validity(certificate)?;
     der::next(&mut fields)?;
     let name = der::whole(&mut fields).filter(|name| name.first() == Some(&SEQUENCE))?.to_vec();
-    let key_id = extension(certificate, KEY_ID).and_then(|mut value| der::expect(&mut value, OCTETS));
-    Some(Subject { name, key_id: key_id.unwrap_or_default().to_vec() })
+    let key_id = decoded::<SubjectKeyIdentifier>(certificate).and_then(Result::ok);
+    Some(Subject { name, key_id: key_id.map(|id| id.0.as_bytes().to_vec()).unwrap_or_default() })
 }
 
 /// The common name of a certificate's subject. `None` unless it has exactly one.
@@ -84,8 +84,8 @@ pub fn is_authority(certificate: &[u8]) -> bool {
 
 /// Whether the key of a certificate may sign certificates or lists of revoked ones.
 pub fn may_sign(certificate: &[u8]) -> bool {
-    let bits = extension(certificate, KEY_USAGE).and_then(|mut value| der::expect(&mut value, der::BITS));
-    matches!(bits, Some([_, usage, ..]) if usage & 0b110 != 0)
+    let usage = decoded::<KeyUsage>(certificate);
+    usage.is_some_and(|usage| usage.ok().is_none_or(|usage| usage.key_cert_sign() || usage.crl_sign()))
 }
 
 /// The public key of a certificate, without its algorithm.
@@ -116,6 +116,11 @@ pub fn extensions(certificate: &[u8]) -> impl Iterator<Item = Extension<'_>> {
         let (_, value) = std::iter::from_fn(|| der::next(&mut parts)).find(|(tag, _)| *tag == OCTETS)?;
         Some(Extension { id, is_critical, value })
     })
+}
+
+/// An extension, also of a certificate that `x509-cert` refuses as a whole.
+pub fn decoded<'a, T: Decode<'a> + AssociatedOid>(certificate: &'a [u8]) -> Option<Result<T, T::Error>> {
+    extensions(certificate).find(|extension| extension.id == T::OID.as_bytes()).map(|it| T::from_der(it.value))
 }
 
 /// The value of an extension.

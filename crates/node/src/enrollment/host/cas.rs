@@ -7,6 +7,7 @@ use super::credentials::Credentials;
 use super::{Host, certificate};
 use crate::config::Managed;
 use crate::limits;
+use crate::lineage::lineage;
 use crate::storage::small;
 use crate::tls::cluster_ca::{self, Fingerprint};
 
@@ -34,7 +35,7 @@ impl Host {
     pub(super) async fn has_files_for(&self, ca: &str, others: &OtherCas) -> bool {
         let trusted = small::read(&self.world, &self.path(Managed::CA)).await.ok().flatten();
         let served = succession::certificates(&certificate::read(&self.world, &self.settings.dir).await);
-        trusted.is_some_and(|file| *file == *others.trusted(ca).as_bytes())
-            && served.get(1..) == Some(&succession::certificates(&others.chain(ca))[..])
+        trusted.is_some_and(|file| *file == *lineage(ca, others).trusted().as_bytes())
+            && served.get(1..) == Some(&succession::certificates(&lineage(ca, others).chain())[..])
     }
 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use quorate_state::internal::enrollment::OtherCas;
-use quorate_world::internal::enrollment::{HostCertificate, succession};
+use quorate_world::internal::enrollment::HostCertificate;
 
 use super::credentials::Credentials;
 use super::{Host, in_place, write};
@@ -13,6 +13,7 @@ use crate::enrollment::guards::PresentedIdentity;
 use crate::enrollment::names::{common_names, server_name};
 use crate::error::Result;
 use crate::limits;
+use crate::lineage::lineage;
 use crate::storage::small;
 use crate::tls::ca::Description;
 use crate::tls::cluster_ca;
@@ -35,7 +36,7 @@ pub(super) fn presented(credentials: &Credentials, chain: &str) -> Result<Presen
 impl Host {
     /// Does nothing on a client agent.
     pub(super) async fn sign_own_certificate(&self) -> Result<()> {
-        let Some(signer) = self.credentials.signer() else { return Ok(()) };
+        let Some((ca, ca_key)) = self.credentials.signer() else { return Ok(()) };
         let identity = &self.credentials.identity;
         let net = &self.world.net;
         let mut wanted = common_names(identity, &self.domain, Some(self.advertise));
@@ -53,8 +54,9 @@ impl Host {
         wanted.addresses.sort_unstable();
         wanted.addresses.dedup();
         let key = self.credentials.host_key()?;
-        let certificate = succession::sign_permitted(&self.world, signer, &wanted, key.public())?;
-        self.save_certificate(&certificate, (signer.0, &self.credentials.other_cas), &key.pem()).await
+        let others = &self.credentials.other_cas;
+        let certificate = lineage(ca, others).sign(&self.world, ca_key, &wanted, key.public())?;
+        self.save_certificate(&certificate, (ca, others), &key.pem()).await
     }
 
     /// Makes new connections show the stored key, certificate and endorsements.
@@ -69,8 +71,9 @@ impl Host {
         key: &str,
     ) -> Result<()> {
         self.create_dir("tls").await?;
-        write(&self.world, &self.path(Managed::CA), others.trusted(ca)).await?;
-        write(&self.world, &self.path(Managed::CERTIFICATE), [certificate, &others.chain(ca), key].concat()).await
+        write(&self.world, &self.path(Managed::CA), lineage(ca, others).trusted()).await?;
+        write(&self.world, &self.path(Managed::CERTIFICATE), [certificate, &lineage(ca, others).chain(), key].concat())
+            .await
     }
 
     /// In seconds since 1970. `None` if there is no readable certificate for the host key.

@@ -16,7 +16,6 @@ use quorate_cluster::internal::enrollment::Registrar;
 use quorate_state::internal::ROLL_VERSION;
 use quorate_state::internal::enrollment::{EnrollmentView, OtherCas, PublicKey, RollChange};
 use quorate_state::internal::fork::ForkView;
-use quorate_world::internal::enrollment::succession;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -26,6 +25,7 @@ use super::guards::Guards;
 use super::messages::{self, Base64Encoded, EnrollError, EnrollRequest, EnrollResponse, Grant};
 use super::names::{common_names, other_servers};
 use crate::gossip::{Gossip, Keyring, Member, Members};
+use crate::lineage::lineage;
 use crate::secret::Secret;
 use crate::state::enrollment::{CaRow, HostRow, NewHost};
 use crate::state::refusal::Refusal;
@@ -124,7 +124,7 @@ impl Issuer {
             let wanted = common_names(&request.identity, &self.domain, is_own.then_some(source));
             let world = self.store.raft().world_with_cluster_time();
             let certificate =
-                succession::sign_permitted(&world, (&ca.certificate, &ca.key.0), &wanted, request.public_key)?;
+                lineage(&ca.certificate, &other_cas).sign(&world, &ca.key.0, &wanted, request.public_key)?;
             Grant::Client { certificate }
         };
         let attestation = roll.as_ref().map(|roll| Base64Encoded(Attestation::new(&own, roll)));

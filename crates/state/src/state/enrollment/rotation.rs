@@ -71,7 +71,7 @@ pub struct FormerCa {
     pub certificate: String,
     /// Its successor, signed by it.
     pub cross_signed: String,
-    /// OpenSSL follows only the first path of a chain. Between two intermediate CAs, that must lead to their root.
+    /// Whether hosts send that certificate behind the present CA's own. OpenSSL follows only the first path of a chain.
     pub is_fallback: bool,
     /// The end of the overlap, in milliseconds since 1970.
     pub until: u64,
@@ -88,25 +88,9 @@ pub struct RotationProgress {
 /// The CAs besides the one that signs, as hosts get them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OtherCas {
-    next: String,
-    former: Vec<FormerCa>,
-}
-
-impl OtherCas {
-    /// What clients must trust, in PEM.
-    pub fn trusted(&self, ca: &str) -> String {
-        [ca, &self.next].into_iter().chain(self.former.iter().map(|former| &*former.certificate)).collect()
-    }
-
-    /// What a host sends behind its own certificate. It has the CAs themselves, because a joining host knows only the
-    /// fingerprint of one.
-    pub fn chain(&self, ca: &str) -> String {
-        let cross_signed = |is_fallback| {
-            self.former.iter().filter(move |it| it.is_fallback == is_fallback).map(|it| &*it.cross_signed)
-        };
-        let former = self.former.iter().map(|former| &*former.certificate);
-        cross_signed(false).chain([ca]).chain(cross_signed(true)).chain(former).collect()
-    }
+    /// In PEM. Empty unless a rotation is in its first step.
+    pub next: String,
+    pub former: Vec<FormerCa>,
 }
 
 /// The reply is `false` if the row has changed since the proposer read it. Add new actions at the end.

@@ -57,7 +57,7 @@ pub fn sign(world: &World, (ca, key): (&str, &str), wanted: &Wanted, public: Vec
     Issuer::new(&issue::parse(ca)?, CaKey::from_pem(key)?)?.sign(params, &PublicKey(public), None)
 }
 
-fn key_id(public: &[u8]) -> KeyIdMethod {
+pub(super) fn key_id(public: &[u8]) -> KeyIdMethod {
     KeyIdMethod::PreSpecified(Sha256::digest(public)[..20].to_vec())
 }
 

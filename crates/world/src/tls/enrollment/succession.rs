@@ -1,21 +1,21 @@
 //! Replaces the CA of a cluster: checks an operator's CA, and lets the former CA vouch for the next one.
 //!
-//! A CA is a text in PEM: the certificate that signs, followed by those of its issuers. Start with [`accept`].
+//! A CA is a text in PEM: the certificate that signs, followed by those of its issuers. An *isolated* CA also has a
+//! self-signed copy of the first at its end, which clients trust instead of the issuers. Start with [`accept`].
 
 use std::time::Duration;
 
 use rcgen::{KeyIdMethod, PublicKeyData, SigningKey};
-use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, TrustAnchor, UnixTime};
 
-use super::cluster_ca;
+use super::{authority, cluster_ca};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::tls::ca::RootKey;
 use crate::tls::issue::{self, Issued, Issuer, KeyPair, Wanted, refused};
 use crate::tls::normalize::{Place, normalized, with_chain};
-use crate::tls::{constraints, expiry, subject};
+use crate::tls::{constraints, distinguished, expiry, mutual, subject};
 use crate::world::World;
 
 /// The key of a CA. Keys on the usual curves sign without randomness, so that a simulated run repeats.
@@ -70,6 +70,50 @@ pub fn certificates(pem: &str) -> Vec<CertificateDer<'static>> {
     CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok).collect()
 }
 
+pub(super) fn pem_of(certificates: &[CertificateDer<'_>]) -> String {
+    certificates.iter().map(|one| issue::pem_of("CERTIFICATE", one)).collect()
+}
+
+/// The certificates of a CA, by what they are for.
+pub(super) struct Parts {
+    /// Its own, and those of its issuers.
+    chain: Vec<CertificateDer<'static>>,
+    /// Only an isolated CA has one.
+    copy: Option<CertificateDer<'static>>,
+}
+
+impl Parts {
+    pub fn of(ca: &str) -> Parts {
+        let mut chain = certificates(ca);
+        let is_isolated =
+            matches!(&chain[..], [own, .., last] if subject::public_key(own) == subject::public_key(last));
+        let copy = if is_isolated { chain.pop() } else { None };
+        Parts { chain, copy }
+    }
+
+    pub fn trusted(self) -> Vec<CertificateDer<'static>> {
+        self.copy.map_or(self.chain, |copy| vec![copy])
+    }
+
+    /// `None` if the CA is a root itself.
+    pub fn root(&self) -> Option<CertificateDer<'static>> {
+        self.chain.get(1..)?.last().filter(|last| mutual::is_issued_by(last, last)).cloned()
+    }
+
+    /// A root is of use only to clients that have it. The CA's own certificate is always there, for join tokens.
+    pub fn sent(mut self) -> Vec<CertificateDer<'static>> {
+        if self.root().is_some() {
+            self.chain.pop();
+        }
+        self.chain
+    }
+}
+
+/// The subject of a CA, as in RFC 2253.
+pub fn name(ca: &str) -> String {
+    issue::parse(ca).ok().and_then(|own| distinguished::name(&own)).unwrap_or_default()
+}
+
 /// When the first certificate of a CA expires, in milliseconds since 1970.
 pub fn end(ca: &str) -> u64 {
     certificates(ca).iter().filter_map(|one| expiry::validity(one)).map(|(_, end)| end.0).min().unwrap_or(0)
@@ -77,7 +121,15 @@ pub fn end(ca: &str) -> u64 {
 
 /// Whether another authority has issued the CA, so that clients may trust that one instead.
 pub fn is_intermediate(ca: &str) -> bool {
-    issue::parse(ca).is_ok_and(|own| !crate::tls::mutual::is_issued_by(&own, &own))
+    issue::parse(ca).is_ok_and(|own| !mutual::is_issued_by(&own, &own))
+}
+
+pub fn is_isolated(ca: &str) -> bool {
+    Parts::of(ca).copy.is_some()
+}
+
+pub fn have_same_chain(one: &str, other: &str) -> bool {
+    Parts::of(one).chain == Parts::of(other).chain
 }
 
 pub fn have_same_key(one: &str, other: &str) -> bool {
@@ -93,31 +145,28 @@ pub fn have_same_key(one: &str, other: &str) -> bool {
 pub fn accept(world: &World, (ca, key): (&str, &str), needed: &Wanted) -> Result<Issued> {
     let chain = CertificateDer::pem_slice_iter(ca.as_bytes()).collect::<Result<Vec<_>, _>>().unwrap_or_default();
     let own = chain.first().ok_or_else(|| unusable("its certificate must be in PEM"))?;
-    let ca = String::from_iter(chain.iter().map(|one| issue::pem_of("CERTIFICATE", one)));
+    let ca = pem_of(&chain);
+    if chain.len() > limits::CLUSTER_CA_CERTIFICATES {
+        return Err(unusable(format!("it has more than {} certificates", limits::CLUSTER_CA_CERTIFICATES)));
+    }
     if ca.len() > limits::CLUSTER_CA_BYTES {
         return Err(unusable(format!("its certificates have more than {} bytes", limits::CLUSTER_CA_BYTES)));
     }
     if subject::public_key(own) != Some(CaKey::from_pem(key)?.der_bytes()) {
         return Err(unusable("the key is not that of the first certificate: put the CA's own before its issuers'"));
     }
-    let now = world.clock.wall().0;
-    for (certificate, number) in chain.iter().zip(1..) {
-        let invalid = |why: &str| unusable(format!("certificate {number}: {why}"));
-        if !subject::is_authority(certificate) {
-            return Err(invalid("it is no CA: its basic constraints need CA:TRUE"));
-        }
-        constraints::check_authority(certificate).map_err(|why| invalid(&why))?;
-        if !expiry::validity(certificate).is_some_and(|(start, end)| (start.0..end.0).contains(&now)) {
-            return Err(invalid("it has expired, or is not valid yet"));
-        }
-    }
+    authority::check_chain(&chain, world.clock.wall())
+        .map_err(|(number, defect)| unusable(format!("certificate {number}: {defect}")))?;
     let (public, key) = (KeyPair::new(world)?.public, PrivateKeyDer::from_pem_slice(key.as_bytes()));
     let key = match key.map_err(unusable)? {
         PrivateKeyDer::Pkcs1(rsa) => issue::pem_of("RSA PRIVATE KEY", rsa.secret_pkcs1_der()),
         other => issue::pem(&other),
     };
-    let check =
-        |wanted: &Wanted| Ok(verify(world, &chain, &cluster_ca::sign(world, (&ca, &key), wanted, public.clone())?));
+    let (root, between) = chain.split_last().unwrap_or((own, &[]));
+    let root = anchor(root).map_err(unusable)?;
+    let check = |wanted: &Wanted| {
+        Ok(verify(world, &root, between, &cluster_ca::sign(world, (&ca, &key), wanted, public.clone())?))
+    };
     match check(needed)? {
         Ok(()) => Ok(Issued { certificate: ca, key }),
         Err(webpki::Error::NameConstraintViolation) => {
@@ -127,20 +176,30 @@ pub fn accept(world: &World, (ca, key): (&str, &str), needed: &Wanted) -> Result
             let lacking = Vec::from_iter(names.chain(addresses.map(ToString::to_string))).join(", ");
             Err(unusable(format!("its name constraints must permit {lacking}, and cannot be for directory names")))
         }
-        Err(error) => Err(unusable(format!("each certificate must be issued by the next one ({error})"))),
+        Err(error) => Err(unusable(format!("quorate's TLS library refuses what it signs ({error})"))),
     }
 }
 
-/// [`cluster_ca::sign`] without the names that the CA's constraints forbid, because one of them makes all invalid.
-///
-/// # Errors
-/// The same.
-pub fn sign_permitted(world: &World, ca: (&str, &str), wanted: &Wanted, public: Vec<u8>) -> Result<String> {
-    let (chain, sign) = (certificates(ca.0), |wanted: &Wanted| cluster_ca::sign(world, ca, wanted, public.clone()));
+/// [`cluster_ca::sign`] without the names that the constraints of one of the `binding` certificates forbid.
+pub(super) fn sign_permitted(
+    world: &World,
+    ca: (&str, &str),
+    binding: &[CertificateDer<'_>],
+    wanted: &Wanted,
+    public: Vec<u8>,
+) -> Result<String> {
+    let sign = |wanted: &Wanted| cluster_ca::sign(world, ca, wanted, public.clone());
     let leaf = sign(wanted)?;
-    let is_constrained = chain.iter().any(|one| constraints::has_any(one));
-    if is_constrained && verify(world, &chain, &leaf) == Err(webpki::Error::NameConstraintViolation) {
-        return sign(&permitted(wanted, |one| Ok(verify(world, &chain, &sign(one)?)))?);
+    // The library applies constraints only in a path. So each one gets the shortest: the CA itself, as if it had them.
+    let mut anchors = Vec::new();
+    for constrained in binding.iter().filter(|one| constraints::has_any(one)) {
+        if let (Ok(own), Ok(other)) = (anchor(&issue::parse(ca.0)?), anchor(constrained)) {
+            anchors.push(TrustAnchor { name_constraints: other.name_constraints, ..own });
+        }
+    }
+    let check = |leaf: &str| anchors.iter().try_for_each(|anchor| verify(world, anchor, &[], leaf));
+    if check(&leaf) == Err(webpki::Error::NameConstraintViolation) {
+        return sign(&permitted(wanted, |one| Ok(check(&sign(one)?)))?);
     }
     Ok(leaf)
 }
@@ -160,15 +219,21 @@ fn permitted(wanted: &Wanted, check: impl Fn(&Wanted) -> Result<Result<(), webpk
     Ok(permitted)
 }
 
-/// As a client that trusts the last certificate of the chain.
-fn verify(world: &World, chain: &[CertificateDer<'static>], leaf: &str) -> Result<(), webpki::Error> {
-    let (root, between) = chain.split_last().ok_or(webpki::Error::UnknownIssuer)?;
-    let mut roots = RootCertStore::empty();
-    roots.add(normalized(root, Place::Authority)).map_err(|_| webpki::Error::BadDer)?;
+fn anchor(certificate: &CertificateDer<'_>) -> Result<TrustAnchor<'static>, webpki::Error> {
+    Ok(webpki::anchor_from_trusted_cert(&normalized(certificate, Place::Authority))?.to_owned())
+}
+
+/// As quorate's own clients do.
+fn verify(
+    world: &World,
+    anchor: &TrustAnchor<'_>,
+    between: &[CertificateDer<'_>],
+    leaf: &str,
+) -> Result<(), webpki::Error> {
     let now = UnixTime::since_unix_epoch(Duration::from_millis(world.clock.wall().0));
     with_chain(&issue::parse(leaf).map_err(|_| webpki::Error::BadDer)?, between, |leaf, between, algorithms| {
         let (leaf, usage) = (webpki::EndEntityCert::try_from(leaf)?, webpki::KeyUsage::server_auth());
-        leaf.verify_for_usage(algorithms, &roots.roots, between, now, usage, None, None).map(drop)
+        leaf.verify_for_usage(algorithms, std::slice::from_ref(anchor), between, now, usage, None, None).map(drop)
     })
 }
 
@@ -179,23 +244,46 @@ fn verify(world: &World, chain: &[CertificateDer<'static>], leaf: &str) -> Resul
 ///
 /// # Errors
 /// A certificate or a key cannot be read.
-pub fn cross_sign(world: &World, (former, former_key): (&str, &str), next: &Issued) -> Result<String> {
-    let read = |ca| subject::read(&issue::parse(ca)?).ok_or_else(|| refused(&"the name of the CA is not supported"));
-    let subject = read(&next.certificate)?;
-    if subject.name == read(former)?.name && have_same_key(former, &next.certificate) {
+pub fn cross_sign(world: &World, former: (&str, &str), next: &Issued) -> Result<String> {
+    if read_subject(&next.certificate)?.name == read_subject(former.0)?.name
+        && have_same_key(former.0, &next.certificate)
+    {
         return Ok(String::new());
     }
-    let life = Duration::from_millis(end(former).saturating_sub(world.clock.wall().0));
+    certify(world, former, next)
+}
+
+/// Adds a self-signed copy to a CA, so that `tls/ca.pem` no longer needs its issuers. They would also vouch for a stolen
+/// intermediate CA, and its revocation reaches only the few clients that ask for it.
+///
+/// # Errors
+/// A certificate or the key cannot be read.
+pub fn isolate(world: &World, ca: Issued) -> Result<Issued> {
+    let copy = certify(world, (&ca.certificate, &ca.key), &ca)?;
+    Ok(Issued { certificate: pem_of(&Parts::of(&ca.certificate).chain) + &copy, key: ca.key })
+}
+
+fn read_subject(ca: &str) -> Result<subject::Subject> {
+    subject::read(&issue::parse(ca)?).ok_or_else(|| refused(&"the name of the CA is not supported"))
+}
+
+/// Another certificate for the name and the key of a CA, which ends with its issuer.
+fn certify(world: &World, (issuer, issuer_key): (&str, &str), ca: &Issued) -> Result<String> {
+    let (subject, key) = (read_subject(&ca.certificate)?, CaKey::from_pem(&ca.key)?);
+    let life = Duration::from_millis(end(issuer).saturating_sub(world.clock.wall().0));
     let mut params = issue::authority_params(world, &Wanted { life, ..Wanted::default() })?;
     params.not_before = time::OffsetDateTime::UNIX_EPOCH;
-    params.key_identifier_method = KeyIdMethod::PreSpecified(subject.key_id);
-    let issuer = Issuer::new(&issue::parse(former)?, CaKey::from_pem(former_key)?)?;
-    issuer.sign(params, &CaKey::from_pem(&next.key)?, Some(&subject.name))
+    params.key_identifier_method = match subject.key_id.is_empty() {
+        true => cluster_ca::key_id(key.der_bytes()),
+        false => KeyIdMethod::PreSpecified(subject.key_id),
+    };
+    Issuer::new(&issue::parse(issuer)?, CaKey::from_pem(issuer_key)?)?.sign(params, &key, Some(&subject.name))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tls::enrollment::lineage::{Lineage, Predecessor};
     use crate::tls::{Acceptor, Credential, Served};
     use crate::world::real;
 
@@ -229,6 +317,7 @@ mod tests {
         let KeyPair { public, private } = KeyPair::new(world).unwrap();
         let leaf = cluster_ca::sign(world, pair(&other), &names(&["a.test"]), public).unwrap();
         let expired = issue::authority(world, Wanted { life: Duration::ZERO, ..names(&[]) }).unwrap();
+        let rootless = pem_of(&certificates(&ca.certificate)[..1]);
         let unrelated = other.certificate.clone() + &root.certificate;
         for (given, name, words) in [
             (("", &*ca.key), "corp.test", "must be in PEM"),
@@ -237,6 +326,7 @@ mod tests {
             ((&*leaf, &*private), "corp.test", "CA:TRUE"),
             (pair(&expired), "corp.test", "has expired"),
             ((&*unrelated, &*other.key), "corp.test", "issued by the next one"),
+            ((&*rootless, &*ca.key), "corp.test", "it is no root"),
             (pair(&ca), "localhost", "must permit localhost,"),
         ] {
             let why = accept(world, given, &names(&["a.corp.test", name])).err().unwrap().to_string();
@@ -251,13 +341,47 @@ mod tests {
     }
 
     #[test]
+    fn nothing_that_an_isolated_ca_gives_to_clients_vouches_for_its_sibling() {
+        let world = &real::world();
+        let root = cluster_ca::create(world).unwrap();
+        let (stolen, next) = (intermediate(world, &root), intermediate(world, &root));
+        let forged = cluster_ca::sign(world, pair(&stolen), &names(&["a.test"]), KeyPair::new(world).unwrap().public);
+        let is_fooled = |ca: &Issued| {
+            let trusted = certificates(&Lineage { present: &ca.certificate, ..Lineage::default() }.trusted());
+            let (between, forged) = (certificates(&stolen.certificate), forged.as_ref().unwrap());
+            trusted.iter().any(|one| verify(world, &anchor(one).unwrap(), &between, forged).is_ok())
+        };
+        assert!(is_fooled(&next) && !is_isolated(&next.certificate));
+        let (given, isolated) = (next.certificate.clone(), isolate(world, next).unwrap());
+        assert!(!is_fooled(&isolated) && is_isolated(&isolated.certificate));
+        assert!(have_same_chain(&given, &isolated.certificate));
+        let lineage = Lineage { present: &isolated.certificate, ..Lineage::default() };
+        assert_eq!([lineage.rejecting_with_file(lineage.present), lineage.rejecting_with_root(&given)], [[], []]);
+    }
+
+    #[test]
+    fn the_path_to_the_root_comes_first_only_if_the_former_ca_has_that_root_too() {
+        let world = &real::world();
+        let [root, other] = [(); 2].map(|()| cluster_ca::create(world).unwrap());
+        let former = intermediate(world, &root);
+        for (next, is_fallback) in [(intermediate(world, &root), true), (intermediate(world, &other), false)] {
+            let cross_signed = &cross_sign(world, pair(&former), &next).unwrap();
+            let former = vec![Predecessor { ca: &former.certificate, cross_signed, is_fallback }];
+            let lineage = Lineage { present: &next.certificate, next: "", former };
+            assert_eq!(lineage.prefers_fallback(), is_fallback);
+            assert_eq!(lineage.rejecting_with_file(lineage.former[0].ca), []);
+        }
+    }
+
+    #[test]
     fn the_fingerprint_of_a_former_ca_needs_its_signature_on_the_next() {
         let test = async |world: World| {
             let former = cluster_ca::create(&world).unwrap();
             let next = intermediate(&world, &issue::authority(&world, names(&["corp.test"])).unwrap());
             let cross_signed = cross_sign(&world, pair(&former), &next).unwrap();
             let KeyPair { public, private } = KeyPair::new(&world).unwrap();
-            let leaf = sign_permitted(&world, pair(&next), &names(&["s.corp.test", "forbidden.test"]), public).unwrap();
+            let lineage = Lineage { present: &next.certificate, ..Lineage::default() };
+            let leaf = lineage.sign(&world, &next.key, &names(&["s.corp.test", "forbidden.test"]), public).unwrap();
             for (pinned, between, is_trusted) in
                 [(&next, "", true), (&former, "", false), (&former, &*cross_signed, true)]
             {

@@ -10,15 +10,16 @@ use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, Method, StatusCode};
 use quorate_cluster::internal::AuthorizedStoreExt;
 use quorate_state::internal::enrollment::{
-    EnrollmentView, FormerCa, NextCa, ROTATION_NAMES, RotationAction, RotationPlan, RotationRow,
+    EnrollmentView, FormerCa, MAX_FORMER_CAS, NextCa, ROTATION_NAMES, RotationAction, RotationPlan, RotationRow,
 };
-use quorate_world::internal::enrollment::succession;
+use quorate_world::internal::enrollment::{Library, Lineage, succession};
 
 use crate::acl::{self, Authorizer};
 use crate::api::decode::Unknown;
 use crate::api::json;
-use crate::api::rotation::{AdminToken, RotatedSecret, RotationRequest, RotationStatus, RotationStep};
+use crate::api::rotation::{AdminToken, FormerCaStatus, RotatedSecret, RotationRequest, RotationStatus, RotationStep};
 use crate::api::time::date;
+use crate::codec;
 use crate::http::parameters::FRESH;
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
@@ -28,12 +29,13 @@ use crate::http::v1::acl::primary;
 use crate::http::{Outcome, ServerCall};
 use crate::leader::authority;
 use crate::limits;
+use crate::lineage::lineage;
 use crate::secret::Secret;
 use crate::state::enrollment::CaRow;
 use crate::state::{AuthorityChange, Command, Reply, State};
 use crate::store::ReadOptions;
 use crate::tls::cluster_ca;
-use crate::tls::issue::Wanted;
+use crate::tls::issue::{Issued, Wanted};
 use crate::world::World;
 
 const WRITE: &[Right] = &[Right::Acl(Access::Write)];
@@ -85,15 +87,27 @@ async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<State, Fai
 }
 
 async fn show(call: &ServerCall, options: &ReadOptions) -> Outcome {
-    let mut status = describe(&snapshot(call, options).await?);
+    let mut status = describe(&snapshot(call, options).await?, call.edge.access.time());
     status.primary = call.edge.config.primary.clone().unwrap_or_default();
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&status, call.style())))
 }
 
-fn describe(state: &State) -> RotationStatus {
-    let (row, mut status) = (EnrollmentView::of(state).rotation(), RotationStatus::default());
-    status.ca = state.cluster_ca().map(|ca| row.other_cas().trusted(&ca.certificate)).unwrap_or_default();
-    status.overlap_end = row.former.first().map(|former| date(former.until / 1000)).unwrap_or_default();
+fn describe(state: &State, now: u64) -> RotationStatus {
+    let (view, mut status) = (EnrollmentView::of(state), RotationStatus::default());
+    let row = view.rotation();
+    if let Some(ca) = state.cluster_ca() {
+        let others = row.other_cas();
+        let lineage = lineage(&ca.certificate, &others);
+        status.ca = lineage.trusted();
+        status.root_rejected_by = names(lineage.rejecting_with_root(&ca.certificate));
+        status.former_cas = describe_former_cas(&lineage, &row.former, now);
+    }
+    if let Some(newest) = row.former.first().filter(|former| now < former.until) {
+        status.overlap_end = date(newest.until / 1000);
+    }
+    let admins = view.roll().into_iter().flat_map(|roll| roll.admins.iter().copied());
+    status.admin_tokens = Some(admins.filter(|accessor| state.acl().token(*accessor).is_some()).collect());
+    status.datacenters = view.datacenters().admitted().map(|row| row.datacenter.name.clone()).collect();
     if row.plan.compromised && row.step == RotationStep::Done {
         status.remaining = remaining(state, &row);
     }
@@ -103,11 +117,36 @@ fn describe(state: &State) -> RotationStatus {
     status
 }
 
+fn describe_former_cas(lineage: &Lineage<'_>, all: &[FormerCa], now: u64) -> Vec<FormerCaStatus> {
+    let (mut described, mut end) = (Vec::new(), u64::MAX);
+    for FormerCa { certificate, until, .. } in all {
+        // Each CA vouches only for the next, so an overlap ends with that of any newer CA.
+        end = end.min(*until);
+        if let Ok(fingerprint) = cluster_ca::fingerprint(certificate)
+            && now < end
+        {
+            let mut status = FormerCaStatus::default();
+            (status.name, status.fingerprint) = (succession::name(certificate), codec::hex(&fingerprint));
+            status.overlap_end = date(end / 1000);
+            status.rejected_by = names(lineage.rejecting_with_file(certificate));
+            status.root_rejected_by = names(lineage.rejecting_with_root(certificate));
+            described.push(status);
+        }
+    }
+    described
+}
+
+fn names(libraries: Vec<Library>) -> Vec<String> {
+    libraries.into_iter().map(|library| library.name().into()).collect()
+}
+
 /// The secrets of the state that no rotation can replace, other than ACL tokens.
 fn remaining(state: &State, row: &RotationRow) -> Vec<String> {
     let mut secrets = Vec::new();
     if row.has_replaced_intermediate {
-        secrets.push("the former intermediate CA: have its issuer revoke it".to_owned());
+        secrets.push("the former intermediate CA: have its issuer revoke it. Most clients never ask for revocations, so let them \
+         trust only tls/ca.pem, and not your root"
+            .to_owned());
     }
     if has_own_mesh_root(state) {
         secrets.push("the service mesh's root, whose key you have set: set another, and then rotate again".into());
@@ -231,7 +270,7 @@ async fn begin(call: ServerCall, body: Body) -> Outcome {
         let world = call.store.unchecked().raft().world_with_cluster_time();
         let replaces = |secret| request.secrets.contains(&secret);
         let ca = match replaces(RotatedSecret::Ca) {
-            true => Some(next_ca(&world, present, &request, &needed_names(&call).await?)?),
+            true => Some(next_ca(&world, present, &row, &request, &needed_names(&call).await?)?),
             false => None,
         };
         let mesh = if replaces(RotatedSecret::Mesh) { next_mesh_root(&world, &state)? } else { None };
@@ -260,8 +299,7 @@ fn is_under_way(row: &RotationRow, present: &CaRow, request: &RotationRequest) -
     }
     let covers = |all: &[RotatedSecret], some: &[RotatedSecret]| some.iter().all(|secret| all.contains(secret));
     let next = row.plan.ca.as_ref().map_or(&present.certificate, |next| &next.certificate);
-    let is_same_ca = request.certificate.is_empty()
-        || succession::certificates(&request.certificate) == succession::certificates(next);
+    let is_same_ca = request.certificate.is_empty() || succession::have_same_chain(&request.certificate, next);
     let is_safe = !request.compromised || (row.plan.compromised && !row.has_leaked);
     if covers(&row.plan.secrets, &request.secrets) && is_same_ca && is_safe {
         return Ok(true);
@@ -292,7 +330,13 @@ async fn needed_names(call: &ServerCall) -> Result<Wanted, Failure> {
     })
 }
 
-fn next_ca(world: &World, present: &CaRow, request: &RotationRequest, needed: &Wanted) -> Result<NextCa, Failure> {
+fn next_ca(
+    world: &World,
+    present: &CaRow,
+    row: &RotationRow,
+    request: &RotationRequest,
+    needed: &Wanted,
+) -> Result<NextCa, Failure> {
     let overlap = request.overlap.map_or(Some(limits::CA_OVERLAP), |overlap| overlap.to_std());
     let overlap = overlap.ok_or_else(|| Failure::bad_request("Overlap must not be negative"))?;
     let was_intermediate = succession::is_intermediate(&present.certificate);
@@ -310,14 +354,28 @@ fn next_ca(world: &World, present: &CaRow, request: &RotationRequest, needed: &W
     if request.compromised && succession::have_same_key(&present.certificate, &next.certificate) {
         return Err(Failure::bad_request(STOLEN_KEY));
     }
-    let present = FormerCa {
+    let next = if needs_isolation(present, row, request, &next) { succession::isolate(world, next)? } else { next };
+    let mut present = FormerCa {
         certificate: present.certificate.clone(),
         cross_signed: succession::cross_sign(world, (&present.certificate, &present.key.0), &next)?,
-        is_fallback: was_intermediate && succession::is_intermediate(&next.certificate),
+        is_fallback: false,
         until: succession::end(&present.certificate),
     };
+    let mut afterwards = row.other_cas();
+    afterwards.former.insert(0, present.clone());
+    afterwards.former.truncate(MAX_FORMER_CAS);
+    present.is_fallback = lineage(&next.certificate, &afterwards).prefers_fallback();
     let overlap = u64::try_from(overlap.as_millis()).unwrap_or(u64::MAX);
     Ok(NextCa { certificate: next.certificate, key: Secret(next.key), present, was_intermediate, overlap })
+}
+
+/// Whether a company's root may vouch for a stolen CA, so that it must stay out of `tls/ca.pem`. Every later CA inherits
+/// that, because the cluster forgets the stolen one long before it expires.
+fn needs_isolation(present: &CaRow, row: &RotationRow, request: &RotationRequest, next: &Issued) -> bool {
+    let others = row.other_cas();
+    let former = others.former.iter().map(|former| &former.certificate);
+    let mut all = [&present.certificate, &next.certificate, &others.next].into_iter().chain(former);
+    all.any(|ca| succession::is_isolated(ca) || (request.compromised && succession::is_intermediate(ca)))
 }
 
 /// It is cross-signed also after a theft, so that proxies lose no connection. The last step drops the earlier roots.

@@ -1,0 +1,13 @@
+//! Hands the CAs of the state to the code that reads certificates.
+
+use quorate_state::internal::enrollment::OtherCas;
+use quorate_world::internal::enrollment::{Lineage, Predecessor};
+
+pub(crate) fn lineage<'a>(present: &'a str, others: &'a OtherCas) -> Lineage<'a> {
+    let former = others.former.iter().map(|former| Predecessor {
+        ca: &former.certificate,
+        cross_signed: &former.cross_signed,
+        is_fallback: former.is_fallback,
+    });
+    Lineage { present, next: &others.next, former: former.collect() }
+}
