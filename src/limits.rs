@@ -43,6 +43,8 @@ pub(crate) const CONTEXTS_LOCK_WAIT: Duration = Duration::from_secs(10);
 pub(crate) const CONTEXTS_LOCK_POLL: Duration = Duration::from_millis(20);
 /// How often `quorate rotate` asks for the progress.
 pub(crate) const ROTATE_POLL: Duration = Duration::from_secs(1);
+/// How long `quorate rotate` waits for another datacenter, before it goes on and names that datacenter.
+pub(crate) const ROTATE_DATACENTER_WAIT: Duration = Duration::from_secs(10);
 /// How long `quorate rotate` repeats a request. That covers an election, and a restart of its agent.
 pub(crate) const ROTATE_RETRY: Duration = Duration::from_secs(60);
 /// Clients of one `bench`. A process may usually open this many connections and its other files.

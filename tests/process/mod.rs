@@ -42,6 +42,7 @@ mod orphans;
 mod phrases;
 mod policies;
 mod restored_tokens;
+mod rotate_admin;
 mod run;
 mod services;
 mod snapshot;

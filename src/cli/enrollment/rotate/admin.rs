@@ -1,31 +1,29 @@
 //! Replaces the administrator's token. The old one is deleted only after the new one is stored or printed.
 
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use clap::Args;
 use hyper::Method;
 use serde_json::json;
 use uuid::Uuid;
 
 use super::send;
+use super::token_file::{TokenFile, with_token};
+use crate::api::acl::Token;
 use crate::api::rotation::AdminToken;
 use crate::cli::context::Context;
 use crate::cli::contexts;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::http::Http;
-use crate::limits;
-use crate::storage::small;
 
 const ADMIN: &str = "/v1/operator/rotation/admin";
-const VARIABLE: &str = "CONSUL_HTTP_TOKEN=";
 
 #[derive(Args)]
 pub struct Flags {
     /// Write the new token into this file [default: admin.env on the first server; elsewhere the token is printed]
     #[arg(long, value_name = "FILE")]
-    env_file: Option<PathBuf>,
+    pub(super) env_file: Option<PathBuf>,
 }
 
 /// Returns a client with the new token, and its accessor id.
@@ -37,31 +35,14 @@ pub(super) async fn rotate(
 ) -> anyhow::Result<(Http, Uuid)> {
     // Before a token file gets the new token.
     let token = Box::pin(http.token(cx)).await.ok().flatten();
-    let file = match &flags.env_file {
-        Some(path) => Some((path.clone(), read(cx, path).await?)),
+    let env_file = match &flags.env_file {
+        Some(path) => Some(named_file(cx, old, path, token.as_deref()).await?),
         None => own_file(cx, token.as_deref()).await,
     };
     let new: AdminToken = send(old, Method::PUT, ADMIN, Vec::new()).await?;
-    let advice = match file {
-        Some((path, text)) => {
-            let written = small::replace(&cx.world, &path, |_| with_token(&text, &new.secret_id).into_bytes()).await;
-            written.with_context(|| format!("cannot write {}, so the old token stays valid", path.display()))?;
-            let stored = json!({ "AccessorID": new.accessor_id, "EnvFile": path.display().to_string() });
-            cx.print_line(&stored, |_| Ok(()))?;
-            format!("Load {} again, and renew your copies of that file", path.display())
-        }
-        None => {
-            let token = json!({ "AccessorID": new.accessor_id, "SecretID": new.secret_id });
-            cx.print_line(&token, |out| write!(out, "{}", with_token("", &new.secret_id)))?;
-            "Put it into your copies of admin.env".into()
-        }
-    };
-    writeln!(cx.err, "==> The administrator has a new token. {advice}.")?;
+    publish(cx, env_file.as_ref(), &new, token.as_deref()).await?;
     if new.replaces_caller {
-        let saved = Box::pin(http.replace_saved_token(cx, Some(&new.secret_id))).await;
-        for name in saved.context("cannot change the context, so the old token stays valid")? {
-            writeln!(cx.err, "==> The context {name} has the new token.")?;
-        }
+        Box::pin(renew_source(cx, http, &new.secret_id)).await?;
     }
     let client = http.client_with(cx, Some(&new.secret_id)).await?;
     let deleted = send::<bool>(&client, Method::DELETE, ADMIN, Vec::new()).await;
@@ -88,40 +69,81 @@ pub(super) async fn rotate(
     Ok((client, new.accessor_id))
 }
 
-/// Empty if the file is missing.
-async fn read(cx: &Context, path: &Path) -> anyhow::Result<String> {
-    let bytes = match cx.world.disk.read_all(path, limits::MIB).await {
-        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-        read => read.with_context(|| format!("cannot read {}", path.display()))?,
-    };
-    String::from_utf8(bytes).with_context(|| format!("{} is no text", path.display()))
+/// The file of `-env-file`, unless it may have the only copy of another cluster's token.
+async fn named_file(cx: &Context, client: &Http, path: &Path, in_use: Option<&str>) -> anyhow::Result<TokenFile> {
+    let file = TokenFile::open(&cx.world, path).await.context("nothing was done")?;
+    let mut unknown = file.tokens();
+    unknown.retain(|token| Some(*token) != in_use);
+    if !unknown.is_empty() {
+        // The comparison happens here, because this cluster must not get the token of another.
+        let known: Vec<Token> = send(client, Method::GET, "/v1/acl/tokens", Vec::new()).await?;
+        unknown.retain(|token| known.iter().all(|it| it.secret_id != *token));
+    }
+    ensure!(
+        unknown.is_empty(),
+        "{} has a token that this cluster does not know, so nothing was done. If the file belongs to another cluster, \
+         name another file. If its token is outdated, remove that token from the file",
+        path.display()
+    );
+    Ok(file)
 }
 
-/// The file of `-init` with its text, if it has the token in use. It names `tls/ca.pem` of its own directory.
-async fn own_file(cx: &Context, token: Option<&str>) -> Option<(PathBuf, String)> {
+/// The file of `-init`, if it has the token in use. It names `tls/ca.pem` of its own directory.
+async fn own_file(cx: &Context, in_use: Option<&str>) -> Option<TokenFile> {
     let path = Path::new(&(cx.var)("CONSUL_CACERT")?).parent()?.parent()?.join("admin.env");
-    let (text, token) = (read(cx, &path).await.ok()?, token?);
-    text.contains(&format!("{VARIABLE}'{token}'")).then_some((path, text))
+    let file = TokenFile::open(&cx.world, &path).await.ok()?;
+    (file.tokens() == [in_use?]).then_some(file)
 }
 
-/// Keeps all other lines. A file with nothing but a token keeps that form.
-fn with_token(text: &str, secret: &str) -> String {
-    if text.trim().parse::<Uuid>().is_ok() {
-        return format!("{secret}\n");
+/// Stores the new token in the file, or else prints it.
+async fn publish(
+    cx: &mut Context,
+    file: Option<&TokenFile>,
+    new: &AdminToken,
+    in_use: Option<&str>,
+) -> anyhow::Result<()> {
+    let Some(file) = file else {
+        let token = json!({ "AccessorID": new.accessor_id, "SecretID": new.secret_id });
+        let printed = cx.print_line(&token, |out| write!(out, "{}", with_token("", &new.secret_id)));
+        // As a text, because a closed pipe ends other commands quietly.
+        printed.map_err(|error| anyhow::anyhow!("cannot print the new token, so the old one stays valid: {error}"))?;
+        return Ok(writeln!(cx.err, "==> The administrator has a new token. Put it into your copies of admin.env.")?);
+    };
+    let name = file.path.display();
+    let failure = || format!("cannot write {name}, so the old token stays valid");
+    // Only those who could read the administrator's old token may read the new one.
+    let had_admin = new.replaces_caller && in_use.is_some_and(|token| file.tokens().contains(&token));
+    if !had_admin
+        && let Ok(real) = cx.world.disk.canonicalize(&file.path).await
+        && cx.world.disk.make_private(&real).await.with_context(failure)?
+    {
+        writeln!(cx.err, "==> From now on, only the owner of {name} can read it.")?;
     }
-    let sets_token = |line: &&str| line.trim_start().trim_start_matches("export ").starts_with(VARIABLE);
-    let others = text.lines().filter(|line| !sets_token(line)).map(|line| format!("{line}\n"));
-    others.chain([format!("export {VARIABLE}'{secret}'\n")]).collect()
+    file.store(&cx.world, &new.secret_id).await.with_context(failure)?;
+    cx.print_line(&json!({ "AccessorID": new.accessor_id, "EnvFile": name.to_string() }), |_| Ok(()))?;
+    Ok(writeln!(
+        cx.err,
+        "==> The administrator has a new token. Load {name} again, and renew your copies of that file."
+    )?)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_token_of_a_file_changes() {
-        let old = "# Mine\nexport CONSUL_HTTP_TOKEN='old'\nCONSUL_HTTP_TOKEN=older\nexport CONSUL_HTTP_TOKEN_FILE=f";
-        assert_eq!(with_token(old, "new"), "# Mine\nexport CONSUL_HTTP_TOKEN_FILE=f\nexport CONSUL_HTTP_TOKEN='new'\n");
-        assert_eq!(with_token(&format!("{}\n", Uuid::max()), "new"), "new\n");
+/// Gives the new token to the token file or the context from which this command has the old one.
+async fn renew_source(cx: &mut Context, http: &HttpFlags, secret: &str) -> anyhow::Result<()> {
+    if let Some(path) = http.token_file(cx) {
+        let name = path.display();
+        match TokenFile::open(&cx.world, &path).await {
+            Ok(file) if file.tokens().len() == 1 => {
+                let stored = file.store(&cx.world, secret).await;
+                stored.with_context(|| format!("cannot write {name}, so the old token stays valid"))?;
+                writeln!(cx.err, "==> The file {name} has the new token.")?;
+            }
+            // Such as a pipe, or a secret that Kubernetes has mounted.
+            _ => writeln!(cx.err, "==> This command cannot change {name}: put the new token there yourself.")?,
+        }
     }
+    let saved = http.replace_saved_token(cx, Some(secret)).await;
+    for name in saved.context("cannot change the context, so the old token stays valid")? {
+        writeln!(cx.err, "==> The context {name} has the new token.")?;
+    }
+    Ok(())
 }

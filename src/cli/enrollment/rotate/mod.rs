@@ -6,13 +6,16 @@
 //! The JSON is a stream, because a new secret must be printed before the old one ends.
 
 mod admin;
+mod datacenters;
+mod overlap;
 mod report;
+mod token_file;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
@@ -99,7 +102,8 @@ pub struct CaFlags {
 
 pub async fn run(cx: &mut Context, command: Rotate) -> anyhow::Result<ExitCode> {
     use RotatedSecret::{Ca, Gossip, Hosts, Mesh};
-    let (mut secrets, admin, ca, Common { compromised, http }) = match command {
+    let is_admin_only = matches!(command, Rotate::Admin { .. });
+    let (mut secrets, mut admin, ca, Common { compromised, http }) = match command {
         Rotate::Admin { admin, common } => (vec![], Some(admin), CaFlags::default(), common),
         Rotate::All { admin, ca, common } => (vec![Gossip, Ca, Hosts, Mesh], Some(admin), ca, common),
         Rotate::Ca { ca, common } => (vec![Ca], None, ca, common),
@@ -112,12 +116,25 @@ pub async fn run(cx: &mut Context, command: Rotate) -> anyhow::Result<ExitCode> 
     if last.ca.is_empty() && is_gossip_only {
         return rotate_keyring(cx, &client, compromised).await;
     }
-    let mut rotations = Vec::new();
+    let is_admin_missing = last.admin_tokens.as_ref().is_some_and(Vec::is_empty);
+    if admin.take_if(|flags| is_admin_missing && !is_admin_only && flags.env_file.is_none()).is_some() {
+        writeln!(cx.err, "==> This cluster has no token of admin.env. Your own management tokens stay as they are.")?;
+    }
+    // What is left undone fails the command only at its end, because a theft makes the rest urgent.
+    let (mut rotations, mut undone) = (Vec::new(), Vec::new());
     // The primary datacenter has the gossip key, and the join tokens that add servers to this one.
     if !last.primary.is_empty() && (secrets.contains(&Gossip) || (compromised && !secrets.is_empty())) {
-        secrets.retain(|secret| *secret != Gossip);
-        let path = format!("{ROTATION}?dc={}", last.primary);
-        rotations.push((path, request(cx, vec![Gossip], compromised, CaFlags::default()).await?));
+        let primary = &last.primary;
+        if secrets.contains(&Gossip) || datacenters::is_reachable(&client, primary).await {
+            secrets.retain(|secret| *secret != Gossip);
+            let path = format!("{ROTATION}?dc={primary}");
+            rotations.push((path, request(cx, vec![Gossip], compromised, CaFlags::default()).await?));
+        } else {
+            undone.push(format!(
+                "the primary datacenter {primary} does not answer, so it keeps the gossip key, and the join tokens that \
+                 add servers here: run the command again when {primary} is back"
+            ));
+        }
     }
     if !secrets.is_empty() {
         rotations.push((ROTATION.into(), request(cx, secrets, compromised, ca).await?));
@@ -131,8 +148,16 @@ pub async fn run(cx: &mut Context, command: Rotate) -> anyhow::Result<ExitCode> 
             request.dry_run = false;
         }
         let accessor;
-        (client, accessor) = admin::rotate(cx, &admin, &http, &client).await?;
+        (client, accessor) = Box::pin(admin::rotate(cx, &admin, &http, &client)).await?;
         new_admin = Some(accessor);
+        for name in datacenters::with_former_admin(&client, &last.datacenters, accessor).await {
+            let fact = format!("{name} has not confirmed the deletion, so the old token may still work there");
+            writeln!(cx.err, "Warning: {fact}.")?;
+            if compromised {
+                undone
+                    .push(format!("{fact}: when {name} answers again, look for unknown hosts there, and rotate again"));
+            }
+        }
     }
     let mut status = RotationStatus::default();
     for (path, request) in &rotations {
@@ -141,18 +166,39 @@ pub async fn run(cx: &mut Context, command: Rotate) -> anyhow::Result<ExitCode> 
         } else if rotations.len() > 1 {
             writeln!(cx.out, "\nIn this datacenter:")?;
         }
-        let begun = send(&client, Method::PUT, path, serde_json::to_vec(request)?).await?;
-        status = follow(cx, &client, path, begun).await.context("cannot follow the rotation: run the command again")?;
-        if status.leaked && compromised {
-            bail!("a host was revoked during the rotation, and may have the new secrets: run the command again");
-        }
-        cx.print_line(&json!(status), |_| Ok(()))?;
-        report::summary(cx, &status)?;
+        status = Box::pin(rotate(cx, &client, path, request, &last)).await?;
     }
     if compromised && !is_gossip_only {
         report::remaining(cx, &client, &status, new_admin).await?;
     }
+    ensure!(undone.is_empty(), "{}", undone.join("; "));
     Ok(ExitCode::SUCCESS)
+}
+
+/// Begins a rotation in one datacenter, follows it, and prints its outcome.
+async fn rotate(
+    cx: &mut Context,
+    client: &Http,
+    path: &str,
+    request: &RotationRequest,
+    before: &RotationStatus,
+) -> anyhow::Result<RotationStatus> {
+    // After a theft, the servers delete all join tokens.
+    let keeps_join_tokens = request.secrets.contains(&RotatedSecret::Ca) && !request.compromised;
+    let mut older_tokens = if keeps_join_tokens { overlap::join_tokens(client).await? } else { Vec::new() };
+    let begun: RotationStatus = send(client, Method::PUT, path, serde_json::to_vec(request)?).await?;
+    if begun.step != RotationStep::Trust {
+        // The command has joined a rotation whose CA already signs, so these tokens may be new.
+        older_tokens.clear();
+    }
+    let status = follow(cx, client, path, begun).await.context("cannot follow the rotation: run the command again")?;
+    if status.leaked && request.compromised {
+        bail!("a host was revoked during the rotation, and may have the new secrets: run the command again");
+    }
+    cx.print_line(&json!(status), |_| Ok(()))?;
+    report::summary(cx, before, &status)?;
+    overlap::end_join_tokens(cx, client, older_tokens, &status).await?;
+    Ok(status)
 }
 
 async fn request(

@@ -7,7 +7,7 @@ use quorate_api::api::join_token::EnrolledHost;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::send;
+use super::{overlap, send};
 use crate::api::acl::Token;
 use crate::api::rotation::{RotatedSecret, RotationStatus, RotationStep};
 use crate::cli::context::Context;
@@ -27,7 +27,7 @@ pub(super) fn progress(status: &RotationStatus) -> String {
     format!("==> Step {step}: {} of {} hosts{waiting}", status.hosts_done, status.hosts)
 }
 
-pub(super) fn summary(cx: &mut Context, status: &RotationStatus) -> anyhow::Result<()> {
+pub(super) fn summary(cx: &mut Context, before: &RotationStatus, status: &RotationStatus) -> anyhow::Result<()> {
     let names = status.secrets.iter().map(|secret| match secret {
         RotatedSecret::Gossip => "the gossip key",
         RotatedSecret::Ca => "the CA",
@@ -49,12 +49,7 @@ pub(super) fn summary(cx: &mut Context, status: &RotationStatus) -> anyhow::Resu
         writeln!(cx.out, "All join tokens are deleted.")?;
     }
     if status.secrets.contains(&RotatedSecret::Ca) {
-        writeln!(cx.out, "\nGive the file tls/ca.pem of any host's data directory to the clients that use TLS.")?;
-        match (status.compromised, &*status.overlap_end) {
-            (true, _) => writeln!(cx.out, "Do it now: the thief can pose as a server to a client with the old file.")?,
-            (false, "") => writeln!(cx.out, "Clients with the old file, and older join tokens, no longer work.")?,
-            (false, end) => writeln!(cx.out, "Clients with the old file, and older join tokens, work until {end}.")?,
-        }
+        overlap::describe(&mut cx.out, before, status)?;
         writeln!(
             cx.out,
             "\nHosts follow no cluster that is rebuilt from an earlier backup, so run quorate snapshot save."

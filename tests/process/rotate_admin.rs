@@ -1,0 +1,111 @@
+//! `rotate admin` and the user's files: the old token ends only when the new one is safe, and nothing else in a file changes.
+
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::process::{Command, Output, Stdio};
+
+use tempfile::TempDir;
+
+use crate::support::{Agent, free_port, program, stderr, wait_until};
+
+struct Cluster {
+    _agent: Agent,
+    dir: TempDir,
+    port: u16,
+    token: String,
+}
+
+impl Cluster {
+    fn start() -> Cluster {
+        let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+        let ports = format!("-hcl=ports {{ https = {port}, etcd = -1, zookeeper = -1, serf_wan = -1 }}");
+        let (data, server_port) = (dir.path().join("d"), format!("-server-port={}", free_port()));
+        let agent =
+            Agent::spawn(&["-init", "-bind=127.0.0.1", "-data-dir", data.to_str().unwrap(), &ports, &server_port]);
+        wait_until("admin.env", || data.join("admin.env").exists());
+        let token = token_in(&fs::read_to_string(data.join("admin.env")).unwrap());
+        let cluster = Cluster { _agent: agent, dir, port, token };
+        wait_until("the administrator's token", || cluster.accepts(&cluster.token));
+        cluster
+    }
+
+    fn command(&self, args: &[&str]) -> Command {
+        let mut command = Command::new(program());
+        command.args(args).args([&format!("-http-addr=https://127.0.0.1:{}", self.port), "-ca-file=d/tls/ca.pem"]);
+        command.env_clear().current_dir(&self.dir);
+        command
+    }
+
+    fn accepts(&self, token: &str) -> bool {
+        self.command(&["acl", "token", "read", "-self", "-token", token]).output().unwrap().status.success()
+    }
+
+    fn rotate_into(&self, file: &str) -> Output {
+        self.command(&["rotate", "admin", "-token", &self.token, "-env-file", file]).output().unwrap()
+    }
+}
+
+fn token_in(text: &str) -> String {
+    regex::Regex::new("[0-9a-f]{8}-[0-9a-f-]{27}").unwrap().find(text).unwrap().as_str().into()
+}
+
+#[test]
+fn a_file_keeps_its_form_its_link_and_its_readers() {
+    let mut cluster = Cluster::start();
+    let (real, link) = (cluster.dir.path().join("real"), cluster.dir.path().join("link"));
+    symlink("real", &link).unwrap();
+    for (before, after) in [
+        ("# Mine\nexport CONSUL_HTTP_TOKEN='@' # admin\nexport CONSUL_HTTP_TOKEN_FILE=f", None),
+        ("CONSUL_HTTP_TOKEN=@\r\n  CONSUL_HTTP_TOKEN=\"@\"\r\n", None),
+        ("\u{feff}@", None),
+        ("A=b", Some("A=b\nCONSUL_HTTP_TOKEN=@\n")),
+        ("export A=b\n", Some("export A=b\nexport CONSUL_HTTP_TOKEN='@'\n")),
+        ("CONSUL_HTTP_TOKEN=''\nA=b\n", Some("CONSUL_HTTP_TOKEN='@'\nA=b\n")),
+    ] {
+        fs::write(&real, before.replace('@', &cluster.token)).unwrap();
+        fs::set_permissions(&real, Permissions::from_mode(0o640)).unwrap();
+        let inode = fs::metadata(&real).unwrap().ino();
+        let output = cluster.rotate_into("link");
+        assert!(output.status.success(), "{output:?}");
+        let (text, metadata) = (fs::read_to_string(&real).unwrap(), fs::metadata(&real).unwrap());
+        let old = std::mem::replace(&mut cluster.token, token_in(&text));
+        assert_eq!(text.replace(&cluster.token, "@"), after.unwrap_or(before));
+        // The readers of a file without the old token do not get the new one.
+        let mode = if after.is_none() { 0o640 } else { 0o600 };
+        assert_eq!((link.is_symlink(), metadata.ino(), metadata.mode() & 0o777), (true, inode, mode), "{before}");
+        assert!(cluster.accepts(&cluster.token) && !cluster.accepts(&old));
+    }
+
+    fs::write(&real, format!("{}\n", cluster.token)).unwrap();
+    let output = cluster.command(&["rotate", "admin", "-token-file=link"]).output().unwrap();
+    assert!(stderr(&output).contains("The file link has the new token"), "{output:?}");
+    assert!(cluster.accepts(fs::read_to_string(&real).unwrap().trim()) && !cluster.accepts(&cluster.token));
+}
+
+#[test]
+fn the_old_token_stays_unless_the_new_one_is_safe() {
+    let cluster = Cluster::start();
+    let path = |name: &str| cluster.dir.path().join(name);
+    let foreign = "export CONSUL_HTTP_TOKEN='11111111-2222-3333-4444-555555555555'\n";
+    fs::write(path("foreign.env"), foreign).unwrap();
+    symlink("nowhere", path("dangling")).unwrap();
+    for (file, words) in [
+        ("foreign.env", "a token that this cluster does not know"),
+        ("dangling", "a link to no file"),
+        ("d", "no regular file"),
+        ("missing/admin.env", "the old token stays valid"),
+    ] {
+        let output = cluster.rotate_into(file);
+        assert!(!output.status.success() && stderr(&output).contains(words), "{output:?}");
+    }
+    assert_eq!(fs::read_to_string(path("foreign.env")).unwrap(), foreign);
+
+    let (reader, closed_pipe) = std::io::pipe().unwrap();
+    drop(reader);
+    let full_disk = File::options().write(true).open("/dev/full").ok().map(Stdio::from);
+    for stdout in [closed_pipe.into()].into_iter().chain(full_disk) {
+        let output = cluster.command(&["rotate", "admin", "-token", &cluster.token]).stdout(stdout).output().unwrap();
+        assert!(!output.status.success() && stderr(&output).contains("the old one stays valid"), "{output:?}");
+    }
+    assert!(cluster.accepts(&cluster.token));
+}
