@@ -1,6 +1,5 @@
 //! The cluster that a client agent or a datacenter has left for a fork: the notice about it, and an agent's way back.
 
-use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -14,8 +13,9 @@ use crate::config::Managed;
 use crate::enrollment::FORMER_CREDENTIALS;
 use crate::error::{Error, Result};
 use crate::state::State;
+use crate::storage::small;
 use crate::world::World;
-use crate::{limits, storage};
+use crate::{limits, raft, storage};
 
 fn is_recent(world: &World, time: u64) -> bool {
     Duration::from_millis(world.clock.wall().0.saturating_sub(time)) < limits::CLUSTER_CHANGE_NOTICE
@@ -48,18 +48,27 @@ pub(crate) fn changes_of_datacenters(world: &World, state: &State) -> Vec<(Strin
 /// [`Error::Operator`] if the agent runs, has left no cluster, or the disk fails. It is safe to do this again.
 pub async fn unfollow(world: &World, dir: &Path) -> Result<Uuid> {
     let failed = |error| Error::io(format!("cannot use {}", dir.display()), &error);
-    let Some(former) = FormerCluster::load(world, dir).await.map_err(failed)? else {
+    let former = FormerCluster::load(world, dir).await.map_err(failed)?;
+    let has_credentials = small::read(world, &dir.join(FORMER_CREDENTIALS)).await.map_err(failed)?.is_some();
+    let id = match &former {
+        Some(former) => Some(former.id),
+        // The agent has stopped after it took the fork's credentials, and before gossip stored the change.
+        None if has_credentials => raft::read_id(world, dir, "last-cluster-id").await?,
+        None => None,
+    };
+    let Some(id) = id else {
         return Err(Error::Operator(format!(
             "{} is not of a client agent that has left a cluster: check -data-dir",
             dir.display()
         )));
     };
     let _lock = storage::lock(world, dir).await?;
-    match world.disk.rename(&dir.join(FORMER_CREDENTIALS), &dir.join(Managed::CREDENTIALS)).await {
-        // The agent has no join token, or an earlier attempt has come this far.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        renamed => renamed.map_err(failed)?,
+    if has_credentials {
+        world.disk.rename(&dir.join(FORMER_CREDENTIALS), &dir.join(Managed::CREDENTIALS)).await.map_err(failed)?;
+        world.disk.sync_dir(dir).await.map_err(failed)?;
     }
-    former.put_back(world, &dir.join(LAN_MEMBERS)).await.map_err(failed)?;
-    Ok(former.id)
+    if let Some(former) = former {
+        former.put_back(world, &dir.join(LAN_MEMBERS)).await.map_err(failed)?;
+    }
+    Ok(id)
 }
