@@ -27,7 +27,7 @@ use uuid::Uuid;
 pub use self::setup::{Autopilot, Edit, KEY, MANAGEMENT, Setup, Timeouts, WAN_TIMING, apply_edits};
 use crate::event;
 use crate::world::primitives::{Primitives, Time};
-use crate::world::{Machine, hold};
+use crate::world::{Image, Machine, hold};
 
 /// Where nodes keep everything.
 pub const DATA: &str = "/data";
@@ -62,6 +62,8 @@ pub struct Node {
     places: Arc<Mutex<Vec<Place>>>,
     enlisted: AtomicBool,
     revoked: AtomicBool,
+    /// Whether its disk is a copy.
+    copied: AtomicBool,
     old: AtomicBool,
     stop: Notify,
     /// Whether it leaves for good when it is told to stop.
@@ -71,12 +73,32 @@ pub struct Node {
     /// The node id of its last process.
     id: Mutex<Option<Uuid>>,
     exit: Mutex<Option<Exit>>,
-    /// The `peers.json` that its next process finds.
-    peers: Mutex<Option<String>>,
-    /// Whether it has got one, and has not set its data aside yet.
+    preparation: Mutex<Option<Preparation>>,
+    /// Whether it has got a `peers.json`, and has not set its data aside yet.
     recovers: AtomicBool,
     /// What the operator has changed in its configuration.
     edits: Mutex<Vec<Edit>>,
+}
+
+/// What the operator does in the data directory, before the next process starts.
+#[derive(Debug, Clone)]
+pub enum Preparation {
+    /// Writes a file, whose path is below [`DATA`].
+    Write(&'static str, Vec<u8>),
+    /// Runs `quorate operator unfollow`.
+    Unfollow,
+}
+
+impl Preparation {
+    async fn carry_out(self, world: &World) -> Result<()> {
+        match self {
+            Preparation::Write(path, bytes) => {
+                let written = small::replace(world, &Path::new(DATA).join(path), |_| bytes).await;
+                written.map_err(|error| Error::io(format!("cannot write {path}"), &error))
+            }
+            Preparation::Unfollow => quorate::internal::unfollow(world, Path::new(DATA)).await.map(drop),
+        }
+    }
 }
 
 /// Where a node is. Each time that it moves, it listens on other ports.
@@ -136,18 +158,25 @@ impl Node {
                 places: Arc::clone(&places),
                 enlisted: AtomicBool::new(place < setup.founders || (place >= setup.servers && !setup.managed)),
                 revoked: AtomicBool::new(false),
+                copied: AtomicBool::new(false),
                 old: AtomicBool::new(place < setup.old_servers),
                 stop: Notify::new(),
                 leaves: AtomicBool::new(false),
                 ready: AtomicBool::new(false),
                 id: Mutex::default(),
                 exit: Mutex::default(),
-                peers: Mutex::default(),
+                preparation: Mutex::default(),
                 recovers: AtomicBool::new(false),
                 edits: Mutex::default(),
             })
         });
         nodes.collect()
+    }
+
+    /// A server that is none of the cluster's nodes, and does not run yet. The operator completes its configuration.
+    pub fn outsider(machine: Arc<Machine>, ip: IpAddr, setup: &Setup) -> Arc<Self> {
+        let setup = Setup { founders: 0, servers: 1, old_servers: 0, read_replica: false, ..setup.clone() };
+        Node::all(&[machine], &[ip], &setup).remove(0)
     }
 
     /// Whether it is a server.
@@ -172,8 +201,24 @@ impl Node {
 
     /// Its next process recovers the cluster with this `peers.json`.
     pub fn recover_with(&self, peers: String) {
-        *hold(&self.peers) = Some(peers);
+        self.prepare(Preparation::Write("raft/peers.json", peers.into()));
         self.recovers.store(true, Ordering::Relaxed);
+    }
+
+    /// See [`Preparation`].
+    pub fn prepare(&self, preparation: Preparation) {
+        *hold(&self.preparation) = Some(preparation);
+    }
+
+    /// Gives its machine, which is off, a disk: a copy, or the one that it had.
+    pub fn insert_disk(&self, image: Image, is_copy: bool) {
+        self.machine.put_back(image, is_copy);
+        self.copied.store(is_copy, Ordering::Relaxed);
+    }
+
+    /// Whether its process may refuse to run, again and again, because it is revoked or has a copy of a disk.
+    pub fn may_refuse(&self) -> bool {
+        self.is_revoked() || self.copied.load(Ordering::Relaxed)
     }
 
     /// Changes the configuration of its next processes.
@@ -307,11 +352,10 @@ async fn life(own: Arc<Node>, world: World, time: Arc<dyn Time>) -> Result<Exit>
     if own.is_old() {
         config.supported_version = BASE_VERSION;
     }
-    let peers = hold(&own.peers).clone();
-    if let Some(peers) = peers {
-        let written = small::replace(&world, &Path::new(DATA).join("raft/peers.json"), |_| peers.into_bytes()).await;
-        written.map_err(|error| Error::io("cannot write peers.json", &error))?;
-        *hold(&own.peers) = None;
+    let preparation = hold(&own.preparation).clone();
+    if let Some(preparation) = preparation {
+        preparation.carry_out(&world).await?;
+        *hold(&own.preparation) = None;
     }
     let open: quorate::node::OpenCheckpoint = Box::new({
         let own = own.clone();

@@ -84,6 +84,8 @@ pub struct Setup {
     pub managed: bool,
     /// The place of the host that joins such a cluster only during the faults.
     pub latecomer: Option<usize>,
+    /// Whether there are two servers outside the cluster, for the workload `drills`.
+    pub drills: bool,
 }
 
 /// The settings of autopilot.
@@ -132,6 +134,14 @@ impl Node {
             *key.split('.').fold(&mut file, |place, part| &mut place[part]) = value;
         }
         file
+    }
+
+    /// Its next processes have the configuration of another node, apart from the address and the ports.
+    pub fn configure_like(&self, other: &Node) {
+        let Flags { scalars, lists, .. } = other.flags();
+        let flags = scalars.into_iter().chain(lists);
+        let copied = flags.filter(|flag| flag.key != "bind_addr" && !flag.key.starts_with("ports."));
+        *hold(&self.edits) = copied.map(|flag| (flag.key, flag.value)).collect();
     }
 
     pub(super) fn flags(&self) -> Flags {

@@ -99,6 +99,7 @@ struct Damaged {
 
 /// All nodes, and what is wrong with them.
 pub struct Cluster {
+    /// The outsiders come last.
     nodes: Vec<Arc<Node>>,
     size: Size,
     status: Vec<Status>,
@@ -127,7 +128,8 @@ pub struct Cluster {
 impl Cluster {
     /// Nodes that have just been started, and the sites of their clients.
     pub fn new(scene: &Scene, sites: Vec<Site>, shared: Arc<Shared>, wires: Arc<Wires>) -> Self {
-        let (nodes, plan, usual_latency) = (shared.hosts.clone(), scene.draw.plan.clone(), scene.latency);
+        let nodes = [&shared.hosts[..], &shared.outsiders].concat();
+        let (plan, usual_latency) = (scene.draw.plan.clone(), scene.latency);
         wires.set_latency(usual_latency);
         for Planned { fault, .. } in plan.iter().filter(|planned| planned.fault.kind == Kind::Upgrade) {
             nodes[fault.place].set_old(true);
@@ -172,10 +174,10 @@ impl Cluster {
         super::warnings::judge(&self.shared, now);
         traps::take_sprung().iter().for_each(|sprung| self.spring(hosts, now, sprung));
         let leader = || leader(&self.shared, &self.nodes);
-        for step in self.nemesis.due(now, self.nodes.len(), leader) {
+        for step in self.nemesis.due(now, self.size.nodes, leader) {
             match step {
                 Step::Begin(Fault { trap: Some(trap), .. }, _) => {
-                    traps::set(trap, self.nodes.iter().map(|node| node.machine.clone()).collect());
+                    traps::set(trap, self.shared.hosts.iter().map(|node| node.machine.clone()).collect());
                 }
                 Step::Begin(fault, until) => self.begin(hosts, now, &fault, until),
                 Step::End(fault) => self.end(hosts, now, &fault),
@@ -242,7 +244,8 @@ impl Cluster {
     /// Does to a machine what an audit has asked for.
     fn switch(&mut self, hosts: &mut dyn Hosts, now: Duration, machine: IpAddr, switch: Switch) {
         let Some(place) = self.nodes.iter().position(|node| node.ip == machine) else { return };
-        self.note(now, None, format!("{:<13}{} {}", "final check", self.nodes[place].machine.name, switch.words()));
+        let label = if self.shared.storms() { "operator" } else { "final check" };
+        self.note(now, None, format!("{label:<13}{} {}", self.nodes[place].machine.name, switch.words()));
         self.shared.machines.affect(machine, false);
         match (switch, self.status[place]) {
             (Switch::On, Status::Down(_)) => self.status[place] = Status::Down(now),
@@ -260,11 +263,11 @@ impl Cluster {
                 others.for_each(|node| self.wires.throttle(node.ip, machine, bandwidth));
             }
             (Switch::Isolate, _) => {
-                let fault = Fault::alone(place, self.nodes.len());
+                let fault = Fault::alone(place, self.size.nodes);
                 fault.cuts.iter().for_each(|(from, to)| self.cut(hosts, *from, *to));
             }
             (Switch::Reconnect, _) => {
-                self.end(hosts, now, &Fault::alone(place, self.nodes.len()));
+                self.end(hosts, now, &Fault::alone(place, self.size.nodes));
                 // The engines do not repeat what was lost, so the connections would have gaps.
                 self.wires.reset(machine);
             }
@@ -283,14 +286,16 @@ impl Cluster {
             };
             let refused = self.damaged[place].is_some() && exit.refuses_data();
             let label = if refused || self.excused[place] { "expected" } else { "" };
-            // A revoked host may refuse to run, again and again. That disturbs nobody.
-            if !node.is_revoked() {
+            // Such a refusal disturbs nobody.
+            if node.may_refuse() {
+                event!("refusal", "{} ended: {exit}", node.machine.name);
+            } else {
                 self.note(now, None, format!("{label:<13}{} ended: {exit}", node.machine.name));
             }
             if let Exit::Failed(error) = &exit
                 && !self.excused[place]
                 && !refused
-                && !node.is_revoked()
+                && !node.may_refuse()
             {
                 self.violation.get_or_insert(format!("{} ended without cause: {error}", node.machine.name));
             }
@@ -329,7 +334,7 @@ impl Cluster {
 
     fn spring(&mut self, hosts: &mut dyn Hosts, now: Duration, Sprung { trap, probe, place }: &Sprung) {
         let (fault, until) =
-            (trap.fault(*place, self.nodes.len()), now.saturating_add(trap.duration).min(self.span).max(now));
+            (trap.fault(*place, self.size.nodes), now.saturating_add(trap.duration).min(self.span).max(now));
         if self.status[*place] == Status::Up {
             *self.happened.entry(Kind::Trap).or_default() += 1;
             self.note(now, None, format!("{:<13}at {}, {}", "trap", Host::Node(*place), probe.name));
@@ -508,7 +513,7 @@ impl Cluster {
                 self.drop_process(hosts, place, now + RESPAWN, Kind::Kill);
             }
             Kind::Grow => {
-                while let Some(spare) = self.nodes.iter().position(|node| !node.enlisted()) {
+                while let Some(spare) = self.shared.hosts.iter().position(|node| !node.enlisted()) {
                     self.nodes[spare].enlist();
                     self.status[spare] = Status::Down(now);
                 }

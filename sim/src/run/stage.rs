@@ -34,7 +34,7 @@ const GOODBYES: Duration = Duration::from_secs(3);
 pub struct Stage {
     /// What the seed drew.
     pub scene: Scene,
-    /// The nodes.
+    /// The nodes, and behind them the outsiders.
     pub nodes: Vec<Arc<Node>>,
     /// What is wrong with them.
     pub cluster: Cluster,
@@ -77,7 +77,8 @@ impl Stage {
             machine.gate.set_jitter(scene.jitter);
             machine.gate.set_late(scene.late);
         }
-        let (of_nodes, of_sites) = ips.split_at(scene.nodes());
+        let (of_nodes, of_others) = ips.split_at(scene.nodes());
+        let (of_sites, of_outsiders) = of_others.split_at(of_others.len() - scene.outsiders().len());
         let mut sites: Vec<Site> = of_sites.iter().map(|ip| Site { ip: *ip, players: Vec::new() }).collect();
         for player in scene.cast() {
             let machine = machine(&player.to_string());
@@ -88,7 +89,9 @@ impl Stage {
             sites[site].players.push((machine, player));
         }
         let nodes = Node::all(&machines, of_nodes, &scene.setup);
-        let shared = Shared::new(nodes.clone(), registers, scene.most, scene.progress.clone());
+        let outsiders = scene.outsiders().iter().zip(of_outsiders);
+        let outsiders = Vec::from_iter(outsiders.map(|(name, ip)| Node::outsider(machine(name), *ip, &scene.setup)));
+        let shared = Shared::new(nodes.clone(), outsiders.clone(), registers, scene.most, scene.progress.clone());
         Stage {
             cluster: Cluster::new(
                 &scene,
@@ -97,7 +100,7 @@ impl Stage {
                 Arc::new(Wires::new(scene.seed, of_nodes[..scene.servers()].iter().copied())),
             ),
             scene,
-            nodes,
+            nodes: [nodes, outsiders].concat(),
             shared,
             sites,
             violation: None,
@@ -120,7 +123,7 @@ impl Stage {
     fn play(&self, machine: &Arc<Machine>, player: Player) -> Play {
         let (seed, workload, workloads) =
             (self.scene.seed, self.scene.workload_of(player), self.scene.workloads.clone());
-        let (machine, shared, nodes) = (machine.clone(), self.shared.clone(), self.nodes.clone());
+        let (machine, shared, nodes) = (machine.clone(), self.shared.clone(), self.shared.hosts.clone());
         let last = LastAudits {
             tamper: self.scene.tampers,
             isolation: self.scene.audits_isolation,

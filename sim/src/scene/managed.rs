@@ -21,7 +21,7 @@ pub const NAME: &str = "managed";
 /// Of a thousand seeds that are not small, so many draw it.
 const PER_MILLE: u64 = 50;
 /// By then the first hosts have joined and vote, unless faults keep them from it.
-const FOUNDED: Duration = Duration::from_secs(8);
+pub(super) const FOUNDED: Duration = Duration::from_secs(8);
 
 pub const SCENARIO: Scenario = Scenario {
     name: NAME,
@@ -62,7 +62,7 @@ pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Scenario> {
 }
 
 /// One server founds the cluster, and all others join it.
-fn shape(scene: &mut Scene) {
+pub(super) fn shape(scene: &mut Scene) {
     let mut rng = Rng::named(scene.seed, "managed/shape");
     scene.spare += scene.founders - 1;
     (scene.founders, scene.setup.founders) = (1, 1);

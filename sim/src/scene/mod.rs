@@ -3,6 +3,7 @@
 //! Everything that differs between two runs is in a [`Scene`], so it can be printed, set by hand, and cut down. Who plays in
 //! it is its [cast](Scene::cast). Start with [`Scene::draw`].
 
+mod drills;
 mod fault_points;
 pub mod features;
 mod imports;
@@ -192,6 +193,7 @@ impl Scene {
     pub fn draw(seed: u64, options: &Options) -> Self {
         let script = script::draw(seed, options);
         let scenario = options.scenario.or_else(|| small::draw(seed, options)).or_else(|| managed::draw(seed, options));
+        let scenario = scenario.or_else(|| drills::draw(seed, options));
         let options = &Options { scenario, ..options.clone() };
         let mut rng = Rng::named(seed, "scene");
         let is_short = short::is_short(seed, options);
@@ -335,7 +337,9 @@ impl Scene {
             (scenario.aim)(self);
         }
         self.draw.plan.extend(of_features);
-        if self.setup.managed {
+        if self.setup.drills {
+            drills::plan(self, &options.faults);
+        } else if self.setup.managed {
             managed::plan(self, &options.faults);
         }
         if options.faults.contains(&Kind::Kill) {
@@ -376,11 +380,17 @@ impl Scene {
         self.servers() + self.agents
     }
 
-    /// The hosts' names: nodes, the clients' sites, headquarters.
+    /// The names of the servers that are not of the cluster: a spare machine, and the server of dc2.
+    pub fn outsiders(&self) -> &'static [&'static str] {
+        if self.setup.drills { &["spare", "far"] } else { &[] }
+    }
+
+    /// The hosts' names: nodes, the clients' sites, headquarters, outsiders.
     pub fn hosts(&self) -> Vec<String> {
         let nodes = (1..=self.nodes()).map(|number| format!("n{number}"));
         let sites = (1..=self.sites).map(|number| format!("s{number}"));
-        nodes.chain(sites).chain(self.headquarters.then(|| "hq".into())).collect()
+        let outsiders = self.outsiders().iter().map(|name| name.to_string());
+        nodes.chain(sites).chain(self.headquarters.then(|| "hq".into())).chain(outsiders).collect()
     }
 
     /// A workload, to be changed before the run begins.
@@ -436,8 +446,9 @@ mod tests {
         for feature in ["agents", "gossip", "acl"] {
             assert!(scenes[..500].iter().filter(|scene| has(scene, feature)).count() >= 200, "{feature}");
         }
-        // One workload has a scenario of its own.
-        for workload in WORKLOADS.iter().map(|draw| draw(1)).filter(|one| one.about().name != revocations::NAME) {
+        // These workloads have scenarios of their own.
+        let apart = [revocations::NAME, drills::NAME];
+        for workload in WORKLOADS.iter().map(|draw| draw(1)).filter(|one| !apart.contains(&one.about().name)) {
             let name = workload.about().name;
             let plays = || scenes.iter().filter(|scene| scene.workloads.iter().any(|one| one.about().name == name));
             for feature in

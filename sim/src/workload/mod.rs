@@ -14,6 +14,7 @@ pub mod crowd;
 pub mod datacenters;
 pub mod display;
 pub mod dns;
+pub mod drills;
 pub mod errands;
 pub mod etcd;
 pub mod freshness;
@@ -89,6 +90,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<datacenters::Datacenters>,
     draw::<majority::Majority>,
     draw::<revocations::Revocations>,
+    draw::<drills::Drills>,
 ];
 
 fn draw<W: Workload>(seed: u64) -> Arc<dyn Workload> {

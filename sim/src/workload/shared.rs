@@ -30,7 +30,9 @@ pub struct Shared {
     pub nodes: Vec<SocketAddr>,
     /// The nodes, in the same order.
     pub hosts: Vec<Arc<Node>>,
-    /// How they are set up.
+    /// The servers that are not of the cluster. No client turns to them by itself.
+    pub outsiders: Vec<Arc<Node>>,
+    /// How the nodes are set up.
     pub setup: Setup,
     /// The names of all registers.
     pub registers: Vec<String>,
@@ -75,12 +77,19 @@ pub enum Phase {
 
 impl Shared {
     /// The beginning of a run.
-    pub fn new(hosts: Vec<Arc<Node>>, registers: Vec<String>, most: Option<u32>, progress: Arc<Progress>) -> Arc<Self> {
+    pub fn new(
+        hosts: Vec<Arc<Node>>,
+        outsiders: Vec<Arc<Node>>,
+        registers: Vec<String>,
+        most: Option<u32>,
+        progress: Arc<Progress>,
+    ) -> Arc<Self> {
         let setup = hosts[0].setup.clone();
         Arc::new(Shared {
             nodes: hosts.iter().map(|node| node.http_addr()).collect(),
             machines: Machines::new(setup.timeouts.map(|timeouts| timeouts.reconnect)),
             hosts,
+            outsiders,
             setup,
             cached: Mutex::default(),
             registers,

@@ -278,6 +278,8 @@ impl SimDisk {
         (platter.names, platter.kept_names) = (image.names.clone(), image.names);
         platter.contents = image.contents;
         platter.changes.clear();
+        // The image can be of another disk.
+        platter.created = platter.contents.iter().map(|contents| contents.created).fold(platter.created, u64::max);
         if copied {
             for contents in &mut platter.contents {
                 platter.created += 1;

@@ -37,13 +37,7 @@ impl Admin {
     /// Waits for the first server, creates the token of all other clients, and adds the hosts.
     pub async fn found(&mut self) {
         let shared = self.0.shared.clone();
-        let first = &shared.hosts[0];
-        while !first.machine.disk.names_in(Path::new(DATA)).contains(&"admin.env".into()) {
-            self.0.world.sleep(PAUSE).await;
-        }
-        let file = String::from_utf8_lossy(&first.machine.disk.bytes(&Path::new(DATA).join("admin.env"))).into_owned();
-        let token = file.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN="));
-        self.0.http.token = token.unwrap_or_default().trim_matches('\'').into();
+        self.0.http.token = admin_token(&self.0, &shared.hosts[0]).await;
         hold(&shared.secrets).admin.clone_from(&self.0.http.token);
         let token =
             json!({"AccessorID": ACCESSOR, "SecretID": MANAGEMENT, "Policies": [{"Name": "global-management"}]});
@@ -215,7 +209,7 @@ impl Admin {
     }
 
     /// Repeats a request until it succeeds.
-    async fn insist(&mut self, method: Method, path: &str, body: Value) -> Value {
+    pub async fn insist(&mut self, method: Method, path: &str, body: Value) -> Value {
         loop {
             match self.0.call(method.clone(), path, body.clone()).await {
                 Ok(response) => return response,
@@ -236,6 +230,16 @@ impl Admin {
             self.0.shared.hosts.iter().filter(|node| node.is_member()).map(|node| node.http_addr()).collect();
         self.0.turn();
     }
+}
+
+/// Waits until a first server has written `admin.env`, and returns the token in it.
+pub async fn admin_token(client: &Client, first: &Node) -> String {
+    while !first.machine.disk.names_in(Path::new(DATA)).contains(&"admin.env".into()) {
+        client.world.sleep(PAUSE).await;
+    }
+    let file = String::from_utf8_lossy(&first.machine.disk.bytes(&Path::new(DATA).join("admin.env"))).into_owned();
+    let token = file.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN="));
+    token.unwrap_or_default().trim_matches('\'').into()
 }
 
 /// Whether the leader has this host among Raft's servers.

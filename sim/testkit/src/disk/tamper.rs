@@ -12,7 +12,7 @@ impl SimDisk {
         let platter = self.platter();
         let contents = platter.contents.iter().map(|file| Contents::synced(file.created, file.seen.clone())).collect();
         let fork = SimDisk::new(platter.rng.clone());
-        fork.put_back(Image { names: platter.names.clone(), contents }, true);
+        fork.put_back(Image { names: platter.names.clone(), contents }, false);
         fork
     }
 

@@ -1,0 +1,64 @@
+//! The scenario of copies and drills. One server founds the cluster and the others join it, in half of the runs with join
+//! tokens. Then come the faults, among which one or two nodes change their addresses. The workload `drills` does the rest.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::managed::{self, FOUNDED};
+use super::scenario::Scenario;
+use super::{Options, Scene, small};
+use crate::nemesis::{Fault, Kind, Planned};
+use crate::rng::Rng;
+pub(super) use crate::workload::drills::NAME;
+use crate::workload::drills::{Drills, STORM};
+
+/// Of a thousand seeds that are neither small nor `managed`, so many draw it.
+const PER_MILLE: u64 = 40;
+
+pub const SCENARIO: Scenario = Scenario {
+    name: NAME,
+    about: "old copies of disks boot, a drill runs beside the cluster, addresses change, and all servers are down for long",
+    nodes: None,
+    features: &["agents"],
+    faults: &[Kind::Power, Kind::Kill, Kind::Restart, Kind::Pause, Kind::Partition, Kind::Transfer, Kind::Move],
+    only: &["registers", NAME],
+    shape,
+    aim: |scene| scene.draw.plan.retain(|planned| planned.at > FOUNDED),
+    weight: 0,
+};
+
+/// The scenario, if this seed has it. It has a random stream of its own, so all other seeds draw as they would without it.
+pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Scenario> {
+    let fits = !small::asks_for_more(options, SCENARIO.faults) && !options.features.contains_key("gossip");
+    (fits && Rng::named(seed, "drills/drawn").chance(PER_MILLE)).then_some(&SCENARIO)
+}
+
+fn shape(scene: &mut Scene) {
+    scene.spare = 0;
+    managed::shape(scene);
+    scene.setup.managed = Rng::named(scene.seed, "drills/shape").chance(500);
+    (scene.setup.drills, scene.tampers, scene.span) = (true, false, STORM);
+    scene.agents = scene.agents.min(2);
+}
+
+/// Plans that the other servers join, and the changes of addresses.
+pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
+    // Nobody would find an only server at its new address.
+    if scene.servers() == 1 {
+        return;
+    }
+    let mut rng = Rng::named(scene.seed, "drills/plan");
+    if !scene.setup.managed {
+        let at = Duration::from_millis(rng.between(1_000, 4_000));
+        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, 1) });
+    }
+    // A simulated node moves to other ports, but a successor expects its hosts at its own ports.
+    let moves = allowed.contains(&Kind::Move) && scene.find::<Drills>().is_some_and(|drills| !drills.declares);
+    for among in [scene.servers(), scene.nodes()] {
+        let at = FOUNDED + rng.within(scene.span.saturating_sub(FOUNDED));
+        let fault = Fault::of(Kind::Move, rng.below(among as u64) as usize);
+        if moves && rng.chance(600) {
+            scene.draw.plan.push(Planned { at, until: at + rng.within(Duration::from_secs(4)), fault });
+        }
+    }
+}

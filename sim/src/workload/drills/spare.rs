@@ -1,0 +1,109 @@
+//! The drill: a fork on the spare machine, which the network does not separate from the running cluster.
+//!
+//! It starts from a backup with `init_from`, or from the copy of a server's disk with the configuration of that server. If the
+//! copy refuses to start, the operator recovers it.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use quorate_base::internal::probe;
+use serde_json::{Value, json};
+
+use super::{AGAIN, Drills, FORK, LOCK_DELAY, SIDE, admin_of, grants_no_lock, servers, spare};
+use crate::node::{DATA, Node, Preparation};
+use crate::trace;
+use crate::workload::backups::{restore_into, save};
+use crate::workload::operator::managed::admin_token;
+use crate::workload::{Client, Switch};
+
+const BACKUP: &str = "drill.snap";
+
+/// A drill that has started.
+pub struct Fork {
+    client: Client,
+    /// After a restore, it is for the operator to delay the locks.
+    delays_locks: bool,
+}
+
+/// Takes the data at the time that the seed drew, and starts the drill some seconds later.
+pub async fn start(drills: &Drills, client: &Client) -> Fork {
+    client.world.sleep(drills.drill_at.saturating_sub(trace::now())).await;
+    // A successor can call only the hosts that it knows.
+    while drills.declares && !drills.has_all_hosts.load(Ordering::Relaxed) {
+        client.world.sleep(AGAIN).await;
+    }
+    if drills.from_backup && client.shared.setup.managed {
+        Fork { client: from_backup(client).await, delays_locks: false }
+    } else {
+        Fork { client: from_disk(client).await, delays_locks: true }
+    }
+}
+
+/// Marks the data of the drill as soon as it serves, and checks that it delays its locks.
+pub async fn watch(Fork { mut client, delays_locks }: Fork) {
+    let locker = admin_of(&client, spare(&client.shared));
+    let time = if delays_locks { LOCK_DELAY - AGAIN * 5 } else { Duration::ZERO };
+    let mark = async {
+        while client.put(SIDE, FORK.into()).await.is_err() {
+            client.world.sleep(AGAIN).await;
+        }
+    };
+    tokio::join!(mark, grants_no_lock(locker, time));
+}
+
+async fn from_backup(client: &Client) -> Client {
+    let (shared, mut client) = (&client.shared, client.beside("backup", &client.shared.nodes[..1]));
+    let backup = loop {
+        match save(&mut client, "").await {
+            Ok((backup, _)) => break backup,
+            Err(_) => client.world.sleep(AGAIN).await,
+        }
+    };
+    let spare = spare(shared);
+    spare.prepare(Preparation::Write(BACKUP, backup.to_vec()));
+    spare.edit(&[("init_from", json!(format!("{DATA}/{BACKUP}")))]);
+    switch_on(&mut client, spare).await;
+    client.http.turn_to(spare.http_addr());
+    client.http.token = admin_token(&client, spare).await;
+    while restore_into(&mut client, backup.clone()).await.is_err() {
+        client.world.sleep(AGAIN).await;
+    }
+    probe!("a drill starts from a backup");
+    client
+}
+
+async fn from_disk(client: &Client) -> Client {
+    let (shared, spare) = (&client.shared, spare(&client.shared));
+    let mut client = client.beside("disk", &shared.nodes[..1]);
+    // A server that is just joining has nothing to recover.
+    let source = *client.rng.pick(&Vec::from_iter(servers(shared)));
+    let votes = |servers: Value| {
+        let mut servers = servers["Servers"].as_array().into_iter().flatten();
+        servers.any(|server| server["Node"] == source.machine.name && server["Voter"] == true)
+    };
+    let mut there = admin_of(&client, source);
+    while !there.get("/v1/operator/raft/configuration?stale").await.is_ok_and(votes) {
+        there = admin_of(&client, source);
+        client.pause(20, 100).await;
+    }
+    let id = source.id();
+    spare.insert_disk(source.machine.image(), true);
+    spare.configure_like(source);
+    switch_on(&mut client, spare).await;
+
+    client.world.sleep(AGAIN * 3).await;
+    if spare.machine.boots() > 1 {
+        shared.machines.switch(spare.ip, Switch::Off);
+        spare.recover_with(json!([{"id": id, "address": spare.rpc_addr()}]).to_string());
+        client.world.sleep(AGAIN).await;
+        shared.machines.switch(spare.ip, Switch::On);
+        probe!("a drill recovers the copy of a disk");
+    }
+    admin_of(&client, spare)
+}
+
+async fn switch_on(client: &mut Client, spare: &Node) {
+    client.pause(1, 15_000).await;
+    spare.enlist();
+    client.shared.machines.switch(spare.ip, Switch::On);
+}
