@@ -80,6 +80,36 @@ fn a_file_keeps_its_form_its_link_and_its_readers() {
     let output = cluster.command(&["rotate", "admin", "-token-file=link"]).output().unwrap();
     assert!(stderr(&output).contains("The file link has the new token"), "{output:?}");
     assert!(cluster.accepts(fs::read_to_string(&real).unwrap().trim()) && !cluster.accepts(&cluster.token));
+    // The file may have been for a restored copy of this cluster.
+    let kept = format!("link.before-{}", token_in(&stderr(&output)));
+    assert_eq!(fs::read_to_string(cluster.dir.path().join(kept)).unwrap().trim(), cluster.token);
+}
+
+#[test]
+fn a_context_stops_trusting_a_stolen_ca() {
+    let cluster = Cluster::start();
+    let (contexts, token) = (cluster.dir.path().join("contexts.json"), format!("-token={}", cluster.token));
+    let add =
+        |name| cluster.command(&["context", "add", &token, name]).env("QUORATE_CONTEXTS", &contexts).output().unwrap();
+    assert!(add("prod").status.success());
+    let saved = || {
+        let text = fs::read_to_string(&contexts).unwrap();
+        regex::Regex::new("BEGIN CERTIFICATE-----[^-]*")
+            .unwrap()
+            .find_iter(&text)
+            .map(|it| it.as_str().to_owned())
+            .collect::<Vec<_>>()
+    };
+    let in_context = |args: &[&str]| {
+        let mut command = Command::new(program());
+        let output =
+            command.args(args).arg("-context=prod").env_clear().env("QUORATE_CONTEXTS", &contexts).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    let stolen = saved();
+    in_context(&["rotate", "ca", "-compromised"]);
+    assert!(!stolen.is_empty() && saved().iter().all(|certificate| !stolen.contains(certificate)));
+    in_context(&["members"]);
 }
 
 #[test]

@@ -16,6 +16,7 @@ use crate::cli::context::Context;
 use crate::cli::contexts;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::http::Http;
+use crate::storage::small;
 
 const ADMIN: &str = "/v1/operator/rotation/admin";
 
@@ -40,9 +41,12 @@ pub(super) async fn rotate(
         None => own_file(cx, token.as_deref()).await,
     };
     let new: AdminToken = send(old, Method::PUT, ADMIN, Vec::new()).await?;
+    if let Some(file) = env_file.as_ref().filter(|_| flags.env_file.is_none() && http.has_address_flag()) {
+        keep_old_token(cx, file, &new).await?;
+    }
     publish(cx, env_file.as_ref(), &new, token.as_deref()).await?;
     if new.replaces_caller {
-        Box::pin(renew_source(cx, http, &new.secret_id)).await?;
+        Box::pin(renew_source(cx, http, &new)).await?;
     }
     let client = http.client_with(cx, Some(&new.secret_id)).await?;
     let deleted = send::<bool>(&client, Method::DELETE, ADMIN, Vec::new()).await;
@@ -127,12 +131,29 @@ async fn publish(
     )?)
 }
 
+/// A restore gives two clusters the same token, so a file that does not name this cluster may have another one's only copy.
+async fn keep_old_token(cx: &mut Context, file: &TokenFile, new: &AdminToken) -> anyhow::Result<()> {
+    let Some(old) = file.tokens().into_iter().find(|token| *token != new.secret_id) else { return Ok(()) };
+    let path = file.path.with_added_extension(format!("before-{}", new.accessor_id));
+    let (name, text) = (path.display(), format!("{old}\n"));
+    let kept = small::replace(&cx.world, &path, |_| text.into_bytes()).await;
+    kept.with_context(|| {
+        format!("cannot keep the old token in {name}, so it stays valid: name the file with -env-file")
+    })?;
+    Ok(writeln!(
+        cx.err,
+        "==> The old token is in {name}. Delete that, unless a restored copy or its original needs it."
+    )?)
+}
+
 /// Gives the new token to the token file or the context from which this command has the old one.
-async fn renew_source(cx: &mut Context, http: &HttpFlags, secret: &str) -> anyhow::Result<()> {
+async fn renew_source(cx: &mut Context, http: &HttpFlags, new: &AdminToken) -> anyhow::Result<()> {
+    let secret = &*new.secret_id;
     if let Some(path) = http.token_file(cx) {
         let name = path.display();
         match TokenFile::open(&cx.world, &path).await {
             Ok(file) if file.tokens().len() == 1 => {
+                keep_old_token(cx, &file, new).await?;
                 let stored = file.store(&cx.world, secret).await;
                 stored.with_context(|| format!("cannot write {name}, so the old token stays valid"))?;
                 writeln!(cx.err, "==> The file {name} has the new token.")?;

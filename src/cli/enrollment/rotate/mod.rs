@@ -9,6 +9,7 @@ mod admin;
 mod datacenters;
 mod overlap;
 mod report;
+mod stolen_ca;
 mod token_file;
 
 use std::collections::BTreeSet;
@@ -167,6 +168,9 @@ pub async fn run(cx: &mut Context, command: Rotate) -> anyhow::Result<ExitCode> 
             writeln!(cx.out, "\nIn this datacenter:")?;
         }
         status = Box::pin(rotate(cx, &client, path, request, &last)).await?;
+    }
+    if compromised && status.secrets.contains(&RotatedSecret::Ca) {
+        Box::pin(stolen_ca::replace_in_contexts(cx, &http, &last.ca, &status.ca)).await?;
     }
     if compromised && !is_gossip_only {
         report::remaining(cx, &client, &status, new_admin).await?;

@@ -1,0 +1,59 @@
+//! Takes a stolen CA out of the saved contexts, where it would let the thief pose as a server and collect the new token.
+
+use crate::cli::context::Context;
+use crate::cli::contexts;
+use crate::cli::http_flags::HttpFlags;
+
+/// Only the contexts with this command's address get the `new` CA, because a restored copy of the cluster keeps the `stolen` one.
+pub(super) async fn replace_in_contexts(
+    cx: &mut Context,
+    http: &HttpFlags,
+    stolen: &str,
+    new: &str,
+) -> anyhow::Result<()> {
+    let address = http.chosen(cx).await?.map(|chosen| chosen.saved.address.clone());
+    // The rotation does not depend on that file.
+    let all = contexts::file::read(cx).await.unwrap_or_default().contexts;
+    for (name, saved) in all {
+        if !saved.ca.as_ref().is_some_and(|ca| share_a_certificate(ca, stolen)) {
+            continue;
+        }
+        let shown = name.escape_debug();
+        if Some(&saved.address) != address.as_ref() {
+            let cure = format!("If it is for this cluster, run: quorate context add -ca-file=FILE {shown}");
+            writeln!(cx.err, "Warning: the context {shown} still trusts the stolen CA. {cure}")?;
+            continue;
+        }
+        contexts::file::update(cx, |file| {
+            if let Some(saved) = file.contexts.get_mut(&name) {
+                saved.ca = Some(new.into());
+            }
+            Ok(())
+        })
+        .await?;
+        writeln!(cx.err, "==> The context {shown} has the new CA.")?;
+    }
+    Ok(())
+}
+
+fn share_a_certificate(one: &str, other: &str) -> bool {
+    let bodies = |pem: &str| {
+        let blocks = pem.split("-----BEGIN CERTIFICATE-----").skip(1).filter_map(|block| block.split('-').next());
+        Vec::from_iter(blocks.map(|body| String::from_iter(body.split_whitespace())))
+    };
+    let others = bodies(other);
+    bodies(one).iter().any(|body| others.contains(body))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn certificates_are_compared_without_their_line_breaks() {
+        let pem = |body| format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n");
+        let bundle = pem("AAAA") + &pem("BB\r\nBB");
+        assert!(share_a_certificate(&pem("BBBB"), &bundle));
+        assert!(!share_a_certificate(&pem("CCCC"), &bundle) && !share_a_certificate("", &bundle));
+    }
+}
