@@ -55,6 +55,14 @@ pub(super) fn has_any(root: &[u8]) -> bool {
     subject::extension(root, NAME_CONSTRAINTS).is_some()
 }
 
+/// The name constraints of a certificate, for another certificate.
+pub(super) fn copy(certificate: &[u8]) -> Option<rcgen::CustomExtension> {
+    let value = subject::extension(certificate, NAME_CONSTRAINTS)?;
+    let mut extension = rcgen::CustomExtension::from_oid_content(&[2, 5, 29, 30], value.into());
+    extension.set_criticality(true);
+    Some(extension)
+}
+
 /// Verifies a leaf as a proxy would.
 pub(super) fn verify(world: &World, root: &CertificateDer<'_>, leaf: &CertificateDer<'_>) -> Result<(), webpki::Error> {
     let store = RootCertStore { roots: vec![webpki::anchor_from_trusted_cert(root)?.to_owned()] };

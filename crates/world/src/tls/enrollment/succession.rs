@@ -250,7 +250,7 @@ pub fn cross_sign(world: &World, former: (&str, &str), next: &Issued) -> Result<
     {
         return Ok(String::new());
     }
-    certify(world, former, next)
+    certify(world, former, next, None)
 }
 
 /// Adds a self-signed copy to a CA, so that `tls/ca.pem` no longer needs its issuers. They would also vouch for a stolen
@@ -259,8 +259,11 @@ pub fn cross_sign(world: &World, former: (&str, &str), next: &Issued) -> Result<
 /// # Errors
 /// A certificate or the key cannot be read.
 pub fn isolate(world: &World, ca: Issued) -> Result<Issued> {
-    let copy = certify(world, (&ca.certificate, &ca.key), &ca)?;
-    Ok(Issued { certificate: pem_of(&Parts::of(&ca.certificate).chain) + &copy, key: ca.key })
+    let chain = Parts::of(&ca.certificate).chain;
+    // As a root, the CA would otherwise count for every name. The nearest constraints are usually the narrowest.
+    let constraints = chain.iter().find_map(|certificate| constraints::copy(certificate));
+    let copy = certify(world, (&ca.certificate, &ca.key), &ca, constraints)?;
+    Ok(Issued { certificate: pem_of(&chain) + &copy, key: ca.key })
 }
 
 fn read_subject(ca: &str) -> Result<subject::Subject> {
@@ -268,11 +271,17 @@ fn read_subject(ca: &str) -> Result<subject::Subject> {
 }
 
 /// Another certificate for the name and the key of a CA, which ends with its issuer.
-fn certify(world: &World, (issuer, issuer_key): (&str, &str), ca: &Issued) -> Result<String> {
+fn certify(
+    world: &World,
+    (issuer, issuer_key): (&str, &str),
+    ca: &Issued,
+    constraints: Option<rcgen::CustomExtension>,
+) -> Result<String> {
     let (subject, key) = (read_subject(&ca.certificate)?, CaKey::from_pem(&ca.key)?);
     let life = Duration::from_millis(end(issuer).saturating_sub(world.clock.wall().0));
     let mut params = issue::authority_params(world, &Wanted { life, ..Wanted::default() })?;
     params.not_before = time::OffsetDateTime::UNIX_EPOCH;
+    params.custom_extensions.extend(constraints);
     params.key_identifier_method = match subject.key_id.is_empty() {
         true => cluster_ca::key_id(key.der_bytes()),
         false => KeyIdMethod::PreSpecified(subject.key_id),
@@ -357,6 +366,20 @@ mod tests {
         assert!(have_same_chain(&given, &isolated.certificate));
         let lineage = Lineage { present: &isolated.certificate, ..Lineage::default() };
         assert_eq!([lineage.rejecting_with_file(lineage.present), lineage.rejecting_with_root(&given)], [[], []]);
+    }
+
+    #[test]
+    fn an_isolated_ca_keeps_the_name_constraints_of_its_issuer() {
+        let world = &real::world();
+        let root = issue::authority(world, names(&["corp.test"])).unwrap();
+        let isolated = isolate(world, intermediate(world, &root)).unwrap();
+        let copy = anchor(certificates(&isolated.certificate).last().unwrap()).unwrap();
+        let is_accepted = |name| {
+            let public = KeyPair::new(world).unwrap().public;
+            verify(world, &copy, &[], &cluster_ca::sign(world, pair(&isolated), &names(&[name]), public).unwrap())
+                .is_ok()
+        };
+        assert_eq!(["a.corp.test", "bank.test"].map(is_accepted), [true, false]);
     }
 
     #[test]
