@@ -231,6 +231,28 @@ fn health_outlives_the_token_of_a_service() {
 }
 
 #[test]
+fn a_success_at_a_new_port_does_not_count_for_the_old_one() {
+    let site = Site::start();
+    let (web, node) = (site.token(&["service:web:write"]), site.token(&["node:c1:write", "service_prefix::read"]));
+    let config = |port: u16| {
+        let checks = json!([{"id": "ttl", "ttl": "1h", "status": "critical"}, {"id": "other", "ttl": "1h", "status": "passing"}]);
+        json!({"acl": acl(json!({"agent": node})), "service": {"name": "web", "port": port, "token": web, "checks": checks}})
+    };
+    let mut client = site.client("c1", config(8080));
+    wait_until("the service", || site.check("c1", "other")["Status"] == "passing");
+    let token = format!("/v1/acl/token/{}", site.accessor(&web));
+    assert_eq!(request(site.server.http, "DELETE", &token, &[("X-Consul-Token", ROOT)], b"").unwrap().status, 200);
+    client.kill();
+
+    let client = site.client("c1", config(9090));
+    wait_until("the problem", || get(&client, ROOT, "/v1/agent/problems").text().contains("sync_refused"));
+    allowed(&client, ROOT, "/v1/agent/check/pass/ttl", Value::Null);
+    allowed(&client, ROOT, "/v1/agent/check/fail/other", Value::Null);
+    wait_until("the failure", || site.check("c1", "other")["Status"] == "critical");
+    assert_eq!(site.check("c1", "ttl")["Status"], "critical");
+}
+
+#[test]
 fn an_agent_without_an_acl_block_checks_tokens_also_after_a_restart_without_servers() {
     let mut site = Site::start();
     let mut client = site.client("c1", json!({}));

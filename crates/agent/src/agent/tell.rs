@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::secret::Secret;
-use crate::state::catalog::{Check, Node};
+use crate::state::catalog::{Check, Node, Status};
 use crate::state::session::SERF_HEALTH;
 use crate::state::{Catalog, Command, Registration};
 use crate::world::{FaultPoint, Instant};
@@ -228,7 +228,13 @@ impl Batch {
     async fn report_health(&self, agent: &Inner) -> Result<(), SyncError> {
         let Command::Register(denied) = &self.command else { return Ok(()) };
         let own = Credential::AGENT.resolve(&agent.tokens);
-        let reports = denied.checks.iter().map(|check| {
+        // If the catalog has refused a service, it may have an older address for it, about which a success says nothing.
+        let is_outdated = |check: &Check| {
+            let service = Item::Service(check.service_id.to_ascii_lowercase());
+            denied.service.is_some() || agent.refused().reason(&service).is_some()
+        };
+        let reported = denied.checks.iter().filter(|check| check.status == Status::Critical || !is_outdated(check));
+        let reports = reported.map(|check| {
             let report =
                 Registration { node: agent.node.clone(), checks: vec![check.clone()], ..Registration::default() };
             agent.servers.sync(Command::Register(Box::new(report)), &own)
