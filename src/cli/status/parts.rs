@@ -344,8 +344,15 @@ fn backup(diagnosis: &Diagnosis, now: WallTime) -> Part {
     if !plain.is_empty() && plain.len() < scheduled.len() {
         faults.push(format!("not encrypted on {}: set backup.recipients there too", names(&plain)));
     }
+    let is_encrypted = file.name.ends_with(".age");
+    if backups.encrypted && !is_encrypted {
+        faults.push("it is not encrypted, because it is older than backup.recipients".into());
+    }
+    if file.size == 0 {
+        faults.push("the file is empty".into());
+    }
     let level = if faults.is_empty() { Level::Ok } else { Level::Warning };
-    let encryption = if plain.is_empty() { ", encrypted" } else { "" };
+    let encryption = if plain.is_empty() && is_encrypted { ", encrypted" } else { "" };
     let summary = format!("{} ago on {}, {}{encryption}", span(age), name(node), HumanBytes(file.size));
     Part::new(level, summary, facts).with_lines(faults)
 }

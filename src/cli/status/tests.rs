@@ -169,13 +169,20 @@ fn an_old_backup_and_an_expired_certificate_are_not_well() {
 #[test]
 fn a_backup_is_well_if_one_is_current_and_all_servers_encrypt() {
     let server = |node: &str, minute: u8, outdated: bool, encrypted: bool| {
-        let files = [json!({"Time": format!("1970-01-01T23:{minute}:00Z")})];
+        let files = [json!({"Name": "a.snap.age", "Size": 7, "Time": format!("1970-01-01T23:{minute}:00Z")})];
         json!({"Node": node, "Backups": {"Interval": "1h", "Outdated": outdated, "Encrypted": encrypted, "Files": files}})
     };
     let screen = |details: Value| shown(&Readings { diagnosis: read(json!({"Details": details})), ..healthy() }, false);
     let (level, text) = screen(json!([server("h1", 50, true, true), server("h2", 40, false, true)]));
-    assert!(level == Level::Ok && text.contains("20m ago on h2, 0 B, encrypted"), "{text}");
+    assert!(level == Level::Ok && text.contains("20m ago on h2, 7 B, encrypted"), "{text}");
+    let with = |field: &str, value: Value| {
+        let mut details = server("h1", 50, false, true);
+        details["Backups"]["Files"][0][field] = value;
+        json!([details])
+    };
     for (details, fault) in [
+        (with("Name", json!("a.snap")), "older than backup.recipients"),
+        (with("Size", json!(0)), "the file is empty"),
         (json!([server("h1", 50, true, true)]), "older than the last rotation"),
         (json!([server("h1", 50, false, true), server("h2", 40, false, false)]), "not encrypted on h2"),
         (json!([{"Backups": {"Interval": "1h"}}]), "no server has a file"),
