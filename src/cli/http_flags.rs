@@ -190,6 +190,11 @@ impl HttpFlags {
         Ok((address.map(|address| address.variable()), saved))
     }
 
+    /// Whether a flag has replaced the address that came with the token.
+    pub(super) fn has_address_flag(&self) -> bool {
+        self.http_addr.is_some()
+    }
+
     /// If the token of this command comes from a context, replaces or removes it in every context that has it for the
     /// same address. Returns the names of these contexts. Another address can be another cluster with the same token,
     /// as after a restore.
@@ -305,7 +310,11 @@ impl HttpFlags {
         let address = match self.given_address(cx)? {
             Some((_, address)) => self.http_addr.is_some().then_some(address),
             None => {
-                all.extend(chosen.map(|it| (LOCK_TARGET_VARIABLE, format!("{} {}", it.name, it.address.variable()))));
+                // The child would have inherited a context that the variable names, so there it means the host too.
+                let own_choice = chosen.filter(|_| self.context.is_some() || (cx.var)(CONTEXT_VARIABLE).is_none());
+                all.extend(
+                    own_choice.map(|it| (LOCK_TARGET_VARIABLE, format!("{} {}", it.name, it.address.variable()))),
+                );
                 chosen.map(|chosen| chosen.address.clone())
             }
         };

@@ -216,6 +216,9 @@ fn every_command_reaches_only_what_was_named() {
     let path = program().display().to_string();
     run_at(home.path(), &of_other, &["lock", "-context=real", "-shell=false", "job", &path, "leave"]);
     assert_eq!(Vec::from_iter(std::mem::take(&mut *seen.lock().unwrap())), ["local with the token none"]);
+    // A context in a variable names the host for the child too.
+    run_at(home.path(), &[("QUORATE_CONTEXT", "real")], &["lock", "-shell=false", "job", &path, "maint"]);
+    assert_eq!(Vec::from_iter(std::mem::take(&mut *seen.lock().unwrap())), [""; 0]);
 
     for (command, arguments) in command_lines(&agent, &home).into_iter().filter(|(command, _)| command != "context add")
     {
