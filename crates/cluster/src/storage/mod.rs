@@ -17,6 +17,6 @@ pub use wal::Wal;
 
 /// What an operator does if this server must not use its data again.
 pub const CURE: &str = "This server's data cannot be trusted: remove the server from its cluster (quorate operator raft \
-                        remove-peer), move its data directory away and start it again, so that it joins as a new server and \
-                        gets the data from the others; if it is the only server, restore a backup; if most \
+                        remove-peer), move its data directory away and start it again without -init, so that it joins as a new \
+                        server and gets the data from the others; if it is the only server, restore a backup; if most \
                         servers are lost, see quorate operator raft recover";
