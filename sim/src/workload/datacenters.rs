@@ -92,7 +92,7 @@ impl Workload for Datacenters {
     }
 
     fn fits(&self, setup: &Setup) -> bool {
-        setup.federated
+        setup.federated && !setup.drills
     }
 
     fn about(&self) -> About {
