@@ -4,6 +4,7 @@
 
 pub use crate::api::config_entry::ext::ConfigEntryExt;
 pub use crate::api::json::ext::WriterExt;
+pub use crate::api::listed_join_token::ListedJoinToken;
 pub use crate::api::restore::{RestoreReport, RevivedToken};
 pub use crate::api::successor::SuccessorStatus;
 pub use crate::pattern::metered::{metered_captures, metered_pattern};

@@ -39,6 +39,7 @@ pub mod enrollment {
     pub use crate::state::enrollment::rotation::{
         FormerCa, NextCa, OtherCas, RotationAction, RotationPlan, RotationProgress, RotationRow,
     };
+    pub use crate::state::enrollment::token_labels::datacenter_of_token;
     pub use crate::state::enrollment::view::EnrollmentView;
 
     /// See `limits::MAX_FORMER_CAS`.

@@ -149,6 +149,8 @@ def cluster(op):
     op.check("join-token enable", {"Enforced": True})
     op.check("join-token enforce", {"Enforced": True})
     assert op.type(op.with_flag("join-token disable"), codes=[1]) == "", "a cluster of -init cannot go back"
+    for line in ("operator declare-successor", "operator unfollow dc2"):
+        assert op.type(op.with_flag(line), codes=[1]) == "", "this cluster is no fork, and has followed none"
 
 
 def files(op):

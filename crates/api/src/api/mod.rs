@@ -28,6 +28,7 @@ pub mod intention;
 pub mod join_token;
 pub mod json;
 pub mod kv;
+pub(crate) mod listed_join_token;
 pub mod lock;
 pub mod login;
 pub mod metrics;

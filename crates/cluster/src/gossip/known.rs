@@ -35,6 +35,14 @@ stored!(FormerCluster, "former cluster", version 1);
 impl FormerCluster {
     /// Its name in a data directory.
     pub const FILE: &str = "former-cluster";
+    /// The file with the id of the fork from which an operator has last taken the agent back.
+    pub const REJECTED_FILE: &str = "rejected-cluster-id";
+
+    /// Whether [`FormerCluster::put_back`] has taken the agent back from this fork. A file that cannot be read counts as a yes.
+    pub async fn has_rejected(world: &World, dir: &Path, fork: Uuid) -> bool {
+        let stored = small::read(world, &dir.join(Self::REJECTED_FILE)).await;
+        stored.map_or(true, |text| text.is_some_and(|text| text.trim_ascii() == fork.to_string().as_bytes()))
+    }
 
     /// # Errors
     /// The file cannot be read.
@@ -48,6 +56,11 @@ impl FormerCluster {
     /// # Errors
     /// Those of the disk. It is safe to do this again.
     pub async fn put_back(&self, world: &World, members_file: &Path) -> io::Result<()> {
+        // An earlier attempt may have put back the id already.
+        let fork = small::read(world, &members_file.with_file_name(CLUSTER_FILE)).await?;
+        if let Some(fork) = fork.filter(|text| text.trim_ascii() != self.id.to_string().as_bytes()) {
+            small::replace(world, &members_file.with_file_name(Self::REJECTED_FILE), |_| fork).await?;
+        }
         let members = String::from_iter(self.members.iter().map(|address| format!("{address}\n")));
         small::replace(world, members_file, |_| members.into_bytes()).await?;
         small::replace(world, &members_file.with_file_name(CLUSTER_FILE), |_| format!("{}\n", self.id).into_bytes())

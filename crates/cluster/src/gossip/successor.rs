@@ -105,7 +105,12 @@ impl Inner {
         let (Area::Wan { directory, .. }, Some(cluster)) = (&self.area, cluster) else { return Ok(()) };
         let Some((original, addresses)) = directory.original_of(&peer.datacenter, cluster) else { return Ok(()) };
         let has_original = self.any_serves(&addresses, original).await;
-        let sighting = ForkSighting { has_original, is_dialed: addresses.contains(&peer.address), is_declared };
+        let sighting = ForkSighting {
+            has_original,
+            is_dialed: addresses.contains(&peer.address),
+            is_declared,
+            is_rejected: false,
+        };
         sighting.may_follow().map_err(|stay| Error::Operator(format!("{} does not count: {stay}", peer.name)))
     }
 
@@ -209,6 +214,10 @@ impl Inner {
             has_original: self.any_serves(&addresses, original).await,
             is_dialed: configured || is_member || addresses.contains(&at),
             is_declared: known.is_declared,
+            is_rejected: match self.settings.known.as_ref().and_then(|file| file.parent()) {
+                Some(dir) => known::FormerCluster::has_rejected(&self.world, dir, fork).await,
+                None => false,
+            },
         };
         sighting.may_follow().inspect_err(|stay| tracing::debug!(%at, "this agent does not follow: {stay}")).is_ok()
     }

@@ -213,7 +213,8 @@ fn only_who_has_the_key_and_comes_from_an_allowed_network_takes_part() {
         let one = with(0, "a", "127.0.0.0/8").await;
         let at = [one.address().to_string()];
         let stranger = with(1, "b", "127.0.0.0/8").await;
-        assert!(stranger.join(&at).await.unwrap_err().to_string().contains("encrypt"));
+        let refused = stranger.join(&at).await.unwrap_err().to_string();
+        assert!(refused.contains("key"), "{refused}");
         let open = start(&world, 1, &[]).await;
         assert!(open.join(&at).await.is_err() && one.join(&[open.address().to_string()]).await.is_err());
         let picky = with(1, "a", "10.0.0.0/8").await;
@@ -257,7 +258,7 @@ async fn start_server(world: &World, listen: SocketAddr, (id, cluster): (u128, u
 }
 
 #[test]
-fn a_client_follows_a_recovered_cluster_although_the_old_one_answers_and_never_goes_back() {
+fn a_client_follows_a_recovered_cluster_once_the_old_one_is_gone_and_never_goes_back() {
     const OLD: u128 = 7 << 64;
     real::block_on(|world: World| async move {
         let any = "127.0.0.1:0".parse().unwrap();
@@ -269,9 +270,15 @@ fn a_client_follows_a_recovered_cluster_although_the_old_one_answers_and_never_g
             world.sleep(Duration::from_millis(10)).await;
         }
         let survivor = start_server(&world, at, (9, OLD + 1)).await;
+        assert!(client.join(&[at.to_string()]).await.is_err(), "the old cluster still answers");
+        lost.shutdown().await;
+        while client.join(&[at.to_string()]).await.is_err() {
+            world.sleep(Duration::from_millis(10)).await;
+        }
         for gossip in [&survivor, &client] {
             knows(gossip, &[("one", Life::Alive), ("two", Life::Alive)]).await;
         }
+        let lost = start_server(&world, any, (8, OLD)).await;
         assert!(client.join(&[lost.address().to_string()]).await.is_err());
         assert_eq!(client.inner.rpc_identity.cluster(), Some(Uuid::from_u128(OLD + 1)));
     })

@@ -59,6 +59,8 @@ pub struct ForkSighting {
     pub is_dialed: bool,
     /// An administrator has declared the fork the successor.
     pub is_declared: bool,
+    /// An operator has taken the follower back from this fork.
+    pub is_rejected: bool,
 }
 
 /// Why a follower stays with its cluster.
@@ -68,6 +70,8 @@ pub enum Stay {
     OriginalAnswers,
     #[error("it is a fork at a new address. If it replaces its original, run quorate operator declare-successor there")]
     Undeclared,
+    #[error("quorate operator unfollow has rejected this fork. To replace its original, make a new fork")]
+    Rejected,
 }
 
 impl ForkSighting {
@@ -80,6 +84,9 @@ impl ForkSighting {
         // Whoever has stolen a backup can declare a successor too, so nothing takes a host from a cluster that runs.
         if self.has_original {
             return Err(Stay::OriginalAnswers);
+        }
+        if self.is_rejected {
+            return Err(Stay::Rejected);
         }
         if self.is_dialed || self.is_declared { Ok(()) } else { Err(Stay::Undeclared) }
     }
@@ -98,8 +105,9 @@ mod tests {
             (true, true, false, Err(Stay::OriginalAnswers)),
             (true, false, true, Err(Stay::OriginalAnswers)),
         ] {
-            let sighting = ForkSighting { has_original, is_dialed, is_declared };
+            let sighting = ForkSighting { has_original, is_dialed, is_declared, is_rejected: false };
             assert_eq!(sighting.may_follow(), expected, "{sighting:?}");
+            assert!(ForkSighting { is_rejected: true, ..sighting }.may_follow().is_err(), "{sighting:?}");
         }
     }
 

@@ -13,6 +13,7 @@ use uuid::Uuid;
 use super::cluster::FORK_VERSION;
 use super::declared::Rows;
 use super::enrollment::datacenters::{Datacenter, Report};
+use super::enrollment::roll::Roll;
 use super::internal_command::InternalCommand;
 use super::lifecycle::{Lifecycle, Restore};
 use super::refusal::Result;
@@ -56,6 +57,8 @@ pub struct FollowedRow {
     pub former: Datacenter,
     /// In milliseconds since 1970.
     pub time: u64,
+    /// The fork, once an operator has taken this datacenter back from it.
+    pub rejected: Option<Arc<Roll>>,
 }
 
 /// The reply is `false` if a change does not apply. Add new changes at the end.
@@ -119,7 +122,12 @@ impl<'a> ForkView<'a> {
     }
 
     pub fn followed(self) -> impl Iterator<Item = &'a FollowedRow> {
-        self.0.fork.followed.prefix(b"", None).map(|(_, row)| &**row)
+        self.0.fork.followed.prefix(b"", None).map(|(_, row)| &**row).filter(|row| row.rejected.is_none())
+    }
+
+    /// The fork of the datacenter with this name that this one must not follow again.
+    pub fn rejected(self, name: &str) -> Option<&'a Roll> {
+        self.0.fork.followed.get(name.as_bytes())?.rejected.as_deref()
     }
 
     /// Whether a restore of this backup would lose revocations or rotations that the backup of `-init-from` has. After that
@@ -193,16 +201,19 @@ impl State {
                 tables(self).followed.remove(name.as_bytes());
             }
         }
-        tables(self).followed.insert(Key::from(&*former.name), FollowedRow { former, time: now });
+        tables(self).followed.insert(Key::from(&*former.name), FollowedRow { former, time: now, rejected: None });
         Ok(true)
     }
 
     /// A datacenter that was revoked since stays revoked.
     fn unfollow_datacenter(&mut self, name: &str) -> bool {
-        let Some(row) = self.fork.followed.get(name.as_bytes()).cloned() else { return false };
+        let Some(row) = ForkView::of(self).followed().find(|row| row.former.name == name).cloned() else {
+            return false;
+        };
+        let rejected = self.enrollment().datacenters().get(name).map(|fork| fork.datacenter.roll.clone());
         let is_back = self.put_back_datacenter(row.former.clone());
         if is_back {
-            tables(self).followed.remove(name.as_bytes());
+            tables(self).followed.insert(Key::from(name), FollowedRow { rejected, ..row });
         }
         is_back
     }

@@ -18,6 +18,11 @@ pub enum InternalCommand {
     Fork(ForkChange),
     /// Takes back the beginning of a move to join tokens, unless a host has enrolled.
     CancelMove,
+    /// Notes that the join token with this id is for the servers of another datacenter.
+    LabelJoinToken {
+        id: String,
+        datacenter: String,
+    },
 }
 
 /// Keeps an [`InternalCommand`] out of the public API.
@@ -35,7 +40,9 @@ impl SealedCommand {
     /// See [`Command::first_version`].
     pub(super) fn first_version(&self) -> u8 {
         match *self.0 {
-            InternalCommand::Fork(_) | InternalCommand::CancelMove => FORK_VERSION,
+            InternalCommand::Fork(_) | InternalCommand::CancelMove | InternalCommand::LabelJoinToken { .. } => {
+                FORK_VERSION
+            }
         }
     }
 
@@ -44,6 +51,7 @@ impl SealedCommand {
         match &*self.0 {
             InternalCommand::Fork(change) => state.change_fork(change),
             InternalCommand::CancelMove => Ok(state.cancel_move()),
+            InternalCommand::LabelJoinToken { id, datacenter } => Ok(state.label_join_token(id, datacenter)),
         }
     }
 }

@@ -129,6 +129,7 @@ pub(super) mod id {
     pub const FORK: u8 = 98;
     /// The other datacenters as they were before this one followed their forks.
     pub const FOLLOWED: u8 = 99;
+    pub const JOIN_TOKEN_LABELS: u8 = 100;
 }
 
 pub(super) trait Row: Stored + Eq {

@@ -669,6 +669,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &super::migration::ORIGINALS,
     &super::fork::FORK,
     &super::fork::FOLLOWED,
+    &enrollment::token_labels::JOIN_TOKEN_LABELS,
 ];
 
 /// The tables of the catalog share their indexes.

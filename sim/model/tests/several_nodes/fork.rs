@@ -59,14 +59,20 @@ pub async fn drill_gets_nobody_until_it_is_declared(t: &Testbed) -> Checked {
     }
 
     // The way back.
-    t.kill("s7").await;
     t.start("s1", &[]).await?;
     cluster.at("t1").delete(&format!("{SUCCESSOR}/dc1")).await?;
     t.unfollow("a1").await?;
     cluster.is_with_original("a1").await?;
     cluster.at("t1").soon(60.0, REMOTE_MARK, status(404)).await?;
     cluster.replicates("s1", "t1").await?;
-    ensure!(!has_changed_cluster(&cluster, "a1").await?, "a1 still reports its change")
+    ensure!(!has_changed_cluster(&cluster, "a1").await?, "a1 still reports its change")?;
+
+    // The drill still calls them.
+    t.kill("s1").await;
+    t.sleep(90.0).await;
+    t.start("s1", &[]).await?;
+    cluster.is_with_original("a1").await?;
+    cluster.at("t1").soon(60.0, REMOTE_MARK, status(404)).await.map(drop)
 }
 
 /// The copy has the configuration of its original, which names the other datacenter.
@@ -95,9 +101,9 @@ pub async fn copy_without_join_tokens_gets_nobody_until_it_is_declared(t: &Testb
     t.at("t1").soon(60.0, REMOTE_MARK, status(200)).await?;
 
     t.sleep(10.0).await;
-    t.kill("s7").await;
-    t.start("s1", &[]).await?;
     t.unfollow("a1").await?;
+    t.sleep(60.0).await;
+    t.start("s1", &[]).await?;
     t.at("a1").soon(40.0, MARK, status(404)).await.map(drop)
 }
 

@@ -18,6 +18,7 @@ use crate::client::http::Request;
 use quorate_api::api::join_token::{
     CreateJoinTokenRequest, EnrolledHost, EnrollmentRequest, EnrollmentStatus, JoinTokenInfo,
 };
+use quorate_api::internal::ListedJoinToken;
 
 #[derive(Subcommand)]
 #[command(after_help = "Examples:\n  \
@@ -112,10 +113,13 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
         JoinToken::Enforce(http) => change_enrollment(cx, &http, true).await?,
         JoinToken::Prepare(prepare) => prepare::run(cx, prepare).await?,
         JoinToken::List(http) => {
-            let tokens: Vec<JoinTokenInfo> = send(cx, &http, Method::GET, "join-tokens", Vec::new()).await?;
+            let tokens: Vec<ListedJoinToken> = send(cx, &http, Method::GET, "join-tokens", Vec::new()).await?;
             let uses = |left: Option<u32>| left.map_or("unlimited".into(), |left| left.to_string());
             let data = json!(tokens);
-            let rows = tokens.into_iter().map(|it| [it.id, role(it.server), it.expiration_time, uses(it.uses_left)]);
+            let rows = tokens.into_iter().map(|ListedJoinToken { info, datacenter }| {
+                let role = datacenter.map_or_else(|| role(info.server), |name| format!("server of {name}"));
+                [info.id, role, info.expiration_time, uses(info.uses_left)]
+            });
             (data, table(["ID", "Role", "Expires", "Uses left"], rows))
         }
         JoinToken::Hosts(http) => {

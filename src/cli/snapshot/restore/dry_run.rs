@@ -10,6 +10,7 @@ use anyhow::ensure;
 use bytes::Bytes;
 use quorate_agent::backup::Decoder;
 use quorate_api::internal::RevivedToken;
+use quorate_cluster::rpc::supersedes;
 use quorate_state::internal::KEPT_TOKEN_VERSION;
 use quorate_state::internal::enrollment::EnrollmentView;
 use quorate_state::state::acl::ANONYMOUS;
@@ -218,6 +219,7 @@ fn origin(cluster: Option<&Archive>, backup: &Archive) -> Origin {
     match cluster {
         Some(cluster) if cluster.meta.own.cluster == backup.meta.own.cluster => Origin::Same,
         Some(cluster) if first(cluster) == first(backup) => Origin::Related,
+        Some(cluster) if supersedes(cluster.meta.own.cluster, backup.meta.own.cluster) => Origin::Related,
         _ => Origin::Other,
     }
 }

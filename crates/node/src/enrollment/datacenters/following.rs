@@ -37,8 +37,20 @@ pub(super) struct Answer {
     identity: Option<ClusterIdentity>,
 }
 
+/// A recovery changes `recovered_at`, and a rebuild has only new servers.
+fn is_same_cluster(one: &Roll, other: &Roll) -> bool {
+    one.recovered_at == other.recovered_at
+        && one.servers.iter().any(|server| other.servers.iter().any(|it| it == server))
+}
+
 /// `dialed` are the answers at the known addresses of a datacenter, and `offered` those at the addresses in the fork's report.
-fn sighting(original: &Roll, fork: &Roll, dialed: &[Answer], offered: &[Answer]) -> ForkSighting {
+fn sighting(
+    original: &Roll,
+    fork: &Roll,
+    rejected: Option<&Roll>,
+    dialed: &[Answer],
+    offered: &[Answer],
+) -> ForkSighting {
     // A server with a key of the original counts for it unless it says otherwise, because it may be starting, or old.
     let is_original = |answer: &Answer| {
         server_in(original, &answer.proof).is_some()
@@ -52,6 +64,7 @@ fn sighting(original: &Roll, fork: &Roll, dialed: &[Answer], offered: &[Answer])
         has_original: dialed.iter().any(is_original),
         is_dialed: dialed.iter().any(is_fork),
         is_declared: offered.iter().any(|answer| is_fork(answer) && answer.identity.is_some_and(|it| it.is_declared)),
+        is_rejected: rejected.is_some_and(|roll| is_same_cluster(roll, fork)),
     }
 }
 
@@ -90,7 +103,8 @@ impl OtherDatacenters {
         }
         let (dialed, offered) =
             tokio::join!(self.identities(original, &original.wan), self.identities(fork, &fork.wan));
-        if let Err(stay) = sighting(&original.roll, &fork.roll, &dialed, &offered).may_follow() {
+        let rejected = self.store.here(|state| ForkView::of(state).rejected(&fork.name).cloned());
+        if let Err(stay) = sighting(&original.roll, &fork.roll, rejected.as_ref(), &dialed, &offered).may_follow() {
             probe!("a datacenter does not follow the fork of another one");
             tracing::debug!(datacenter = fork.name, "a fork has reported, and is not followed: {stay}");
             return Ok(());
@@ -169,6 +183,7 @@ mod tests {
         };
         let (original, recovered, rebuilt) = (roll(&[1, 2], 0), roll(&[1], 9), roll(&[3], 0));
         let (drill, declared) = (|| vec![answer(1, Some((9, false)))], || vec![answer(1, Some((9, true)))]);
+        let another = roll(&[1, 5], 8);
         let cases = [
             ("a drill, while the original is down", &recovered, vec![], drill(), Err(Stay::Undeclared)),
             ("a recovery at an old address", &recovered, drill(), drill(), Ok(())),
@@ -198,7 +213,9 @@ mod tests {
             ),
         ];
         for (name, fork, dialed, offered, expected) in cases {
-            assert_eq!(sighting(&original, fork, &dialed, &offered).may_follow(), expected, "{name}");
+            let after = |rejected| sighting(&original, fork, rejected, &dialed, &offered).may_follow();
+            assert_eq!((after(None), after(Some(&another))), (expected, expected), "{name}");
+            assert!(after(Some(fork)).is_err(), "{name}");
         }
     }
 }

@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 
 use quorate_base::internal::probe;
 use quorate_cluster::internal::enrollment::{Endorsements, enroll_host};
+use quorate_cluster::internal::fork::FormerCluster;
 use quorate_world::internal::enrollment::{HostCertificate, HostKey, Proof};
 use uuid::Uuid;
 
@@ -47,7 +48,8 @@ impl Host {
                     continue;
                 };
                 if wanted == Wanted::Fork
-                    && let Err(stay) = last.may_follow(is_dialed, response.is_declared)
+                    && let Err(stay) =
+                        last.may_follow(is_dialed, response.is_declared, self.has_rejected(&response).await)
                 {
                     probe!("a client agent does not follow an undeclared fork");
                     round.failures.push(format!("{server}: {stay}"));
@@ -60,6 +62,11 @@ impl Host {
         }
         let failures = [failures, round.failures].concat().join("; ");
         Err(EnrollError::Unavailable(format!("{failures}. Check that a server runs there, and that its port is open")))
+    }
+
+    async fn has_rejected(&self, response: &EnrollResponse) -> bool {
+        let Some(fork) = response.cluster else { return false };
+        FormerCluster::has_rejected(&self.world, &self.settings.dir, fork).await
     }
 
     /// The cluster of a host that has a roll.

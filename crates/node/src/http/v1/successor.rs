@@ -69,8 +69,8 @@ async fn declare(call: ServerCall) -> Outcome {
     if !describe(&call).await?.fork {
         return Err(Failure::new(
             StatusCode::CONFLICT,
-            "This cluster has not started from a recovery, a copy or -init-from, so it has no original. To move an agent to \
-             it, run quorate join on that agent",
+            "This cluster has not started from a recovery, a copy or -init-from, so it has no original. To add an agent, \
+             run quorate join AGENT-ADDRESS on a server",
         ));
     }
     call.write(ForkChange::Declare { now: call.edge.access.time() }.into()).await?;

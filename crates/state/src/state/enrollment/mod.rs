@@ -10,6 +10,7 @@ pub(crate) mod roll;
 pub(crate) mod rotation;
 #[cfg(test)]
 pub(super) mod tests;
+pub(crate) mod token_labels;
 pub(crate) mod view;
 
 use std::sync::Arc;
@@ -133,6 +134,8 @@ pub(super) struct Tables {
     ca: Table<CaRow>,
     /// By id.
     tokens: Table<JoinTokenRow>,
+    /// The same.
+    token_labels: Table<token_labels::LabelRow>,
     /// By name in lower case.
     hosts: Table<HostRow>,
     /// By name.

@@ -296,6 +296,13 @@ impl State {
         if row.plan.compromised {
             // Those of the first step have the fingerprint of the stolen CA.
             self.drop_join_tokens();
+        } else if self.cluster_version() >= crate::state::cluster::FORK_VERSION {
+            // A join token has the fingerprint of the former CA, so it ends with the overlap.
+            for token in Vec::from_iter(self.join_tokens().filter(|token| until < token.expires).cloned()) {
+                tables(self)
+                    .tokens
+                    .insert(Key::from(&*token.hash.id()), super::JoinTokenRow { expires: until, ..token });
+            }
         }
     }
 

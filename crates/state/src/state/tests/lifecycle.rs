@@ -128,7 +128,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     };
     let mut backup = empty();
     must(&mut backup, set(mark, "staged"));
-    let [rebuild, dialed, followed] = enrollment::datacenters::tests::fork_commands(mark);
+    let [rebuild, dialed, followed, label] = enrollment::datacenters::tests::fork_commands(mark);
     let [cluster_ca, join_token, host] = enrollment::tests::commands(mark);
     let [host_key, roll] = enrollment::tests::roll_commands(mark);
     vec![
@@ -196,6 +196,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         rebuild,
         dialed,
         followed,
+        label,
         (id::POLICIES, acl(Change::SetPolicy { id, new, policy: Policy { name: name.clone(), ..Policy::default() } })),
         (id::ROLES, acl(Change::SetRole { id, new, role: Role { name: name.clone(), ..Role::default() } })),
         (id::AUTH_METHODS, acl(Change::SetAuthMethod(AuthMethod { name: name.clone(), ..AuthMethod::default() }))),
@@ -411,6 +412,7 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::FORK, "one row"),
     (id::FOLLOWED, "a row for each other datacenter"),
     (id::JOIN_TOKENS, "MAX_JOIN_TOKENS rows"),
+    (id::JOIN_TOKEN_LABELS, "MAX_JOIN_TOKENS rows"),
     (id::PROTECTIONS, "MAX_ERASURES rows, and what the source of each replica has"),
     (id::UPLOADS, "MAX_UPLOADS"),
     (id::REPLICAS, "MAX_REPLICAS rows"),

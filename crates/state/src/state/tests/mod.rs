@@ -131,8 +131,8 @@ fn a_lost_changed_or_foreign_row_is_found_at_load() {
     swapped[1].key = b"c".to_vec();
     assert!(sentence(swapped).contains("digest"));
     let mut foreign = good.clone();
-    foreign[1].table = 99;
-    assert!(sentence(foreign).contains("table 99"));
+    foreign[1].table = 255;
+    assert!(sentence(foreign).contains("table 255"));
     let mut removed = good.clone();
     removed[1].row = None;
     assert!(sentence(removed).contains("no content"));

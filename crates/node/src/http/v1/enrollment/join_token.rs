@@ -3,8 +3,10 @@
 use axum::body::Body;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use quorate_agent::internal::{datacenter_name, with_primary};
+use quorate_api::internal::ListedJoinToken;
 use quorate_cluster::internal::AuthorizedStoreExt;
-use quorate_state::internal::enrollment::{DatacenterChange, EnrollmentView, RollChange, RollRow};
+use quorate_state::internal::enrollment::{DatacenterChange, EnrollmentView, RollChange, RollRow, datacenter_of_token};
+use quorate_state::internal::{FORK_VERSION, InternalCommand};
 use uuid::Uuid;
 
 use crate::acl::Authorizer;
@@ -152,7 +154,8 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
         secret: Secret(call.edge.world.entropy.uuid().simple().to_string()),
         addresses: if addresses.is_empty() { advertised.collect() } else { addresses },
     };
-    let token = match other_datacenter(&call, server)? {
+    let datacenter = other_datacenter(&call, server)?;
+    let token = match datacenter.clone() {
         Some(datacenter) => with_primary(token, datacenter),
         None => token,
     };
@@ -166,6 +169,13 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
     let command = Command::Enrollment(Change::CreateToken { token: row, now }.into());
     let written = call.store.writer(&call.caller).write(command).await;
     written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
+    if let Some(datacenter) = datacenter
+        && call.version_for(FORK_VERSION).await? >= FORK_VERSION
+    {
+        let label = InternalCommand::LabelJoinToken { id: hash.id(), datacenter };
+        let written = call.store.writer(&call.caller).write(Command::from(label)).await;
+        written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
+    }
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&created, call.style())))
 }
 
@@ -192,7 +202,11 @@ fn describe(row: &JoinTokenRow) -> JoinTokenInfo {
 async fn list_tokens(call: ServerCall) -> Outcome {
     let now = call.edge.access.time();
     list(&call, move |state, account| {
-        Document::built(account, state.join_tokens().filter(|token| now < token.expires).map(describe))
+        let listed = |row: &JoinTokenRow| ListedJoinToken {
+            info: describe(row),
+            datacenter: datacenter_of_token(state, &row.hash.id()).map(String::from),
+        };
+        Document::built(account, state.join_tokens().filter(|token| now < token.expires).map(listed))
     })
     .await
 }

@@ -17,13 +17,18 @@ pub(in crate::state) fn command(mark: &str) -> (u8, Command) {
     (table::id::DATACENTERS, DatacenterChange::Hear { report, seen: None, now: 0 }.into())
 }
 
-/// The commands that fill the tables of `state/fork.rs`. They come after [`command`].
-pub(in crate::state) fn fork_commands(mark: &str) -> [(u8, Command); 3] {
+/// The commands that fill the tables of cluster version 12. They come after [`command`].
+pub(in crate::state) fn fork_commands(mark: &str) -> [(u8, Command); 4] {
+    let label = crate::state::internal_command::InternalCommand::LabelJoinToken {
+        id: SecretHash(mark.repeat(4).as_bytes().try_into().unwrap()).id(),
+        datacenter: mark.into(),
+    };
     let report = Report { sender: datacenter(mark, 2, 2), directory: None };
     [
         (table::id::FORK, ForkChange::BeginRebuild(Default::default()).into()),
         (table::id::FORK, ForkChange::DialedBy(mark.into()).into()),
         (table::id::FOLLOWED, ForkChange::Follow { report, seen: 1, now: 0 }.into()),
+        (table::id::JOIN_TOKEN_LABELS, label.into()),
     ]
 }
 
@@ -78,6 +83,7 @@ fn a_datacenter_goes_back_to_the_cluster_that_it_has_left_unless_that_was_revoke
     assert_ne!(servers(state), original);
     assert!(state.change_fork(&unfollow).unwrap() && !state.change_fork(&unfollow).unwrap());
     assert_eq!(servers(state), original);
+    assert_eq!(crate::state::fork::ForkView::of(state).rejected("dc1"), Some(&*report.sender.roll));
 
     assert!(state.change_fork(&follow(1)).unwrap());
     state.change_datacenters(&DatacenterChange::Revoke("dc1".into())).unwrap();

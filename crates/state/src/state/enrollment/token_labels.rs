@@ -1,0 +1,56 @@
+//! For which other datacenter a join token was created, so that an operator can tell which one to revoke.
+//!
+//! [`JoinTokenRow`](super::JoinTokenRow) is released, and so cannot get a field. A label grants nothing.
+
+use serde::{Deserialize, Serialize};
+
+use super::tables;
+use crate::codec::stored;
+use crate::state::cluster::FORK_VERSION;
+use crate::state::declared::Rows;
+use crate::state::lifecycle::{Lifecycle, Restore};
+use crate::state::table::{self, Row, Table};
+use crate::state::{Key, State};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::state) struct LabelRow {
+    datacenter: String,
+}
+
+/// The datacenter for whose servers the join token with this id was created, if it is another one.
+pub fn datacenter_of_token<'a>(state: &'a State, id: &str) -> Option<&'a str> {
+    state.enrollment.token_labels.get(id.as_bytes()).map(|row| &*row.datacenter)
+}
+
+impl State {
+    /// Also deletes the labels of join tokens that are gone, which bounds the table.
+    pub(in crate::state) fn label_join_token(&mut self, id: &str, datacenter: &str) -> bool {
+        if self.enrollment.tokens.get(id.as_bytes()).is_none() {
+            return false;
+        }
+        for (id, _) in self.enrollment.token_labels.clone().prefix(b"", None) {
+            if self.enrollment.tokens.get(id.as_bytes()).is_none() {
+                tables(self).token_labels.remove(id.as_bytes());
+            }
+        }
+        tables(self).token_labels.insert(Key::from(id), LabelRow { datacenter: datacenter.into() });
+        true
+    }
+}
+
+stored!(LabelRow, "label of a join token", version FORK_VERSION);
+
+impl Row for LabelRow {
+    const TABLE: u8 = table::id::JOIN_TOKEN_LABELS;
+}
+
+pub(in crate::state) static JOIN_TOKEN_LABELS: Rows<LabelRow> = Rows {
+    name: "datacenters of join tokens",
+    kind: "JoinTokenLabel",
+    of: |state| &state.enrollment.token_labels,
+    load: |state, key, row| drop(tables(state).token_labels.insert(key, row)),
+    lifecycle: Lifecycle::unsaved(
+        |state| tables(state).token_labels = Table::default(),
+        Restore::Keep(|state, at| tables(state).token_labels = at.own.enrollment.token_labels.clone()),
+    ),
+};
