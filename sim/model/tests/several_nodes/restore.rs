@@ -129,8 +129,11 @@ pub async fn interrupt(t: &Testbed, backup: &Bytes, entries: u64) -> Checked<Ans
     let [leader, _, restorer] = t.roles().await?;
     t.set_links(&[restorer], &[leader], Link::Slow(Duration::from_millis(100)));
     let kill = async {
-        await_entries(t, leader, entries).await?;
+        // The last entry is on its way at the kill, and still arrives.
+        await_entries(t, leader, entries - 1).await?;
+        t.sleep(0.02).await;
         t.kill(restorer).await;
+        t.sleep(0.1).await;
         Ok::<_, String>(())
     };
     let (answer, killed) = join(t.at(restorer).try_restore(backup), kill).await;
