@@ -45,6 +45,7 @@ pub const MAY_GROW: &[(&str, &[&str])] = &[
     ),
     ("it counts the agent's own checks by kind or status", &["GET /v1/agent/metrics", "GET /v1/agent/self"]),
     ("it counts all instances by kind, for a rare report", &["GET /v1/operator/usage"]),
+    ("it counts the agents that a successor would call, for a dry run", &["GET /v1/operator/successor"]),
     ("without a rule, the web page finds the versions of a key in the bounded history", &["GET /v1/versions/row-own"]),
     ("where versions do not reach back so far, only the bounded history has the answer", &[SINCE_THE_START]),
     ("a leaked value can be anywhere in the bounded history", &["PUT /v1/folder/erase/row-own/key"]),
