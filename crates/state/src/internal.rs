@@ -51,6 +51,6 @@ pub mod enrollment {
 /// Clusters that have started from a recovery, a copy or a backup.
 pub mod fork {
     pub use crate::state::fork::{
-        BackupPosition, FollowedRow, ForkChange, ForkRow, ForkView, RememberedAddresses, begin_fork,
+        BackupPosition, FollowedRow, ForkChange, ForkRow, ForkView, RememberedAddresses, begin_fork, is_same_cluster,
     };
 }

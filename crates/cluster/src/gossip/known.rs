@@ -51,6 +51,11 @@ impl FormerCluster {
         bytes.map(|bytes| codec::open(&bytes).map_err(io::Error::other)).transpose()
     }
 
+    /// Whether the agent has last left this cluster. If it returns there by itself, the way back must not lead to the fork.
+    pub async fn is(world: &World, dir: &Path, cluster: Uuid) -> bool {
+        FormerCluster::load(world, dir).await.is_ok_and(|former| former.is_some_and(|former| former.id == cluster))
+    }
+
     /// Makes a stopped agent start in this cluster again. `members_file` is that of [`Settings::known`].
     ///
     /// # Errors
@@ -83,7 +88,9 @@ async fn store_cluster(inner: &Inner, stored: &mut Option<Uuid>) {
     let cluster = inner.identity.cluster().filter(|cluster| !inner.server && *stored != Some(*cluster));
     let Some((cluster, file)) = cluster.zip(cluster_file(&inner.settings)) else { return };
     // The file of the members still has those of the cluster that the agent leaves.
-    if let Some(id) = *stored {
+    if let Some(id) = *stored
+        && !FormerCluster::is(&inner.world, file.parent().unwrap_or(&file), cluster).await
+    {
         let WallTime(left) = inner.world.clock.wall();
         let former = codec::seal(&FormerCluster { id, left, members: load(inner).await }).unwrap_or_default();
         if let Err(error) = small::replace(&inner.world, &file.with_file_name(FormerCluster::FILE), |_| former).await {

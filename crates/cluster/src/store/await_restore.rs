@@ -95,7 +95,7 @@ impl Store {
             if self.awaits_restore()
                 && let Err(Error::Busy(_)) = self.require_data().await
             {
-                let cause = "a founding server had Consul's data directory, or await_restore";
+                let cause = "a founding server had -init-from, await_restore, or Consul's data directory";
                 problems.report(ProblemKind::AwaitingRestore, datacenter, cause);
             }
             self.world().sleep(limits::RESTORE_WAIT_POLL).await;

@@ -159,6 +159,12 @@ pub fn begin_fork(state: &mut State, supported_version: u8, remembered: Remember
     state.set_fork(ForkRow { remembered, copied_from, ..ForkRow::default() });
 }
 
+/// Whether two rolls are of one cluster. A recovery changes `recovered_at`, and a rebuild has only new servers.
+pub fn is_same_cluster(one: &Roll, other: &Roll) -> bool {
+    one.recovered_at == other.recovered_at
+        && one.servers.iter().any(|server| other.servers.iter().any(|it| it == server))
+}
+
 fn tables(state: &mut State) -> &mut Tables {
     Arc::make_mut(&mut state.fork)
 }
@@ -201,7 +207,16 @@ impl State {
                 tables(self).followed.remove(name.as_bytes());
             }
         }
-        tables(self).followed.insert(Key::from(&*former.name), FollowedRow { former, time: now, rejected: None });
+        // The original can be a declared successor too, and so get this datacenter back. Then nothing is left to undo.
+        let name = Key::from(&*former.name);
+        let is_left_one = |row: &FollowedRow| {
+            row.former.name == former.name && is_same_cluster(&row.former.roll, &report.sender.roll)
+        };
+        if ForkView::of(self).followed().any(is_left_one) {
+            tables(self).followed.remove(name.as_bytes());
+        } else {
+            tables(self).followed.insert(name, FollowedRow { former, time: now, rejected: None });
+        }
         Ok(true)
     }
 

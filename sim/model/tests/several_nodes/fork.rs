@@ -75,6 +75,32 @@ pub async fn drill_gets_nobody_until_it_is_declared(t: &Testbed) -> Checked {
     cluster.at("t1").soon(60.0, REMOTE_MARK, status(404)).await.map(drop)
 }
 
+/// The original is a declared successor itself, so it can get its hosts back before the operator comes.
+pub async fn unfollow_never_leads_to_the_drill(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, INIT).await?;
+    cluster.add("a1").await?;
+    cluster.add_datacenter("dc2", &["t1"]).await?;
+    for (lost, spare) in [("s1", "s6"), ("s6", "s7")] {
+        let backup = cluster.at(lost).backup().await?;
+        t.kill(lost).await;
+        let fork = rebuild(t, spare, &backup).await?;
+        fork.at(spare).restore(&backup).await?;
+        fork.at(spare).put(SUCCESSOR, Value::Null).await?;
+        t.sleep(60.0).await;
+    }
+    cluster.at("s7").put("/v1/kv/copy", Value::Null).await?;
+    cluster.at("a1").soon(40.0, MARK, status(200)).await?;
+    cluster.at("t1").soon(40.0, REMOTE_MARK, status(200)).await?;
+
+    t.kill("s7").await;
+    t.start("s6", &[]).await?;
+    cluster.at("t1").soon(90.0, REMOTE_MARK, status(404)).await?;
+    t.sleep(30.0).await;
+    cluster.at("t1").expect(&format!("DELETE {SUCCESSOR}/dc1"), Value::Null, status(404)).await?;
+    t.unfollow("a1").await?;
+    cluster.at("a1").soon(60.0, MARK, status(404)).await.map(drop)
+}
+
 /// The copy has the configuration of its original, which names the other datacenter.
 pub async fn copy_without_join_tokens_gets_nobody_until_it_is_declared(t: &Testbed) -> Checked {
     let wan = format!("retry_join_wan = [\"{}\"]", ip("t1"));

@@ -136,7 +136,8 @@ cases! {
     chunks: lists_in_chunks;
     diversion: clients_of_a_full_disk clients_of_a_stalled_disk clients_behind_a_cut clients_in_an_election
         clients_without_any_leader;
-    fork: drill_gets_nobody_until_it_is_declared copy_without_join_tokens_gets_nobody_until_it_is_declared
+    fork: unfollow_never_leads_to_the_drill
+        drill_gets_nobody_until_it_is_declared copy_without_join_tokens_gets_nobody_until_it_is_declared
         old_copy_of_the_first_server_grants_no_lock_and_stops old_copy_without_join_tokens_stops
         rebuild_keeps_its_revocations_and_its_name;
     forward: requests_leave_a_bad_server lost_responses rolling_restart queries_survive_crashes

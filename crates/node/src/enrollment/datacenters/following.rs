@@ -16,7 +16,7 @@ use quorate_cluster::internal::enrollment::{enroll_host, server_in};
 use quorate_cluster::internal::fork::ForkSighting;
 use quorate_state::internal::FORK_VERSION;
 use quorate_state::internal::enrollment::{Datacenter, DatacenterChange, EnrollmentView, Report, Roll};
-use quorate_state::internal::fork::{ForkChange, ForkView};
+use quorate_state::internal::fork::{ForkChange, ForkView, is_same_cluster};
 use quorate_world::internal::enrollment::Proof;
 
 use super::OtherDatacenters;
@@ -35,12 +35,6 @@ pub(super) struct Answer {
     proof: Proof,
     /// `None` if it has not said which cluster it belongs to.
     identity: Option<ClusterIdentity>,
-}
-
-/// A recovery changes `recovered_at`, and a rebuild has only new servers.
-fn is_same_cluster(one: &Roll, other: &Roll) -> bool {
-    one.recovered_at == other.recovered_at
-        && one.servers.iter().any(|server| other.servers.iter().any(|it| it == server))
 }
 
 /// `dialed` are the answers at the known addresses of a datacenter, and `offered` those at the addresses in the fork's report.

@@ -6,6 +6,7 @@ use quorate_agent::internal::{has_implied_deny, has_token_file};
 use quorate_base::internal::probe;
 use quorate_cluster::internal::KEYRING_FILE;
 use quorate_cluster::internal::enrollment::adopt_keys;
+use quorate_cluster::internal::fork::FormerCluster;
 use quorate_state::internal::enrollment::Revocations;
 use quorate_world::internal::enrollment::HostKey;
 
@@ -70,8 +71,11 @@ impl Host {
             self.guards.hosts.set_issued(roll.clone());
             self.guards.hosts.set_cluster(response.cluster);
         }
-        let is_other_cluster = self.credentials.cluster.zip(response.cluster).is_some_and(|(own, new)| own != new);
-        if is_other_cluster && !self.credentials.identity.server {
+        if let Some(new) = response.cluster
+            && self.credentials.cluster.is_some_and(|own| own != new)
+            && !self.credentials.identity.server
+            && !FormerCluster::is(&self.world, &self.settings.dir, new).await
+        {
             self.credentials.save_as_former(&self.world, &self.settings.dir).await?;
         }
         match response.grant {

@@ -83,7 +83,7 @@ async fn unfollow(call: ServerCall) -> Outcome {
         Reply::Done(true) => Ok(reply::done(true)),
         _ => Err(Failure::new(
             StatusCode::NOT_FOUND,
-            "This datacenter has followed no fork of that one. Without join tokens, stop the fork and restart the servers here",
+            "This datacenter has followed no fork of that one, or is back already. Without join tokens, stop the fork and restart the servers here",
         )),
     }
 }
