@@ -55,11 +55,17 @@ def encoded(text):
     return base64.b64encode(text.encode()).decode()
 
 
+# These commands ignore the current context.
+ABOUT_A_HOST = {"acl set-agent-token", "debug", "info", "join", "leave", "maint", "monitor", "reload"} | {
+    f"services {verb}" for verb in ("deregister", "list", "register")
+}
+
+
 class Operator:
     """Types commands on a host, and remembers which ones it has checked."""
 
     def __init__(self, host):
-        self.host, self.checked = host, set()
+        self.host, self.checked, self.context = host, set(), None
         # The other hosts must not find the file of contexts.
         host.profile = f"export HOME={host.home}; unset QUORATE_CONTEXTS"
         self.type("quorate man pages")
@@ -82,7 +88,8 @@ class Operator:
         names = [name for name in self.commands if f"{line} ".startswith(f"{name} ")]
         assert names, f"{line}: this command has no -format=json"
         self.checked.add(names[0])
-        return f"quorate {names[0]} -format=json{line.removeprefix(names[0])}"
+        context = f" -context={self.context}" if names[0] in ABOUT_A_HOST and "-context" not in line else ""
+        return f"quorate {names[0]} -format=json{context}{line.removeprefix(names[0])}"
 
     def parse(self, line, output, expected, is_stream):
         try:
@@ -112,6 +119,10 @@ class Operator:
             finally:
                 process.kill()
 
+    def use_context(self, name):
+        self.check(f"context use {name}", Mentions(name))
+        self.context = name
+
     def add_context(self, name, host, token):
         self.secrets.add(token)
         flags = f"-http-addr=https://{host.address}:8501 -ca-file={self.host.home}/ca.pem -token={token}"
@@ -126,7 +137,7 @@ def cluster(op):
     op.check("info", {"raft": {"state": str}})
     op.check("join 10.0.0.2", {"Joined": ["10.0.0.2"]})
     op.check("reload", {"Reloaded": True})
-    op.check_endless("monitor", {"@message": str}, cause="quorate reload")
+    op.check_endless("monitor", {"@message": str}, cause=op.with_flag("reload"))
     op.check("debug -duration=0s -capture=agent -output=debug", {"File": "debug.tar.gz", "Missing": []})
     op.check("event -name=deploy", {"ID": str, "Name": "deploy"})
     # The cluster's agents run no commands.
@@ -312,7 +323,7 @@ def begin_rotations(op, hosts, pool):
 
     def use(name, token):
         op.add_context(name, hosts[0], token)
-        op.check(f"context use {name}", Mentions(name))
+        op.use_context(name)
         hosts[0].profile = f"export CONSUL_HTTP_TOKEN={token}"
 
     use("second", op.check("rotate admin", [{"SecretID": str}], is_stream=True)[0]["SecretID"])
@@ -346,7 +357,7 @@ def check_all(machine, hosts):
     op = Operator(machine)
     shutil.copy(hosts[0].disk / "quorate/tls/ca.pem", machine.home)
     op.add_context("production", hosts[0], token_in(hosts[0].disk / "quorate/admin.env"))
-    op.check("context use production", Mentions("production"))
+    op.use_context("production")
     op.check("context list", Mentions("production"))
     cluster(op)
     services(op)
