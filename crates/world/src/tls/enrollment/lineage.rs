@@ -11,7 +11,7 @@ use crate::limits;
 use crate::tls::issue::Wanted;
 use crate::world::World;
 
-/// The CA that signs, with the next and the former ones. Each is a text in PEM, as in [`succession`].
+/// The CA that signs, with the next and the former ones. Each is a text in PEM, as in `succession.rs`.
 #[derive(Debug, Clone, Default)]
 pub struct Lineage<'a> {
     pub present: &'a str,
