@@ -219,7 +219,7 @@ pub async fn hosts_after_the_servers_have_moved(t: &Testbed) -> Checked {
     t.sleep(5.0).await;
     rebuilt.at("s2").restore(&backup).await?;
     rebuilt.works("a1").await?;
-    reports(&rebuilt, "s2", "restart its agent with -retry-join and the address of a server, or revoke", true).await?;
+    reports(&rebuilt, "s2", "run quorate operator declare-successor", true).await?;
     t.start("a2", &[&format!("retry_join = [\"{}\"]", ip("s2"))]).await?;
     rebuilt.works("a2").await?;
     rebuilt.at("s2").delete("/v1/operator/host/a3").await?;
