@@ -114,12 +114,11 @@ class Sequence:
         near = [self.revision + self.random.randint(-6, 2), self.compacted + self.random.randint(-1, 1)]
         return max(0, self.random.choice([*near, self.random.randint(self.compacted, self.revision)]))
 
-    def any_range(self, is_plain=False):
-        """A plain range is one key, or has an end after its first key."""
+    def any_range(self):
         first, end = sorted(self.random.sample(KEYS, 2))
         plain = [{"key": self.random.choice(KEYS)}, {"key": first, "range_end": end}]
         odd = [EVERYTHING, {"key": first, "range_end": b"\0"}, {"key": end, "range_end": first}]
-        return self.random.choice(plain if is_plain else plain * 2 + odd)
+        return self.random.choice(plain * 2 + odd)
 
     def any_get(self):
         pick = self.random.choice
@@ -151,26 +150,23 @@ class Sequence:
         ])  # fmt: skip
         return self.any_range() | {"target": target, field: value, "result": pick(["EQUAL", "GREATER", "LESS", "NOT_EQUAL"])}
 
-    def any_branch(self, depth, may_delete):
-        """etcd overlooks that a transaction puts and deletes one key if the deletion has no end, or if it is in the later
-        of two nested transactions. quorate refuses both, so neither is drawn."""
-        operations, nested_may_delete = [], may_delete
-        kinds = ["range"] * 3 + ["put"] * 3 + ["delete"] * may_delete + ["txn"] * (depth < 3)
+    def any_branch(self, depth):
+        operations = []
+        kinds = ["range"] * 3 + ["put"] * 3 + ["delete"] + ["txn"] * (depth < 3)
         for kind in self.random.choices(kinds, k=self.random.randint(0, 3)):
             if kind == "range":
                 operations.append({"request_range": self.any_get()})
             elif kind == "put":
                 operations.append({"request_put": self.any_put()})
             elif kind == "delete":
-                operations.append({"request_delete_range": self.any_range(is_plain=True) | self.some(0.5, prev_kv=True)})
+                operations.append({"request_delete_range": self.any_range() | self.some(0.5, prev_kv=True)})
             else:
-                operations.append({"request_txn": self.any_transaction(depth + 1, nested_may_delete)})
-                nested_may_delete = False
+                operations.append({"request_txn": self.any_transaction(depth + 1)})
         return operations
 
-    def any_transaction(self, depth=0, may_delete=True):
+    def any_transaction(self, depth=0):
         compare = [self.any_comparison() for _ in range(self.random.randint(0, 2))]
-        return {"compare": compare} | {branch: self.any_branch(depth, may_delete) for branch in ("success", "failure")}
+        return {"compare": compare} | {branch: self.any_branch(depth) for branch in ("success", "failure")}
 
     def get(self):
         request = self.any_get()

@@ -69,7 +69,7 @@ fn change() -> impl Strategy<Value = Change> {
     ];
     let txn = vec(operation, 1..4).prop_map(|success| Txn(vec![Block { success, ..Block::default() }]));
     prop_oneof![
-        8 => txn.prop_filter("no key twice", |txn| txn.check().is_ok()).prop_map(Change::Txn),
+        8 => txn.prop_map(Change::Txn),
         2 => (1..3i64).prop_map(|lease| Change::Grant { lease, ttl: 5 }),
         1 => (1..3i64).prop_map(Change::Revoke),
         1 => (0..20u64).prop_map(Change::Compact),
@@ -87,6 +87,8 @@ struct Model {
 impl Model {
     fn apply(&mut self, change: &Change) -> Result<u64, Refusal> {
         let (mut keys, revision) = (self.past.last().unwrap().clone(), self.past.len() as u64);
+        // A put takes a revision even if its key is deleted again.
+        let mut has_put = false;
         match change {
             Change::Txn(txn) => {
                 for operation in txn.operations() {
@@ -99,6 +101,7 @@ impl Model {
                             let row = keys.entry(key.clone()).or_insert(new);
                             (row.value, row.lease, row.mod_revision) = (value.clone(), *lease, revision + 1);
                             row.version += 1;
+                            has_put = true;
                         }
                         Op::Delete { range, .. } => keys.retain(|key, _| !range.contains(key.as_bytes())),
                         _ => {}
@@ -116,7 +119,7 @@ impl Model {
             Change::Compact(compacted) => self.compacted = *compacted,
             other => unreachable!("{other:?}"),
         }
-        self.past.extend((self.past.last() != Some(&keys)).then_some(keys));
+        self.past.extend((has_put || self.past.last() != Some(&keys)).then_some(keys));
         Ok(self.past.len() as u64)
     }
 }
@@ -427,9 +430,9 @@ fn a_higher_limit_of_operations_allows_no_deeper_transaction() {
 }
 
 #[test]
-fn a_branch_cannot_put_a_key_and_delete_it_in_either_order() {
+fn a_branch_cannot_put_a_key_and_delete_it_unless_the_deletion_has_no_end() {
     for (from, end, collides) in
-        [("b", "", true), ("a", "", false), ("a", "b", false), ("a", "c", true), ("c", "\0", true), ("e", "\0", false)]
+        [("b", "", true), ("a", "", false), ("a", "b", false), ("a", "c", true), ("c", "e", true), ("c", "\0", false)]
     {
         let range = KeyRange::new(from.as_bytes(), end.as_bytes());
         let mut success = vec![put(b"b", b"", 0), put(b"d", b"", 0), Op::Delete { range, returns_old: false }];
@@ -438,6 +441,23 @@ fn a_branch_cannot_put_a_key_and_delete_it_in_either_order() {
             assert_eq!(checked.err(), collides.then_some(Invalid::DuplicateKey), "{success:?}");
             success.reverse();
         }
+    }
+}
+
+#[test]
+fn only_a_nested_deletion_may_follow_a_nested_put_of_its_key() {
+    let (put, delete) = (put(b"k", b"", 0), Op::Delete { range: KeyRange::new(b"k", b""), returns_old: false });
+    let block = |success| Block { success, ..Block::default() };
+    for (branch, nested, is_accepted) in [
+        ([Op::Txn(1), Op::Txn(2)], vec![&put, &delete], true),
+        ([Op::Txn(1), Op::Txn(2)], vec![&delete, &put], false),
+        ([Op::Txn(1), Op::Txn(2)], vec![&put, &put], false),
+        ([put.clone(), Op::Txn(1)], vec![&delete], false),
+        ([Op::Txn(1), delete.clone()], vec![&put], false),
+    ] {
+        let nested = nested.into_iter().map(|operation| block(vec![operation.clone()]));
+        let txn = Txn([block(branch.into())].into_iter().chain(nested).collect());
+        assert_eq!(txn.check().err(), (!is_accepted).then_some(Invalid::DuplicateKey), "{txn:?}");
     }
 }
 

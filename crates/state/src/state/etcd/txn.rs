@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{KeyRange, KeyRow, Query};
+use super::{End, KeyRange, KeyRow, Query};
 use crate::limits::{MAX_ETCD_DEPTH, MAX_ETCD_KEY, MAX_ETCD_NESTED_OPERATIONS, MAX_ETCD_OPERATIONS, MAX_ETCD_REQUEST};
 use crate::state::Key;
 
@@ -97,7 +97,7 @@ pub enum Invalid {
     KeyTooLong,
     TooLarge,
     TooManyOperations,
-    /// A branch puts a key twice, or puts and deletes it.
+    /// A branch puts a key twice, or puts and deletes it in a way that etcd refuses.
     DuplicateKey,
     /// The blocks are not numbered in their order.
     Malformed,
@@ -113,10 +113,6 @@ struct Writes<'a> {
 impl Writes<'_> {
     fn covers(&self, key: &Key) -> bool {
         self.puts.contains(key) || self.deletions.iter().any(|range| range.contains(key.as_bytes()))
-    }
-
-    fn puts_into(&self, range: &KeyRange) -> bool {
-        self.puts.range::<Key, _>(&range.from..).next().is_some_and(|key| range.contains(key.as_bytes()))
     }
 }
 
@@ -189,14 +185,22 @@ impl Txn {
         Ok(next)
     }
 
+    /// Refuses exactly what etcd refuses, because clients such as Dapr depend on the gaps in its rule. etcd compares each
+    /// put with the writes that it has collected so far, and overlooks a deletion without an end.
     fn writes<'a>(&'a self, branch: &'a [Op]) -> Result<Writes<'a>, Invalid> {
+        let mut in_etcds_order = Vec::from_iter(branch);
+        in_etcds_order.sort_by_key(|operation| match operation {
+            Op::Range(_) | Op::Delete { .. } => 0,
+            Op::Txn(_) => 1,
+            Op::Put(_) => 2,
+        });
         let mut all = Writes::default();
-        for operation in branch {
+        for operation in in_etcds_order {
             let mut own = Writes::default();
             match operation {
-                Op::Range(_) => {}
                 Op::Put(put) => drop(own.puts.insert(&put.key)),
-                Op::Delete { range, .. } => own.deletions.push(range),
+                Op::Delete { range, .. } if range.end != End::Open => own.deletions.push(range),
+                Op::Range(_) | Op::Delete { .. } => {}
                 // Only one of its branches is taken, so they cannot collide with each other.
                 Op::Txn(nested) => {
                     let Block { success, failure, .. } = &self.0[*nested as usize];
@@ -206,7 +210,7 @@ impl Txn {
                     own.deletions.extend(failure.deletions);
                 }
             }
-            if own.puts.iter().any(|key| all.covers(key)) || own.deletions.iter().any(|range| all.puts_into(range)) {
+            if own.puts.iter().any(|key| all.covers(key)) {
                 return Err(Invalid::DuplicateKey);
             }
             all.puts.extend(own.puts);
