@@ -15,12 +15,12 @@ impl Etcd {
 }
 
 #[test]
-fn an_empty_cluster_has_a_size_and_the_version_that_kubeadm_wants() {
+fn an_empty_cluster_has_a_size_and_a_version_that_todays_clients_accept() {
     let etcd = Etcd::start(&[]);
     let status = etcd.call("maintenance/status", json!({}));
     assert_eq!(
         [&status["dbSize"], &status["version"], &etcd.get("/version").json()["etcdserver"]],
-        ["1", "3.5.24", "3.5.24"]
+        ["1", "3.7.5", "3.7.5"]
     );
     assert_eq!(etcd.call("auth/status", json!({})).get("enabled"), None);
     let disarm = json!({"action": "DEACTIVATE", "alarm": "NOSPACE"});

@@ -1,14 +1,16 @@
 //! The service Maintenance: what an operator's scripts ask and do. A login is enough for the status and the alarms.
 
+mod messages;
+
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use sha2::{Digest, Sha256};
 
+use self::messages::{SnapshotResponse, StatusResponse};
 use super::messages::{
     AlarmMember, AlarmRequest, AlarmResponse, Empty, HashRequest, HashResponse, HeaderOnly, MoveLeaderRequest,
-    SnapshotResponse, StatusResponse,
 };
 use super::status::{self, Code, Status};
 use super::{Call, short_id};
@@ -21,10 +23,12 @@ use crate::state::State;
 use crate::store::etcd::Hashed;
 use crate::store::{Confirm, ReadOptions};
 
-/// kubeadm refuses less than 3.5.24. From 3.5.13 on, kube-apiserver trusts reports of progress, and serves lists from
-/// its cache.
-pub(super) const VERSION: &str = "3.5.24";
-pub(super) const CLUSTER_VERSION: &str = "3.5.0";
+/// The version of etcd whose API this is. Clients only demand a minimum: Go's client with `RejectOldCluster` the minor
+/// version before its own, kubeadm 3.5.24, and kube-apiserver 3.5.13 before it trusts reports of progress. Patroni
+/// accepts nothing but numbers.
+pub(super) const VERSION: &str = "3.7.5";
+/// Also the version of the storage, as in an etcd that has finished its upgrade.
+pub(super) const CLUSTER_VERSION: &str = "3.7.0";
 
 /// What etcd leaves to the role `root`.
 const OPERATOR: &[Right] = &[Right::Operator(Access::Write)];
@@ -50,6 +54,8 @@ pub(super) async fn status(call: &Call, _: Empty) -> Result<StatusResponse, Stat
     Ok(StatusResponse {
         header: call.service.current_header(),
         version: VERSION.into(),
+        storage_version: CLUSTER_VERSION.into(),
+        downgrade_info: Some(Empty {}),
         db_size: size,
         db_size_in_use: size,
         db_size_quota: store.here(State::storage_quota).unwrap_or(0).cast_signed(),
@@ -128,7 +134,12 @@ pub(super) async fn snapshot(
     let encoder = Box::pin(Encoder::new(store.world(), backup, || {})).await?;
     let size = encoder.size;
     let pieces = with_trailer(backups::send(store.world(), &call.account, encoder, permits, permit), size);
-    let message = move |(blob, remaining_bytes)| SnapshotResponse { header: header.clone(), remaining_bytes, blob };
+    let message = move |(blob, remaining_bytes)| SnapshotResponse {
+        header: header.clone(),
+        remaining_bytes,
+        blob,
+        version: CLUSTER_VERSION.into(),
+    };
     Ok(pieces.map(move |piece| piece.map(&message)).boxed())
 }
 
