@@ -98,6 +98,7 @@ fn only_an_operator_ends_the_wait_without_a_backup() {
         agent.get("/v1/kv/a?token=root").header("X-Quorate-Epoch").unwrap().to_owned()
     });
     assert_eq!(epochs[0], epochs[1], "a repetition does nothing");
+    wait_until("its readiness", || statuses()[1] == 200);
     assert_eq!(statuses(), [200, 200, 200, 403]);
     assert!(!status().contains("AwaitRestore"));
 }

@@ -37,7 +37,12 @@ impl Etcd {
         let port = free_port();
         let agent = Agent::start(&[args, &[&format!("-hcl=ports {{ etcd = {port} }}")]].concat());
         let etcd = Etcd { agent, port: ([127, 0, 0, 1], port).into(), token: "root".into() };
-        wait_until("its URL", || etcd.call("cluster/member/list", json!({}))["members"][0]["clientURLs"].is_array());
+        let members = etcd.call("cluster/member/list", json!({}));
+        assert!(
+            members["members"][0]["clientURLs"].is_array(),
+            "a client that syncs its endpoints now loses all of them"
+        );
+        wait_until("its readiness", || request(etcd.port, "GET", "/readyz", &[], b"").unwrap().status == 200);
         etcd
     }
 

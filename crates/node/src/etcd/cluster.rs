@@ -7,17 +7,22 @@ use super::status::Status;
 use super::{Call, short_id};
 use crate::store::{ReadOptions, Server};
 
-/// A server without the port has no URL for clients.
+/// A server without the port has no URL for clients. Go's client replaces its endpoints by this list, and never recovers
+/// from an empty one. So a server lists its own URL even before the state has it.
 pub(super) async fn members(call: &Call, request: MemberListRequest) -> Result<MemberListResponse, Status> {
     let store = call.service.store();
     if request.linearizable {
         store.glance(&ReadOptions::default(), |_| ()).await?;
     }
+    let url = |id| match id == store.identity().id {
+        true => call.service.url.clone(),
+        false => store.here(|state| state.etcd().endpoint(id).map(String::from)),
+    };
     let member = |Server { id, member, voter, .. }| Member {
         id: short_id(id),
         name: member.name,
         peer_urls: vec![format!("http://{}", member.address)],
-        client_urls: store.here(|state| state.etcd().endpoint(id).map(String::from)).into_iter().collect(),
+        client_urls: url(id).into_iter().collect(),
         is_learner: !voter,
     };
     let members = store.servers(true).await?.into_iter().map(member).collect();

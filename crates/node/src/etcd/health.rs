@@ -40,13 +40,16 @@ fn checks(uri: &Uri) -> Option<Vec<&'static str>> {
     Some(all.iter().copied().filter(|check| !has("exclude", check)).collect())
 }
 
-/// Why a client cannot read here, if it cannot.
+/// Why a client cannot read here, or would not find this server.
 async fn read_failure(service: &Service) -> Option<&'static str> {
     let store = service.store();
     if !store.knows_leader() || store.glance(&ReadOptions::default(), |_| ()).await.is_err() {
         return Some("RAFT NO LEADER");
     }
-    store.awaits_restore().then_some("the cluster waits for its data")
+    if store.awaits_restore() {
+        return Some("the cluster waits for its data");
+    }
+    store.here(|state| service.has_moved(state)).then_some("the member list lacks this server's URL")
 }
 
 /// `None` if the path is no probe.

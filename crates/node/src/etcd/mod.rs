@@ -55,6 +55,7 @@ use crate::serve::{
     self, Acceptor, Capacity, CertificateTokens, ImplicitToken, Logins, Passwords, Port, Ports, Protocol, Reload, Tls,
     certificates,
 };
+use crate::state::{SETTINGS_VERSION, State};
 use crate::store::etcd::EtcdStore;
 use crate::store::{Caller, Confirm, Store};
 use crate::tls;
@@ -80,6 +81,8 @@ struct Service {
     logins: Logins,
     passwords: Passwords,
     allowed_hosts: Vec<String>,
+    /// Where clients reach this server. `None` if the port is off.
+    url: Option<String>,
     /// Why streams must end, if they must.
     health: channel::Sender<Health>,
     counters: Counters,
@@ -124,6 +127,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
     for addr in config.etcd_addrs() {
         listeners.push(serve::listen(world, addr, NAME).await?);
     }
+    let addrs = Vec::from_iter(listeners.iter().map(|(addr, _)| *addr));
     let max_operations = config.etcd.as_ref().map_or(limits::MAX_ETCD_OPERATIONS, |etcd| etcd.max_txn_ops);
     let service = Opaque::new(Service {
         world: world.clone(),
@@ -133,12 +137,12 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
         logins: Logins::new(world, NAME),
         passwords: Passwords::new(world),
         allowed_hosts: config.allowed_hosts.clone(),
+        url: config.etcd.as_ref().and_then(|etcd| advertised_url(etcd, &addrs, context.identity.advertise)),
         health: channel::Sender::new(Health::Serving),
         renewals: Arc::new(Semaphore::new(limits::ETCD_PIPELINED_RENEWALS)),
         counters: Counters::default(),
         downloads: Permits::new(limits::SNAPSHOT_DOWNLOADS),
     });
-    let addrs = Vec::from_iter(listeners.iter().map(|(addr, _)| *addr));
     let files = if config.etcd.is_some() { limits::ETCD_FILES } else { 0 };
     let port = ports.open(
         NAME,
@@ -152,7 +156,6 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
     );
     let port = port.with_probes();
     let settings = config.etcd.as_ref().map(|etcd| upkeep::Settings {
-        url: advertised_url(etcd, &addrs, context.identity.advertise),
         history_bytes: etcd.history_bytes,
     });
     world.spawn(upkeep::run(service.clone(), settings, port.stopping()));
@@ -306,6 +309,12 @@ impl Call {
 impl Service {
     fn store(&self) -> &Store {
         self.keys.authorized().unchecked()
+    }
+
+    /// Whether the other servers list another URL for this one than it has. An old cluster version stores no URLs.
+    fn has_moved(&self, state: &State) -> bool {
+        let listed = state.etcd().endpoint(self.store().identity().id);
+        state.cluster_version() >= SETTINGS_VERSION && listed != self.url.as_deref()
     }
 
     /// The header of an answer that has this revision.

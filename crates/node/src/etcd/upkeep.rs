@@ -11,7 +11,6 @@ use crate::state::etcd::{Change, KeySpace};
 use crate::state::{Command, ISOLATION_VERSION, SETTINGS_VERSION, State};
 
 pub(super) struct Settings {
-    pub url: Option<String>,
     /// It counts while this server leads.
     pub history_bytes: u64,
 }
@@ -55,14 +54,13 @@ async fn monitor(service: &Service) {
 
 async fn publish(service: &Service, settings: Option<&Settings>) {
     let store = service.store();
-    let (server, url) = (store.identity().id, settings.and_then(|settings| settings.url.clone()));
+    let server = store.identity().id;
     let missing = |state: &State| {
         if state.cluster_version() < SETTINGS_VERSION {
             return [None, None];
         }
         let history = settings.filter(|_| store.leads()).and_then(|own| own.history_change(state));
-        let has_moved = state.etcd().endpoint(server) != url.as_deref();
-        [history, has_moved.then(|| Change::Advertise { server, url: url.clone() })]
+        [history, service.has_moved(state).then(|| Change::Advertise { server, url: service.url.clone() })]
     };
     let mut retry = Retry::new(&service.world, "update of etcd's settings", limits::ETCD_UPKEEP);
     loop {
