@@ -256,7 +256,7 @@ impl<'a> Search<'a> {
         let most = if limit == 0 { self.most } else { self.most.min(limit) };
         let (mut seen, mut found, mut alias) = (BTreeSet::new(), Vec::new(), None);
         for instance in instances {
-            match place_of(&instance, kind, self.facts.translate) {
+            match place_of(&instance, name, kind, self.facts.translate) {
                 Some(Place::At(address)) => {
                     if let Some(record) = address_record(name, kind, address, ttl).filter(|_| seen.insert(address)) {
                         found.push(record);
@@ -290,9 +290,9 @@ impl<'a> Search<'a> {
             let service = &row.service;
             let wan = service.tagged_addresses.get("wan").filter(|_| self.facts.translate);
             let port = wan.map(|wan| wan.port).filter(|port| *port > 0).unwrap_or(service.port);
-            let has_address = !service.address.is_empty() || wan.is_some_and(|wan| !wan.address.is_empty());
+            let has_address = own_address(row, name, Rtype::SRV, self.facts.translate).is_some();
             let host = names::within(zone.as_slice(), &[&node.name, "node", datacenter]);
-            let place = place_of(&Instance { row, node, weight }, Rtype::SRV, self.facts.translate);
+            let place = place_of(&Instance { row, node, weight }, name, Rtype::SRV, self.facts.translate);
             let target = match &place {
                 // If the node's name is invalid in DNS, its address becomes the name.
                 Some(Place::At(address)) => host
@@ -467,13 +467,17 @@ fn instance<'a>(catalog: &'a Catalog, row: &'a ServiceRow, worst: Status) -> Opt
 }
 
 /// The address of an instance, or else of its node.
-fn place_of(instance: &Instance<'_>, kind: Rtype, wan: bool) -> Option<Place> {
-    let service = &instance.row.service;
-    let tagged = tagged(kind, wan, |tag| Some(&service.tagged_addresses.get(tag)?.address));
-    match tagged.unwrap_or(&service.address) {
-        own if own.is_empty() => place_of_node(instance.node, kind, wan),
-        own => place(own),
-    }
+fn place_of(instance: &Instance<'_>, name: &Name, kind: Rtype, wan: bool) -> Option<Place> {
+    own_address(instance.row, name, kind, wan).map_or_else(|| place_of_node(instance.node, kind, wan), place)
+}
+
+/// As in Consul, an address that is the `name` in the question counts as none. It would be an alias for itself.
+fn own_address<'a>(row: &'a ServiceRow, name: &Name, kind: Rtype, wan: bool) -> Option<&'a str> {
+    let service = &row.service;
+    let address =
+        tagged(kind, wan, |tag| Some(&service.tagged_addresses.get(tag)?.address)).unwrap_or(&service.address);
+    let is_loop = matches!(place(address), Some(Place::Alias(to)) if to == *name);
+    (!address.is_empty() && !is_loop).then_some(address)
 }
 
 fn place_of_node(node: &Node, kind: Rtype, wan: bool) -> Option<Place> {
