@@ -1,5 +1,7 @@
 //! `/v1/operator/join-token`, `host` and `datacenter`: the tokens that add hosts, and what they have added.
 
+use std::net::SocketAddr;
+
 use axum::body::Body;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use quorate_agent::internal::{datacenter_name, with_primary};
@@ -146,15 +148,18 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
         require_listener(&call)?;
     }
     let store = call.store.unchecked();
-    let advertised = store.servers(true).await?.into_iter().map(|server| server.member.address);
+    let datacenter = other_datacenter(&call, server)?;
+    let servers = store.servers(true).await?;
+    // The server port need not listen at a WAN address, so a host tries the ordinary addresses after those.
+    let mut advertised = if datacenter.is_some() { wan_addresses(&call, &servers) } else { Vec::new() };
+    advertised.extend(servers.into_iter().map(|server| server.member.address));
     let token = JoinToken {
         server,
         datacenter: store.identity().datacenter.clone(),
         fingerprint: cluster_ca::fingerprint(&ca)?,
         secret: Secret(call.edge.world.entropy.uuid().simple().to_string()),
-        addresses: if addresses.is_empty() { advertised.collect() } else { addresses },
+        addresses: if addresses.is_empty() { advertised } else { addresses },
     };
-    let datacenter = other_datacenter(&call, server)?;
     let token = match datacenter.clone() {
         Some(datacenter) => with_primary(token, datacenter),
         None => token,
@@ -177,6 +182,18 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
         written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
     }
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&created, call.style())))
+}
+
+/// The server ports as other datacenters reach them, for the servers that advertise another address to those.
+fn wan_addresses(call: &ServerCall, servers: &[Server]) -> Vec<String> {
+    let pool = call.edge.node.wan.as_ref().and_then(|wan| wan.pool());
+    let members = pool.map(|pool| pool.members()).unwrap_or_default();
+    let address = |server: &Server| {
+        let lan: SocketAddr = server.member.address.parse().ok()?;
+        let wan = members.iter().find(|member| member.id == server.id)?.address.ip();
+        (wan != lan.ip()).then(|| SocketAddr::new(wan, lan.port()).to_string())
+    };
+    servers.iter().filter_map(address).collect()
 }
 
 /// Refuses to name this server's address if the server does not listen there. An address that the machine lacks can
