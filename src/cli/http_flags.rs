@@ -26,6 +26,8 @@ pub(super) const ADDRESS_VARIABLES: [&str; 2] = ["QUORATE_HTTP_ADDR", "CONSUL_HT
 /// `quorate lock` puts the name and the address of the context there that it passes on.
 pub(super) const LOCK_TARGET_VARIABLE: &str = "QUORATE_LOCK_TARGET";
 pub(super) const TOKEN_VARIABLES: [&str; 2] = ["CONSUL_HTTP_TOKEN", "CONSUL_HTTP_TOKEN_FILE"];
+/// `USER:PASSWORD` for a proxy in front of the agent.
+const BASIC_AUTH_VARIABLE: &str = "CONSUL_HTTP_AUTH";
 /// The other variables that win over a setting of a context that no flag names.
 pub(super) const SETTING_VARIABLES: [&str; 7] = [
     "CONSUL_HTTP_TOKEN",
@@ -39,7 +41,7 @@ pub(super) const SETTING_VARIABLES: [&str; 7] = [
 
 /// The variables that `-context` replaces. They can be those of another cluster.
 fn replaced_variables() -> impl Iterator<Item = &'static str> {
-    let others = ["CONSUL_CLIENT_KEY", "CONSUL_HTTP_SSL", "CONSUL_HTTP_AUTH"];
+    let others = ["CONSUL_CLIENT_KEY", "CONSUL_HTTP_SSL", BASIC_AUTH_VARIABLE];
     ADDRESS_VARIABLES.into_iter().chain(SETTING_VARIABLES).chain(others)
 }
 
@@ -158,6 +160,10 @@ impl HttpFlags {
             self.datacenter.as_deref().is_none_or(str::is_empty) && !self.stale,
             "-datacenter and -stale are not saved in a context: give them to each command"
         );
+        ensure!(
+            (cx.var)(BASIC_AUTH_VARIABLE).is_none(),
+            "{BASIC_AUTH_VARIABLE} is not saved in a context: unset it now, and set it for the later commands"
+        );
         let address = self.given_address(cx)?.map(|(_, address)| with_scheme(cx, address)).transpose()?;
         let Files { ca_file, ca_path, cert_file, key_file } = self.files(cx);
         let mut authorities = Vec::from_iter(ca_file);
@@ -275,9 +281,6 @@ impl HttpFlags {
 
     /// The address of the flag or of a variable, after the name of its source.
     fn given_address(&self, cx: &Context) -> anyhow::Result<Option<(&'static str, Address)>> {
-        if (cx.var)("CONSUL_HTTP_AUTH").is_some() {
-            bail!("CONSUL_HTTP_AUTH asks for basic authentication, which is not supported yet: unset it");
-        }
         for name in ["CONSUL_NAMESPACE", "CONSUL_PARTITION"] {
             if let Some(tenant) = (cx.var)(name).filter(|tenant| !matches!(&**tenant, "" | "default")) {
                 bail!("{name} selects {tenant:?}, but namespaces and partitions belong to Consul Enterprise: unset it");
@@ -380,6 +383,7 @@ impl HttpFlags {
     pub(super) async fn client_with(&self, cx: &Context, token: Option<&str>) -> anyhow::Result<Http> {
         let http = Http::new(cx.world.clone(), self.address(cx).await?, token)?.in_datacenter(self.datacenter.clone());
         let http = http.noting_hidden(cx.hidden.clone().unwrap_or_default());
+        let http = http.with_basic_auth((cx.var)(BASIC_AUTH_VARIABLE).as_deref());
         let Some(chosen) = self.chosen(cx).await? else { return Ok(http) };
         let name = chosen.name.escape_debug();
         let mut origin = format!("This is the address of the context {name}");

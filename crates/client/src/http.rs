@@ -15,7 +15,7 @@ use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt, Either, Full};
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::http1::{self, SendRequest};
-use hyper::header::{HOST, HeaderName, HeaderValue};
+use hyper::header::{AUTHORIZATION, HOST, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Method, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::sync::Mutex;
@@ -41,6 +41,8 @@ pub struct Http {
     hidden: Option<Arc<HiddenResults>>,
     /// Where the address comes from, for the errors of connections.
     pub(crate) origin: Option<Arc<str>>,
+    /// The header `Authorization`, for a proxy in front of the agent.
+    pub(crate) basic_auth: Option<HeaderValue>,
     /// Locked during a request, so other users of this client wait.
     connection: Mutex<Option<Connection>>,
 }
@@ -155,6 +157,7 @@ impl Http {
             datacenter: None,
             hidden: None,
             origin: None,
+            basic_auth: None,
             connection: Mutex::new(None),
         })
     }
@@ -190,6 +193,7 @@ impl Http {
             datacenter: self.datacenter.clone(),
             hidden: self.hidden.clone(),
             origin: self.origin.clone(),
+            basic_auth: self.basic_auth.clone(),
             connection: Mutex::new(None),
         }
     }
@@ -380,6 +384,7 @@ impl Http {
             builder = builder.header(ANONYMOUS, "true");
         }
         if let Some(headers) = builder.headers_mut() {
+            headers.extend(self.basic_auth.clone().map(|value| (AUTHORIZATION, value)));
             headers.extend(request.headers.clone());
         }
         let message = builder.body(Either::Left(Full::new(request.body.clone())));

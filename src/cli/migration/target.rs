@@ -3,6 +3,7 @@
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 use http::{Method, StatusCode};
+use quorate_client::internal::HttpExt;
 use quorate_state::state::migration::{Action, Change, Migration, Page, Protocol, Scope, Status};
 use uuid::Uuid;
 
@@ -83,7 +84,7 @@ impl Target {
             Protocol::ZooKeeper if is_protected => Path::new(self.route().into()),
             Protocol::ZooKeeper => named("/v1/zookeeper/nodes", "path"),
         };
-        let anonymous = Http::new(self.http.world().clone(), self.http.address().clone(), None)?;
+        let anonymous = self.http.anonymous()?;
         let reply = anonymous.in_datacenter(Some(datacenter)).send(Request::new(Method::GET, path.into())).await?;
         match reply.status {
             StatusCode::OK => Ok(true),
