@@ -5,7 +5,9 @@ use std::sync::Arc;
 use super::{Rights, Watches};
 use crate::acl::Access;
 use crate::limits;
-use crate::state::zookeeper::{Acl, Children, Code, Credentials, Event, EventKind, Namespace, Permission, Stat, Znode};
+use crate::state::zookeeper::{
+    Acl, Children, Code, Credentials, Event, EventKind, Namespace, Permission, Stat, Znode, path,
+};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Read {
@@ -58,9 +60,13 @@ pub(super) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    pub fn read(&self, Read { query, path, .. }: &Read) -> Result<Found, Code> {
+    pub fn read(&self, Read { query, path, watch }: &Read) -> Result<Found, Code> {
         let find = |permissions: &[Permission]| {
-            self.rights.demand(path.as_bytes(), Access::Read)?;
+            if let Err(denied) = self.rights.demand(path.as_bytes(), Access::Read) {
+                // Such a client would wait for an event that it may not get.
+                let awaits_creation = *watch && *query == Query::Exists;
+                return Err(if !awaits_creation && self.sees_absence(path) { Code::NoNode } else { denied });
+            }
             let node = self.namespace.get(path).ok_or(Code::NoNode)?;
             if permissions.iter().any(|wanted| self.is_listed(&node.acl, *wanted)) {
                 Ok(node)
@@ -82,6 +88,21 @@ impl Reader<'_> {
                 self.namespace.ephemerals(self.session).filter(|own| own.starts_with(path.trim())).collect(),
             ),
         })
+    }
+
+    /// Whether a node is missing, and the client may list the last node on the way to it. Then "no node" tells it nothing
+    /// new. Clients rely on that answer when they probe for other servers, as ClickHouse does below `/keeper`.
+    fn sees_absence(&self, path: &str) -> bool {
+        // From the root down, so that a long path costs no more than the depth of the tree.
+        let mut parent = path::ROOT;
+        for end in path.match_indices('/').map(|(at, _)| at).filter(|at| *at > 0).chain([path.len()]) {
+            if self.namespace.get(&path[..end]).is_none() {
+                return self.rights.demand(parent.as_bytes(), Access::Read).is_ok()
+                    && self.namespace.get(parent).is_some_and(|node| self.is_listed(&node.acl, Permission::Read));
+            }
+            parent = &path[..end];
+        }
+        false
     }
 
     pub fn may_hear(&self, event: &Event) -> bool {
