@@ -39,6 +39,31 @@ fn one_problem_reaches_the_log_the_metric_and_doctor() {
 }
 
 #[test]
+fn a_refused_request_is_a_note_that_names_the_token_and_the_permission() {
+    let agent = with_default_deny();
+    let create = || agent.put("/v1/acl/token?token=root", "{}").json();
+    let (reader, writer) = (create(), create());
+    let text = |value: &Value| value.as_str().unwrap().to_owned();
+    assert_eq!(agent.get("/v1/kv/private/a").status, 403);
+    assert_eq!(agent.get(&format!("/v1/kv/private/b?token={}", text(&reader["SecretID"]))).status, 403);
+    let txn = json!([{"KV": {"Verb": "delete", "Key": "private/c"}}]).to_string();
+    assert_eq!(agent.put(&format!("/v1/txn?token={}", text(&writer["SecretID"])), txn).status, 409);
+
+    let noted = agent.run(&["doctor", "-token=root"]);
+    assert!(noted.status.success(), "{noted:?}");
+    for (subject, right) in [
+        ("127.0.0.1".into(), r#"key:read on "private/a""#),
+        (text(&reader["AccessorID"]), r#"key:read on "private/b""#),
+        (text(&writer["AccessorID"]), r#"key:write on "private/c""#),
+    ] {
+        let has_line = |text: String| text.lines().any(|line| line.contains(&subject) && line.contains(right));
+        assert!(has_line(stdout(&noted)), "{right}: {noted:?}");
+        wait_until(right, || has_line(agent.log()));
+    }
+    assert!([reader, writer].iter().all(|token| !agent.log().contains(&text(&token["SecretID"]))));
+}
+
+#[test]
 fn commands_warn_when_permissions_hide_results() {
     let agent = with_default_deny();
     let put = |path: &str, body: Value| agent.put(&format!("/v1/acl/{path}?token=root"), body.to_string()).json();

@@ -41,6 +41,7 @@ mod oidc;
 mod orphans;
 mod phrases;
 mod policies;
+mod proxies;
 mod restored_tokens;
 mod rotate_admin;
 mod run;

@@ -356,6 +356,57 @@ fn the_token_and_the_access_list_must_both_allow_a_request_or_an_event() {
     assert!(!server.agent.log().contains(secret));
 }
 
+/// Logs in with a new token that has these rules, and also returns its accessor.
+fn log_in_with_rules(server: &Server, name: &str, rules: &str) -> (Session, String) {
+    wait_until("the first token", || server.agent.get("/v1/acl/tokens?token=root").status == 200);
+    server.manage("PUT", "/v1/acl/policy", json!({"Name": name, "Rules": rules}));
+    let token = server.manage("PUT", "/v1/acl/token", json!({"Policies": [{"Name": name}]}));
+    let mut session = server.open();
+    session.log_in(&format!("quorate:{}", token["SecretID"].as_str().unwrap())).unwrap();
+    (session, token["AccessorID"].as_str().unwrap().into())
+}
+
+#[test]
+fn a_client_learns_that_a_forbidden_node_is_missing_only_if_a_list_would_tell_it() {
+    let server = Server::start(&[ACL]);
+    let (mut admin, _) = log_in_with_rules(&server, "admin", r#"acl = "write""#);
+    let (mut app, _) =
+        log_in_with_rules(&server, "app", r#"znode "/" { policy = "read" } znode "/locked" { policy = "read" }"#);
+    let identity = Identity { scheme: "ip".into(), id: "192.0.2.1".into() };
+    admin.create("/other", &Acl::default(), 0).unwrap();
+    admin.create("/locked", &Acl::from(vec![Grant { permissions: 31, identity }]), 0).unwrap();
+    for (opcode, path, watch, code) in [
+        (opcode::GET_DATA, "/keeper/feature_flags", false, Code::NoNode),
+        (opcode::GET_DATA, "/keeper", true, Code::NoNode),
+        (opcode::EXISTS, "/keeper", false, Code::NoNode),
+        (opcode::EXISTS, "/keeper", true, Code::NoAuth),
+        (opcode::GET_DATA, "/other", false, Code::NoAuth),
+        (opcode::GET_DATA, "/other/missing", false, Code::NoAuth),
+        (opcode::GET_DATA, "/locked/missing", false, Code::NoAuth),
+    ] {
+        assert_eq!(app.read(opcode, path, watch), refused(code), "{path} {watch}");
+    }
+    assert_eq!(server.open().read(opcode::GET_DATA, "/keeper", false), refused(Code::NoAuth));
+}
+
+#[test]
+fn the_log_says_whether_the_token_or_the_access_list_has_refused_a_request() {
+    let server = Server::start(&[ACL]);
+    let rules = r#"znode_prefix "/app" { policy = "write" }"#;
+    let [(mut reader, first), (mut writer, second), (mut creator, third)] =
+        ["reader", "writer", "creator"].map(|name| log_in_with_rules(&server, name, rules));
+    let identity = Identity { scheme: "world".into(), id: "anyone".into() };
+    creator.create("/app", &Acl::from(vec![Grant { permissions: 1, identity }]), 0).unwrap();
+    for (result, accessor, why) in [
+        (reader.read(opcode::EXISTS, "/", false), first, r#"lacks the right znode:read on "/""#),
+        (writer.set("/other"), second, r#"lacks the right znode:write on "/other""#),
+        (creator.create("/app/a", &Acl::default(), 0), third, r#"znode "/app" does not give it the permission Create"#),
+    ] {
+        assert_eq!(result, refused(Code::NoAuth));
+        wait_until(why, || server.agent.log().lines().any(|line| line.contains(&accessor) && line.contains(why)));
+    }
+}
+
 #[test]
 fn a_restore_closes_connections_and_the_zxid_goes_on() {
     let server = Server::start(&[r#"-hcl=zookeeper { min_session_timeout = "2s", max_session_timeout = "2s" }"#]);

@@ -10,7 +10,7 @@ pub use crate::gossip::keyring::KEYRING_FILE;
 pub use crate::raft::membership::cluster::NODE_ID_FILE;
 pub use crate::rpc::call::TypedCall;
 pub use crate::rpc::table::{CallType, StreamType};
-pub use crate::store::authorized::{AuthorizedStoreExt, AuthorizedStreamExt, Writer};
+pub use crate::store::authorized::{AuthorizedStoreExt, AuthorizedStreamExt, DenialReporter, Writer};
 pub use crate::store::etcd::ext::EtcdStoreExt;
 pub use crate::store::etcd::lease::LeaseLeft;
 pub use crate::store::etcd::watch::{Changes, LongRevision};

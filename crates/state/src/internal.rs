@@ -3,7 +3,7 @@
 //! A method of a public type would be public too, so such methods are in traits here.
 
 pub use crate::acl::control::shed_compiled_rules;
-pub use crate::acl::rights::RightsExt;
+pub use crate::acl::rights::{DeniedExt, RightsExt};
 pub use crate::state::acl::identity::{create_token, spelled_accessor, subject_of};
 pub use crate::state::catalog::ext::CatalogExt;
 pub use crate::state::cluster::{FORK_VERSION, INSTANCE_VERSION, KEPT_TOKEN_VERSION, ROLL_VERSION, SHARES_VERSION};

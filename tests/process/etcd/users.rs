@@ -65,6 +65,22 @@ fn auth_enable_closes_the_port_but_not_its_metrics() {
 }
 
 #[test]
+fn the_log_names_the_user_and_the_permission_of_a_refused_call_or_watch() {
+    let mut etcd = Etcd::with_users();
+    etcd.log_in("shop", "secret");
+    assert_eq!(etcd.put("other", "")["message"], DENIED);
+    etcd.log_in("inbox", "secret");
+    let mut watch = etcd.watch(&[json!({"create_request": {"key": STANDARD.encode("inbox/a")}})]);
+    assert_eq!(watch.next().unwrap()["canceled"], true);
+    for words in
+        [[r#"user "shop""#, r#"etcd_key:write on "other""#], [r#"user "inbox""#, r#"etcd_key:read on "inbox/a""#]]
+    {
+        wait_until(words[0], || etcd.agent.log().lines().any(|line| words.iter().all(|word| line.contains(word))));
+    }
+    assert!(!etcd.agent.log().contains(&etcd.token));
+}
+
+#[test]
 fn a_new_password_ends_the_logins_and_watches_of_the_old_one() {
     let mut etcd = Etcd::with_users();
     etcd.log_in("shop", "secret");

@@ -127,9 +127,15 @@ impl Gossip {
                 }
                 Err((kind, cause)) => vec![describe(&inner.world, &own.name, kind, member, cause)],
             };
-            let capacity = limits::DIAGNOSIS_PROBLEMS.saturating_sub(all.problems.len());
-            all.omitted += problems.len().saturating_sub(capacity);
-            all.problems.extend(problems.into_iter().take(capacity));
+            for problem in problems {
+                // An omitted problem makes the cluster count as unhealthy, so notes leave room for what lasts.
+                let capacity = limits::DIAGNOSIS_PROBLEMS / if problem.transient { 2 } else { 1 };
+                if all.problems.len() < capacity {
+                    all.problems.push(problem);
+                } else if !problem.transient {
+                    all.omitted += 1;
+                }
+            }
         }
         all.problems.sort_by(|a, b| a.node.cmp(&b.node));
         all.details.sort_by(|a, b| a.node.cmp(&b.node));

@@ -62,7 +62,8 @@ async fn renew(mut call: Call, id: i64, turn: Arc<Semaphore>) -> Result<LeaseRes
     let renewal = service.world.run(Box::pin(async move {
         let _permit = permit;
         call.refresh_token().await?;
-        call.service.keys.renew(&call.caller, id).await
+        let renewed = call.service.keys.renew(&call.caller, id).await;
+        renewed.map_err(Status::from).inspect_err(|status| call.report_denial(status))
     }));
     let lease = renewal.await.map_err(|lost| Error::Retry(lost.to_string()))??;
     Ok(LeaseResponse { header: service.current_header(), id, ttl: lease.map_or(0, |lease| lease.ttl.cast_signed()) })

@@ -33,7 +33,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
-use quorate_cluster::internal::{EtcdStoreExt, EtcdWriter, on_pressure};
+use quorate_cluster::internal::{DenialReporter, EtcdStoreExt, EtcdWriter, on_pressure};
 use tokio::sync::Semaphore;
 use tokio::sync::watch as channel;
 use uuid::Uuid;
@@ -155,9 +155,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
         },
     );
     let port = port.with_probes();
-    let settings = config.etcd.as_ref().map(|etcd| upkeep::Settings {
-        history_bytes: etcd.history_bytes,
-    });
+    let settings = config.etcd.as_ref().map(|etcd| upkeep::Settings { history_bytes: etcd.history_bytes });
     world.spawn(upkeep::run(service.clone(), settings, port.stopping()));
     if !addrs.is_empty() {
         // Weak, because the service holds the registry.
@@ -258,6 +256,21 @@ impl Call {
         };
         let caller = self.caller.clone().confirming(Confirm::IfPossible);
         Ok(Box::pin(self.service.keys.authorized().authorize(&caller, &may)).await.map(drop)?)
+    }
+
+    /// Tells the operator why the client gets this status, if access control is the cause.
+    fn report_denial(&self, status: &Status) {
+        const OPERATION: &str = "a call of etcd's API";
+        let Service { world, keys, .. } = &*self.service;
+        if let Some(denied) = &status.denied {
+            let user = self.service.store().here(|state| {
+                let id = keys.authorized().user(&self.caller, state)?.id;
+                Some(state.users().by_id(id)?.0.to_string())
+            });
+            DenialReporter::new(&self.caller).with_user(user).missing_right(world, OPERATION, denied);
+        } else if *status == status::INVALID_TOKEN {
+            DenialReporter::new(&self.caller).unknown_token(world, OPERATION);
+        }
     }
 
     /// Checks rights that are about no key.

@@ -315,8 +315,8 @@ impl Answers for Router {
         };
         let failure = answer.as_ref().err().map(|status| status.code);
         service.counters.count(place, failure, service.world.clock.now().since(began));
-        if answer.as_ref().is_err_and(|status| *status == super::status::INVALID_TOKEN) {
-            call.caller.unknown_token_reporter()(&service.world, "a call of etcd's API");
+        if let Err(status) = &answer {
+            call.report_denial(status);
         }
         if let Some(audited) = audited {
             audited.end(answer.as_ref().map_or_else(Status::http, |_| StatusCode::OK).as_u16());
@@ -410,8 +410,9 @@ async fn metrics_page(call: &Call, head: &Parts) -> Response<Body> {
             let page = metrics::page(call.service.clone());
             Response::builder().header(CONTENT_TYPE, PROMETHEUS).body(page.into()).unwrap_or_default()
         }
-        Err(Status { message, .. }) => {
-            let why = format!("{message}: the metrics need a token that may read this agent");
+        Err(status) => {
+            call.report_denial(&status);
+            let why = format!("{}: the metrics need a token that may read this agent", status.message);
             Format::Json.refuse(&Status::new(Code::PermissionDenied, why))
         }
     };

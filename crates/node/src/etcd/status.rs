@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use http::StatusCode;
 
+use crate::acl::Denied;
 use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::{Invalid, Refusal};
@@ -32,6 +33,8 @@ pub(super) enum Code {
 pub(super) struct Status {
     pub code: Code,
     pub message: Cow<'static, str>,
+    /// The missing right, for the operator.
+    pub denied: Option<Box<Denied>>,
 }
 
 macro_rules! known {
@@ -99,16 +102,16 @@ pub(super) const LOGIN_ENDED: Status =
 
 impl Status {
     pub const fn fixed(code: Code, message: &'static str) -> Status {
-        Status { code, message: Cow::Borrowed(message) }
+        Status { code, message: Cow::Borrowed(message), denied: None }
     }
 
     pub fn new(code: Code, message: impl Into<Cow<'static, str>>) -> Status {
-        Status { code, message: message.into() }
+        Status { code, message: message.into(), denied: None }
     }
 
     /// Whether a new login can cure it.
     pub fn lacks_login(&self) -> bool {
-        *self == INVALID_TOKEN || *self == NO_TOKEN
+        *self == INVALID_TOKEN || self.message == NO_TOKEN.message
     }
 
     /// The status of the gateway.
@@ -146,10 +149,9 @@ impl From<Error> for Status {
 impl From<AccessError> for Status {
     fn from(error: AccessError) -> Status {
         match error {
-            AccessError::Denied(denied) if denied.is_anonymous() => NO_TOKEN,
             AccessError::Denied(denied) => {
-                tracing::debug!(%denied, "a call of etcd's API is denied");
-                PERMISSION_DENIED
+                let status = if denied.is_anonymous() { NO_TOKEN } else { PERMISSION_DENIED };
+                Status { denied: Some(denied.into()), ..status }
             }
             AccessError::UnknownToken(_) => INVALID_TOKEN,
             AccessError::Failed(error) => error.into(),

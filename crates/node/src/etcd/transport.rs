@@ -188,6 +188,7 @@ impl Format {
         let mut response = self.respond(Body::new(StreamBody::new(frames)));
         if self == Format::Json {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+            crate::serve::forbid_buffering(response.headers_mut());
         }
         response
     }
@@ -212,7 +213,7 @@ impl Format {
         if self == Format::Grpc {
             return Some(Frame::trailers(trailers(end.as_ref())));
         }
-        let (http, Status { code, message }) = end.map(|status| (status.http(), status))?;
+        let (http, Status { code, message, .. }) = end.map(|status| (status.http(), status))?;
         let error = json!({"grpc_code": code as u8, "http_code": http.as_u16(), "message": message, "http_status": http.canonical_reason()});
         Some(Frame::data(format!("{}\n", json!({"error": error})).into()))
     }
@@ -333,7 +334,7 @@ fn body(frames: impl Stream<Item = Frame<Bytes>> + Send + 'static) -> Body {
 fn trailers(status: Option<&Status>) -> HeaderMap {
     const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
     let mut trailers = HeaderMap::with_capacity(1);
-    let Some(Status { code, message }) = status else {
+    let Some(Status { code, message, .. }) = status else {
         trailers.insert(GRPC_STATUS, HeaderValue::from_static("0"));
         return trailers;
     };

@@ -213,7 +213,7 @@ impl Watches {
         }
         let Some(request) = create_request else { return Ok(()) };
         self.call.refresh_token().await?;
-        let created = match self.create(request).await {
+        let created = match self.create(request).await.inspect_err(|status| self.call.report_denial(status)) {
             Ok(created) => created,
             // The client can try another server.
             Err(status) if status.code == Code::Unavailable => return Err(status),
@@ -305,13 +305,15 @@ impl Watches {
                 self.end = Some(error.into());
                 return false;
             }
-            Err(error) => match Status::from(error) {
-                status if status.lacks_login() => {
+            Err(error) => {
+                let status = Status::from(error);
+                self.call.report_denial(&status);
+                if status.lacks_login() {
                     self.end = Some(status::LOGIN_ENDED);
                     return false;
                 }
-                status => canceled(service, id, &status),
-            },
+                canceled(service, id, &status)
+            }
         };
         self.open.remove(&id);
         self.queue.push_back(Outgoing::Whole(end));

@@ -1,12 +1,14 @@
 //! Checks the rights for requests that read no state, on servers and on client agents. Start with [`Call::admit`].
 
 use percent_encoding::percent_decode_str;
+use quorate_cluster::internal::DenialReporter;
 
 use super::Call;
 use super::server::reply::{Failure, Response};
 use crate::acl::{Access, Authorizer, Bearer, Denied, Resource, Rights, UnknownToken};
 use crate::context::{Backend, remote_rights};
 use crate::secret::Secret;
+use crate::store::AccessError;
 
 impl Call {
     /// Checks that the cluster has its data, and the rights that the route declares, unless they depend on a key, a node or
@@ -55,15 +57,21 @@ impl Call {
         Ok(authorizer)
     }
 
-    /// Returns a function that turns a failure of this request into its response, and reports an unknown token.
+    /// Returns a function that turns a failure of this request into its response, and reports it if access control is
+    /// the cause.
     pub(super) fn refuser(&self) -> impl FnOnce(Failure) -> Response + use<> {
-        let reporter =
-            (!self.caller.token().is_empty()).then(|| (self.edge.clone(), self.caller.unknown_token_reporter()));
-        let route = self.route;
+        let may_deny = self.edge.enforces_tokens() != Some(false) || !self.caller.token().is_empty();
+        let reporter = may_deny.then(|| (self.edge.clone(), DenialReporter::new(&self.caller)));
+        let (route, has_token) = (self.route, !self.caller.token().is_empty());
         move |failure| {
-            if let Some((edge, report)) = reporter.filter(|_| failure.is_unknown_token) {
+            if let Some(((edge, reporter), denial)) = reporter.zip(failure.denial.as_deref()) {
                 // The path of the request itself can contain a secret.
-                report(&edge.world, &format!("{} {}", route.method, route.path));
+                let operation = format!("{} {}", route.method, route.path);
+                match denial {
+                    AccessError::Denied(denied) => reporter.missing_right(&edge.world, &operation, denied),
+                    AccessError::UnknownToken(_) if has_token => reporter.unknown_token(&edge.world, &operation),
+                    _ => {}
+                }
             }
             failure.into_response()
         }

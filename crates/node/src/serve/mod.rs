@@ -78,3 +78,8 @@ pub(crate) async fn yield_now() {
     })
     .await;
 }
+
+/// Tells nginx to pass on each piece of a response at once. By default it waits until its buffer is full.
+pub(crate) fn forbid_buffering(headers: &mut http::HeaderMap) {
+    headers.insert("x-accel-buffering", http::HeaderValue::from_static("no"));
+}

@@ -338,6 +338,25 @@ impl Denied {
     }
 }
 
+/// The methods of [`Denied`] that only quorate's own crates call.
+pub trait DeniedExt {
+    fn bearer(&self) -> &Bearer;
+
+    /// The right, such as `key:write on "a"`.
+    fn missing(&self) -> String;
+}
+
+impl DeniedExt for Denied {
+    fn bearer(&self) -> &Bearer {
+        &self.bearer
+    }
+
+    fn missing(&self) -> String {
+        let name = self.name.as_ref().map(|name| format!(" on {name:?}")).unwrap_or_default();
+        format!("{}:{}{name}", self.resource.name(), self.wanted.name())
+    }
+}
+
 impl fmt::Display for Denied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", crate::api::phrase::PERMISSION_DENIED)?;
@@ -351,8 +370,7 @@ impl fmt::Display for Denied {
             Bearer::Recovery(agent) => write!(f, "the recovery token of agent {agent:?}")?,
             Bearer::Agent(agent) => write!(f, "the agent {agent:?} itself")?,
         }
-        write!(f, " lacks the right {}:{}", self.resource.name(), self.wanted.name())?;
-        self.name.as_ref().map_or(Ok(()), |name| write!(f, " on {name:?}"))
+        write!(f, " lacks the right {}", self.missing())
     }
 }
 

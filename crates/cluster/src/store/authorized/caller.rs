@@ -3,18 +3,19 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use super::DenialReporter;
 use crate::acl::{Filtered, Right};
 use crate::budget::Host;
 use crate::secret::Secret;
 use crate::state::State;
-use crate::world::{ProblemKind, World};
+use crate::world::World;
 
 /// The sender of one request. A clone stands for the same request.
 #[derive(Debug, Clone)]
 pub struct Caller {
     token: Secret,
     address: Option<IpAddr>,
-    agent: Arc<str>,
+    pub(super) agent: Arc<str>,
     datacenter: Arc<str>,
     is_agent: bool,
     pub(super) may_be_user: bool,
@@ -84,12 +85,8 @@ impl Caller {
 
     /// Returns a function that reports this caller for an unknown token, once a protocol has refused it for that.
     pub fn unknown_token_reporter(&self) -> impl Fn(&World, &str) + use<> {
-        let address = self.address;
-        let agent = self.agent.clone();
-        move |world, operation| {
-            let client = address.map_or_else(|| format!("agent {agent}"), |ip| format!("{ip} at agent {agent}"));
-            world.problems().report(ProblemKind::UnknownToken, client, format!("refused {operation}"));
-        }
+        let reporter = DenialReporter::new(self);
+        move |world, operation| reporter.unknown_token(world, operation)
     }
 
     /// The secret of the token that counts for the request.

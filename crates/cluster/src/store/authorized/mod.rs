@@ -9,6 +9,7 @@
 
 mod anti_entropy;
 mod caller;
+mod denials;
 mod folder;
 mod group;
 mod read;
@@ -37,6 +38,7 @@ use crate::state::acl::ANONYMOUS;
 use crate::sync::Mutex;
 
 pub use caller::{Caller, Confirm};
+pub use denials::DenialReporter;
 pub use group::CallerGroup;
 pub use stream::{AuthorizedStream, AuthorizedStreamExt};
 pub use validate::WriteOptions;

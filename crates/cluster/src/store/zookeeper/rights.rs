@@ -1,8 +1,13 @@
 //! What a connection may do in one state. Its token and the access list of the node must both allow a request.
 
-use crate::acl::{self, Access, Authorizer, Resource};
+use std::borrow::Cow;
+
+use crate::acl::{self, Access, Authorizer, Bearer, Resource};
 use crate::error::Error;
-use crate::state::zookeeper::{Acl, Code, Credentials, Op, Permission, path};
+use crate::state::zookeeper::{Acl, Code, Credentials, Namespace, Op, Permission, path};
+use crate::store::Caller;
+use crate::store::authorized::DenialReporter;
+use crate::world::World;
 
 pub struct Rights {
     token: Token,
@@ -15,6 +20,37 @@ enum Token {
     Unneeded,
     Known(acl::Rights),
     Unknown,
+}
+
+/// What a request needs.
+pub(super) struct Need<'a> {
+    /// The path to which the token's rules apply.
+    path: Cow<'a, str>,
+    access: Access,
+    /// The node whose access list applies, if one does.
+    listed: Option<(&'a str, Permission)>,
+}
+
+impl<'a> Need<'a> {
+    pub fn to_read(path: &'a str) -> Need<'a> {
+        Need { path: path.into(), access: Access::Read, listed: Some((path, Permission::Read)) }
+    }
+
+    /// `None` if the operation is refused already.
+    pub fn of(op: &'a Op) -> Option<Need<'a>> {
+        let (path, node, permission): (Cow<'a, str>, _, _) = match op {
+            Op::Create { path, is_sequential: true, .. } => {
+                (format!("{path}{:010}", 0).into(), path::parent(path), Permission::Create)
+            }
+            Op::Create { path, .. } => (path.into(), path::parent(path), Permission::Create),
+            Op::Delete { path, .. } => (path.into(), path::parent(path), Permission::Delete),
+            Op::SetData { path, .. } => (path.into(), Some(path.as_str()), Permission::Write),
+            Op::SetAcl { path, .. } => (path.into(), Some(path.as_str()), Permission::Admin),
+            Op::Check { path, .. } => return Some(Need::to_read(path)),
+            Op::Refused(_) => return None,
+        };
+        Some(Need { path, access: Access::Write, listed: node.map(|node| (node, permission)) })
+    }
 }
 
 impl Rights {
@@ -78,15 +114,33 @@ impl Rights {
 
     /// The same for an operation. The state checks the access lists.
     pub(super) fn permit(&self, op: &Op) -> Result<(), Code> {
-        match op {
-            Op::Create { path, is_sequential: true, .. } => {
-                self.demand(format!("{path}{:010}", 0).as_bytes(), Access::Write)
-            }
-            Op::Create { path, .. } | Op::Delete { path, .. } | Op::SetData { path, .. } | Op::SetAcl { path, .. } => {
-                self.demand(path.as_bytes(), Access::Write)
-            }
-            Op::Check { path, .. } => self.demand(path.as_bytes(), Access::Read),
-            Op::Refused(_) => Ok(()),
+        Need::of(op).map_or(Ok(()), |need| self.demand(need.path.as_bytes(), need.access))
+    }
+
+    /// Tells the operator whether the token or an access list has caused a [`Code::NoAuth`]. It names no identity,
+    /// because that of a digest is the hash of a secret.
+    pub(super) fn report_denial(
+        &self,
+        world: &World,
+        (caller, credentials): (&Caller, &Credentials),
+        namespace: &Namespace,
+        need: &Need<'_>,
+    ) {
+        const OPERATION: &str = "a request of ZooKeeper";
+        let reporter = DenialReporter::new(caller);
+        let bearer = match &self.token {
+            Token::Unknown => return reporter.unknown_token(world, OPERATION),
+            Token::Known(rights) => match rights.demand(Resource::Znode, need.path.as_bytes(), need.access) {
+                Ok(()) => rights.bearer(),
+                Err(denied) => return reporter.missing_right(world, OPERATION, &denied),
+            },
+            Token::Unneeded => &Bearer::Anonymous,
+        };
+        if let Some((path, permission)) = need.listed
+            && namespace.get(path).is_some_and(|node| !self.is_listed(&node.acl, credentials, permission))
+        {
+            let why = format_args!("the ACL of the znode {path:?} does not give it the permission {permission:?}");
+            reporter.report(world, bearer, OPERATION, why);
         }
     }
 }

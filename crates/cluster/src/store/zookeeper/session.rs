@@ -10,6 +10,7 @@ use std::sync::Arc;
 use quorate_state::internal::{Cursor, ephemerals};
 
 use super::read::Reader;
+use super::rights::Need;
 use super::watches::{Locked, Watcher};
 use super::{Client, Found, Read, Resumed, Rights, Watches, ZooKeeperStore};
 use crate::acl::Access;
@@ -82,9 +83,22 @@ impl Session {
 
     /// Executes requests in one entry, and returns a result for each.
     pub async fn write(&mut self, mut requests: Vec<Request>) -> Result<Vec<Written>> {
+        resolve_access_lists(&mut requests, &self.client.credentials);
+        let written = self.execute(&requests).await?;
+        self.report_denial(requests.iter().zip(&written).find_map(|(request, written)| {
+            match (request, &written.result) {
+                (Request::Ops(ops), Err(Failure { operation, code: Code::NoAuth })) => {
+                    Need::of(ops.get(*operation as usize)?)
+                }
+                _ => None,
+            }
+        }));
+        Ok(written)
+    }
+
+    async fn execute(&mut self, requests: &[Request]) -> Result<Vec<Written>> {
         let (store, Client { caller, credentials, .. }) = (self.store.store(), &self.client);
         let access = self.store.authorized.access();
-        resolve_access_lists(&mut requests, credentials);
         self.wait_for_token(caller).await?;
         let mut is_newest = false;
         for _ in self.store.authorized.attempts() {
@@ -94,7 +108,7 @@ impl Session {
                 Err(_) if !is_newest => Rights::of(None),
                 rights => rights?,
             };
-            let mut permitted = requests.clone();
+            let mut permitted = requests.to_vec();
             let is_refused = ops(&mut permitted)
                 .filter_map(|op| rights.permit(op).err().map(|code| *op = Op::Refused(code)))
                 .count()
@@ -125,6 +139,13 @@ impl Session {
 
     /// Answers reads from the newest state of this server, and returns its zxid.
     pub fn read(&mut self, reads: &[Read]) -> Result<(u64, Vec<Result<Found, Code>>)> {
+        let (zxid, results) = self.answer(reads)?;
+        let denied = reads.iter().zip(&results).find(|(_, result)| matches!(result, Err(Code::NoAuth)));
+        self.report_denial(denied.map(|(read, _)| Need::to_read(&read.path)));
+        Ok((zxid, results))
+    }
+
+    fn answer(&self, reads: &[Read]) -> Result<(u64, Vec<Result<Found, Code>>)> {
         if !reads.iter().any(|read| read.watch) {
             let view = self.store.store().inner.raft.view();
             let reader = self.reader(&view.state)?;
@@ -141,9 +162,21 @@ impl Session {
 
     /// Sets a watch that stays.
     pub fn add_watch(&mut self, path: &str, watches: Watches) -> Result<(u64, Result<(), Code>)> {
-        self.watching(|reader, table| {
+        let (zxid, status) = self.watching(|reader, table| {
             reader.rights.demand(path.as_bytes(), Access::Read).and_then(|()| table.add(path, watches))
-        })
+        })?;
+        self.report_denial((status == Err(Code::NoAuth)).then(|| Need::to_read(path)));
+        Ok((zxid, status))
+    }
+
+    /// Takes what the first refused request of a call needed, if there is one. Its reply has only a code.
+    fn report_denial(&self, need: Option<Need<'_>>) {
+        let Some(need) = need else { return };
+        let (store, Client { caller, credentials, .. }) = (self.store.store(), &self.client);
+        let view = store.inner.raft.view();
+        if let Ok(rights) = self.store.rights(caller, &view.state) {
+            rights.report_denial(store.world(), (caller, credentials), view.state.zookeeper(), &need);
+        }
     }
 
     /// Checks that the connection has one of these watches, and removes them if it is told to.

@@ -72,13 +72,14 @@ pub struct Failure {
     oldest: Option<u64>,
     /// Whether another server may be able to answer. Nothing was done here.
     elsewhere: bool,
-    pub(in crate::http) is_unknown_token: bool,
+    /// Why access control has refused the request, if it has.
+    pub(in crate::http) denial: Option<Box<AccessError>>,
 }
 
 impl Failure {
     /// A failure with the status that Consul's clients expect.
     pub fn new(status: StatusCode, text: impl Into<Cow<'static, str>>) -> Self {
-        Failure { status, text: text.into(), oldest: None, elsewhere: false, is_unknown_token: false }
+        Failure { status, text: text.into(), oldest: None, elsewhere: false, denial: None }
     }
 
     /// 503, whatever status the error usually has.
@@ -141,22 +142,24 @@ impl fmt::Display for Failure {
 /// The client lacks a right.
 impl From<Denied> for Failure {
     fn from(denied: Denied) -> Self {
-        Failure::new(StatusCode::FORBIDDEN, denied.to_string())
+        AccessError::from(denied).into()
     }
 }
 
 /// The client's token does not exist.
 impl From<UnknownToken> for Failure {
     fn from(unknown: UnknownToken) -> Self {
-        Failure { is_unknown_token: true, ..Failure::new(StatusCode::FORBIDDEN, unknown.to_string()) }
+        AccessError::from(unknown).into()
     }
 }
 
 impl From<AccessError> for Failure {
     fn from(error: AccessError) -> Self {
         match error {
-            AccessError::Denied(denied) => denied.into(),
-            AccessError::UnknownToken(unknown) => unknown.into(),
+            AccessError::Denied(_) | AccessError::UnknownToken(_) => {
+                let failure = Failure::new(StatusCode::FORBIDDEN, error.to_string());
+                Failure { denial: Some(error.into()), ..failure }
+            }
             AccessError::Failed(error) => error.into(),
         }
     }
@@ -297,6 +300,12 @@ pub fn json_stream(gzip: bool, mut headers: HeaderMap, body: Body) -> Response {
 }
 
 /// An answer that does not end by itself.
+pub(in crate::http) fn endless(mut headers: HeaderMap, body: Body) -> Response {
+    crate::serve::forbid_buffering(&mut headers);
+    streamed(headers, body)
+}
+
+/// An answer that is sent as it is made.
 pub fn streamed(headers: HeaderMap, body: Body) -> Response {
     finish(StatusCode::OK, headers, body)
 }

@@ -59,7 +59,7 @@ pub async fn get(call: Call) -> Outcome {
     });
     let headers = [(CONTENT_TYPE, "text/plain; charset=utf-8"), (CACHE_CONTROL, "no-store")];
     let headers: HeaderMap = headers.into_iter().map(|(name, value)| (name, HeaderValue::from_static(value))).collect();
-    Ok(reply::streamed(headers, Body::from_stream(lines)))
+    Ok(reply::endless(headers, Body::from_stream(lines)))
 }
 
 /// Waits until the client has lost its right. Other failures do not count, because an outage is when the log is needed.

@@ -80,7 +80,7 @@ pub async fn get(call: ServerCall) -> Outcome {
     let chunks = futures_util::stream::unfold(text, |mut text| async {
         text.chunk().await.map(|chunk| (Ok::<_, Infallible>(chunk), text))
     });
-    Ok(reply::streamed(headers, Body::from_stream(chunks)))
+    Ok(reply::endless(headers, Body::from_stream(chunks)))
 }
 
 /// The index to start after. The header of a browser that connects again overrides the parameter in the URL.

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use axum::body::Body;
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
+use quorate_cluster::internal::DenialReporter;
 use uuid::Uuid;
 
 use crate::acl::{Authorizer, Permission};
@@ -63,6 +64,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let options = if only_reads { call.query.freshness()? } else { ReadOptions::default() };
     let refused = call.store.refused_parts(&call.caller, &options, &operations).await?;
     if !refused.is_empty() {
+        report_denial(&call, operations);
         return Ok(answer(&call, Err(refused)));
     }
     if only_reads {
@@ -126,6 +128,15 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         }
         Reply::RolledBack(failures) => Ok(answer(&call, Err(failures))),
         reply => super::kv::done(reply),
+    }
+}
+
+/// A refused transaction is no [`Failure`], because its response lists the operations.
+fn report_denial(call: &ServerCall, operations: Vec<Operation>) {
+    let Ok(authorizer) = call.store.authorizer_here(&call.caller) else { return };
+    let permit = |state: &State| crate::acl::permit(state, authorizer.rights(), &Command::Txn(operations));
+    if let Err(denied) = call.store.unchecked().here(permit) {
+        DenialReporter::new(&call.caller).missing_right(&call.edge.world, "PUT /v1/txn", &denied);
     }
 }
 

@@ -34,14 +34,18 @@ pub(super) struct Timing {
     pub ttl: Option<Duration>,
     /// It is transient until its reports span this time.
     pub grace: Duration,
+    /// Whether a new cause is logged too, and not only the first.
+    pub logs_updates: bool,
 }
 
 /// Lasts from its first report until it is resolved.
-const CONDITION: Timing = Timing { delay: Duration::ZERO, ttl: None, grace: Duration::ZERO };
+const CONDITION: Timing = Timing { delay: Duration::ZERO, ttl: None, grace: Duration::ZERO, logs_updates: false };
 /// Lasts while it recurs.
 const EVENT: Timing = Timing { ttl: Some(PROBLEM_TTL), ..CONDITION };
 /// The same for what a typo or a port scan causes too.
 const EXTERNAL: Timing = Timing { grace: PROBLEM_DELAY, ..EVENT };
+/// The same for what a healthy cluster does all day, and an operator looks up when a client fails.
+const NOTE: Timing = Timing { grace: Duration::MAX, logs_updates: true, ..EVENT };
 /// The same for what the node itself tries again within seconds.
 const RETRIED: Timing = Timing { ttl: Some(PROBLEM_RETRY_TTL), ..CONDITION };
 /// The same for what a healthy cluster has briefly too, as during a restart.
@@ -366,6 +370,18 @@ kinds! {
     UnknownToken, "unknown_token", Warning, EXTERNAL,
         "a client sends an unknown token",
         "give the client a token that exists and has not expired";
+
+    /// The message has the token's accessor id or etcd's user, the client's address, and the permission with the key,
+    /// service or znode that it is needed for. The node that has refused the request reports it, which is a server for
+    /// all requests about data. Many programs try what they do not need, so this is always only a `NOTE`.
+    PermissionDenied, "permission_denied", Warning, NOTE,
+        "a client lacks a permission",
+        "if the client needs that permission, grant it in a policy of the token, a role of the user, or the znode's ACL";
+
+    /// The same as `permission_denied`, for a client that has presented no token.
+    AnonymousDenied, "anonymous_denied", Warning, NOTE,
+        "a client without a token is refused",
+        "if the client needs that permission, give it a token or a login that has it";
 
     /// An etcd or ZooKeeper login from this address was refused.
     WrongPassword, "wrong_password", Warning, EXTERNAL,

@@ -75,7 +75,7 @@ impl Cures for Problems {
 #[derive(Default)]
 struct Section {
     entries: BTreeMap<String, Entry>,
-    log: LogQuota,
+    log: LogQuotas,
 }
 
 #[derive(Default)]
@@ -87,6 +87,15 @@ struct Entry {
     has_begun: bool,
     is_transient: bool,
     logged: Option<Instant>,
+    /// The cause in the last line.
+    logged_cause: String,
+}
+
+/// Updates have their own quota, so a subject whose cause keeps changing cannot hide the start of another.
+#[derive(Default)]
+struct LogQuotas {
+    starts: LogQuota,
+    updates: LogQuota,
 }
 
 #[derive(Default)]
@@ -210,13 +219,19 @@ impl Entry {
         self.expires.is_some_and(|at| at <= now)
     }
 
-    /// Logs the start or a reminder, if one is due.
-    fn log(&mut self, kind: ProblemKind, subject: &str, cure: &str, now: Instant, quota: &mut LogQuota) {
-        let is_due = self.has_begun && self.logged.is_none_or(|at| now.since(at) >= limits::PROBLEM_REMINDER);
-        if !is_due || !quota.take(now) {
+    /// Logs the start, a reminder or an update, if one is due.
+    fn log(&mut self, kind: ProblemKind, subject: &str, cure: &str, now: Instant, quotas: &mut LogQuotas) {
+        let has_news = kind.timing().logs_updates && self.cause != self.logged_cause;
+        let quota = match self.logged.map(|at| now.since(at)) {
+            Some(silence) if has_news && silence >= limits::PROBLEM_UPDATE => &mut quotas.updates,
+            Some(silence) if silence < limits::PROBLEM_REMINDER => return,
+            _ => &mut quotas.starts,
+        };
+        if !self.has_begun || !quota.take(now) {
             return;
         }
         self.logged = Some(now);
+        self.logged_cause.clone_from(&self.cause);
         let message = format!("{} ({subject}): {}", kind.summary(), self.cause);
         let problem = kind.name();
         match kind.severity() {

@@ -1,6 +1,6 @@
 //! Tests the register with a clock that the test moves.
 
-use super::ProblemKind::{RenewalFailed, ServerUnreachable, UnknownToken};
+use super::ProblemKind::{PermissionDenied, RenewalFailed, ServerUnreachable, UnknownToken};
 use super::*;
 use crate::world::{Sleep, WallTime};
 
@@ -75,4 +75,23 @@ fn a_flood_is_bounded_in_entries_and_lines_and_hides_no_other_kind() {
     pass(limits::PROBLEM_LOG_WINDOW);
     problems.sweep();
     assert_eq!(logged(RenewalFailed), limits::PROBLEM_LOG_LINES + 1);
+}
+
+#[test]
+fn a_client_with_many_refusals_is_logged_again_but_hides_no_other_client() {
+    let (problems, pass) = register();
+    let logged = |client: &str| problems.section(PermissionDenied).locked().entries[client].logged_cause.clone();
+    let noisy = ["a", "b", "c", "d"];
+    for round in 0..3 {
+        for key in 0..100 {
+            noisy.iter().for_each(|client| problems.report(PermissionDenied, client, format!("{round}/{key}")));
+        }
+        assert_eq!(logged("a"), format!("{round}/0"));
+        pass(limits::PROBLEM_UPDATE);
+    }
+    problems.sweep();
+    assert_eq!([logged("a"), logged("d")], ["2/99", "2/0"], "the updates have used up their quota");
+    problems.report(PermissionDenied, "quiet", "its key");
+    assert_eq!(logged("quiet"), "its key");
+    assert!(problems.list().iter().all(|problem| problem.is_transient));
 }
