@@ -3,12 +3,13 @@
 
     examples/follow-folder.py app/ web-1
 
-It reads CONSUL_HTTP_ADDR (as HOST:PORT) and CONSUL_HTTP_TOKEN, and needs only Python's standard library.
+It reads CONSUL_HTTP_ADDR, CONSUL_HTTP_TOKEN and CONSUL_CACERT, and needs only Python's standard library.
 """
 
 import base64
 import json
 import os
+import ssl
 import sys
 import time
 from http.client import HTTPException
@@ -16,7 +17,9 @@ from typing import Any
 from urllib.parse import quote, urlencode
 from urllib.request import Request, urlopen
 
-AGENT = os.environ.get("CONSUL_HTTP_ADDR", "127.0.0.1:8500")
+ADDRESS = os.environ.get("CONSUL_HTTP_ADDR") or "127.0.0.1:8500"
+AGENT = ADDRESS if "://" in ADDRESS else f"http://{ADDRESS}"
+TLS = ssl.create_default_context(cafile=os.environ.get("CONSUL_CACERT") or None)
 HEADERS = {"X-Consul-Token": os.environ.get("CONSUL_HTTP_TOKEN", "")}
 
 
@@ -28,7 +31,7 @@ def apply(files: dict[str, bytes]) -> None:
 
 
 def request(method: str, path: str, body: bytes | None = None) -> tuple[Any, str]:
-    with urlopen(Request(f"http://{AGENT}/v1/folder/{path}", body, HEADERS, method=method), timeout=90) as response:
+    with urlopen(Request(f"{AGENT}/v1/folder/{path}", body, HEADERS, method=method), timeout=90, context=TLS) as response:
         return json.load(response), response.headers.get("X-Consul-Index", "0")
 
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import ssl
 import threading
 import time
 from collections.abc import Iterator
@@ -15,6 +16,7 @@ from urllib.request import Request, urlopen
 
 ADDRESS = os.environ.get("CONSUL_HTTP_ADDR") or "127.0.0.1:8500"
 AGENT = ADDRESS if "://" in ADDRESS else f"http://{ADDRESS}"
+TLS = ssl.create_default_context(cafile=os.environ.get("CONSUL_CACERT") or None)
 TTL_SECONDS = 15
 
 
@@ -25,7 +27,8 @@ def now() -> float:
 
 def request(method: str, path: str, body: str = "", timeout: float = 60) -> tuple[bytes, HTTPMessage]:
     headers = {"X-Consul-Token": os.environ.get("CONSUL_HTTP_TOKEN", "")}
-    with urlopen(Request(f"{AGENT}/v1/{path}", body.encode(), headers, method=method), timeout=timeout) as response:
+    call = Request(f"{AGENT}/v1/{path}", body.encode(), headers, method=method)
+    with urlopen(call, timeout=timeout, context=TLS) as response:
         return response.read(), response.headers
 
 

@@ -4,6 +4,8 @@ package fenced
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +14,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -118,6 +121,22 @@ func lease(ctx context.Context, path, body string) ([]byte, time.Time, error) {
 	return response, sent.Add(length), err
 }
 
+// httpClient trusts the CA in the file CONSUL_CACERT, or else those of the system.
+var httpClient = sync.OnceValues(func() (*http.Client, error) {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	if file := os.Getenv("CONSUL_CACERT"); file != "" {
+		ca, err := os.ReadFile(file)
+		if err != nil {
+			return nil, err
+		}
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(ca) {
+			return nil, fmt.Errorf("%s has no certificate", file)
+		}
+	}
+	return &http.Client{Transport: transport, Timeout: time.Minute}, nil
+})
+
 func request(ctx context.Context, method, path, body string) ([]byte, http.Header, error) {
 	agent := cmp.Or(os.Getenv("CONSUL_HTTP_ADDR"), "127.0.0.1:8500")
 	if !strings.Contains(agent, "://") {
@@ -128,7 +147,11 @@ func request(ctx context.Context, method, path, body string) ([]byte, http.Heade
 		return nil, nil, err
 	}
 	req.Header.Set("X-Consul-Token", os.Getenv("CONSUL_HTTP_TOKEN"))
-	response, err := (&http.Client{Timeout: time.Minute}).Do(req)
+	client, err := httpClient()
+	if err != nil {
+		return nil, nil, err
+	}
+	response, err := client.Do(req)
 	if err != nil {
 		return nil, nil, err
 	}
