@@ -212,6 +212,17 @@ pub(crate) const PROBE_HEAD: usize = MIB;
 
 // --- Syncing agents with the catalog ---------------------------------------------------------------------------------
 
+/// The services and checks that programs register take at most `limits.memory` divided by the first number on a server,
+/// and by the second on a client agent.
+pub(crate) const REGISTRATION_MEMORY_DIVISORS: [u64; 2] = [16, 4];
+/// A registration takes about this many times the length of its JSON in memory.
+pub(crate) const REGISTRATION_COPIES: usize = 3;
+/// The file of registrations is written in pieces of about this size.
+pub(crate) const REGISTRATIONS_PIECE: usize = 256 * KIB;
+/// The outputs of all checks that an agent stores for its next start. Further checks begin without an output.
+pub(crate) const STORED_OUTPUT_BYTES: usize = 4 * MIB;
+/// The rules of the tokens that other nodes have resolved take at most `limits.memory` divided by this number.
+pub(crate) const RIGHTS_MEMORY_DIVISOR: u64 = 16;
 /// User-facing: Services and checks of one agent together. Further registrations are refused.
 pub const AGENT_ITEMS: usize = 100_000;
 /// User-facing: Checks in one request that registers a service with an agent. They are stored and synced in one step.

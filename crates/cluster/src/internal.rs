@@ -3,9 +3,11 @@
 //! A method of a public type would be public too, so such methods are in traits here.
 
 pub use crate::backstop::run as run_backstop;
+pub use crate::budget::admission::{NearlyFull, admit_work, is_nearly_full, mark_late};
+pub use crate::budget::backlog::{Unsent, drained, stalled_for};
 pub use crate::budget::charged::charged_bytes;
 pub use crate::budget::eviction::{KeptView, evicted, on_pressure};
-pub use crate::budget::ext::AccountExt;
+pub use crate::budget::ext::{AccountExt, client_connections, is_free};
 pub use crate::gossip::keyring::KEYRING_FILE;
 pub use crate::raft::membership::cluster::NODE_ID_FILE;
 pub use crate::rpc::call::TypedCall;
@@ -21,6 +23,21 @@ pub use crate::store::stream::{LongChanges, ScanBudget, Scanned};
 pub use crate::store::zookeeper::inspect::ZooKeeperStoreExt;
 pub use crate::store::zookeeper::session::ZooKeeperSessionExt;
 pub use crate::turns::{Turn, Turns};
+
+/// See `limits::LATE_CONNECTIONS`.
+pub const LATE_CONNECTIONS: usize = crate::limits::LATE_CONNECTIONS;
+
+/// See `storage::small::replace_in_pieces`.
+///
+/// # Errors
+/// The errors of the disk. The old file is still there then.
+pub async fn replace_in_pieces(
+    world: &crate::world::World,
+    path: &std::path::Path,
+    pieces: &mut (dyn Iterator<Item = Vec<u8>> + Send),
+) -> std::io::Result<()> {
+    crate::storage::small::replace_in_pieces(world, path, pieces).await
+}
 
 /// The refusals for load.
 pub mod busy {

@@ -615,9 +615,21 @@ pub const ANSWER_BYTES: usize = 256 * MIB;
 pub const SMALL_REQUEST: usize = 16 * KIB;
 /// An allocation up to this size is not charged to a budget.
 pub const UNCOUNTED_BYTES: usize = 4 * KIB;
-/// Each connection's allowance beyond its client's share: bytes per memory budget, and streams or waiting requests.
+/// Each connection's allowance beyond its client's share: bytes per memory budget, streams, and waiting requests.
 pub const CONNECTION_ALLOWANCE_BYTES: usize = 64 * KIB;
-pub(crate) const CONNECTION_ALLOWANCE: usize = 16;
+pub(crate) const ALLOWED_STREAMS: usize = 16;
+pub(crate) const ALLOWED_WAITS: usize = 4;
+/// User-facing: A port accepts one connection of clients for this much of `limits.memory`.
+pub(crate) const CONNECTION_MEMORY: u64 = 64 * KIB as u64;
+/// What a piece of a response takes besides its bytes, while it waits in the queue of an HTTP/2 stream.
+pub(crate) const UNSENT_OVERHEAD: usize = 256;
+/// Small events are charged while their connection has more unsent bytes than this.
+pub(crate) const EVENT_BACKLOG: usize = 64 * KIB;
+/// User-facing: A connection that has read nothing of its responses for this time is closed as soon as another connection
+/// waits for a budget that it holds.
+pub(crate) const STALL_TIME: Duration = Duration::from_secs(5);
+/// Those who wait for one budget look for such connections at most at this interval.
+pub(crate) const STALL_SEARCH: Duration = Duration::from_millis(500);
 /// Requests per connection that can wait for a budget with unread bodies. Further requests are refused, so that unread
 /// bodies do not fill the connection's flow-control window.
 pub const CONNECTION_QUEUE: usize = 48;
@@ -638,6 +650,10 @@ pub(crate) const BUDGET_FLOOR_DIVISOR: usize = 16;
 pub(crate) const DROP_CACHES_PERCENT: u64 = 80;
 /// At this percentage, a node closes connections of the client that holds most memory.
 pub(crate) const EVICT_CLIENTS_PERCENT: u64 = 85;
+/// At this percentage, a node keeps no new connection, and admits no more waits and no local registration.
+pub(crate) const REFUSE_WORK_PERCENT: u64 = 88;
+/// User-facing: The further connections that each port accepts while its node is nearly out of memory.
+pub(crate) const LATE_CONNECTIONS: usize = 128;
 /// At this percentage, a leader refuses writes that can enlarge the data, and large requests and responses wait. A restore
 /// at the default quota stays below it.
 pub(crate) const REFUSE_GROWTH_PERCENT: u64 = 92;
@@ -658,8 +674,24 @@ pub(crate) const BACKSTOP_POLL: std::ops::RangeInclusive<Duration> = Duration::f
 pub(crate) const BACKSTOP_PAUSE: Duration = Duration::from_secs(1);
 /// A client that holds less memory is never evicted.
 pub(crate) const NEGLIGIBLE_HOLDING: usize = 256 * KIB;
+/// Clients are evicted only if they hold the memory divided by this number together, because less would not help.
+pub(crate) const WORTHWHILE_DIVISOR: u64 = 64;
+/// From [`REFUSE_GROWTH_PERCENT`], the backstop closes all connections whose responses have not moved for this time.
+pub(crate) const CRITICAL_STALL_TIME: Duration = Duration::from_secs(1);
+/// There it also closes a part of the other connections with each percent by which the use rises: the first time the
+/// connections divided by this number, and then twice as many each time.
+pub(crate) const FIRST_CLOSED_DIVISOR: usize = 8;
+/// A server moves its values when the memory divided by this number is neither state nor charged to a client.
+pub(crate) const UNEXPLAINED_DIVISOR: u64 = 3;
+/// It does so again only after rows with the memory divided by this number were freed, and with half of the state.
+pub(crate) const FREED_DIVISOR: u64 = 16;
+/// It moves this many bytes between two entries of the log, and then pauses.
+pub(crate) const RELOCATION_STEP: usize = 256 * KIB;
+pub(crate) const RELOCATION_PAUSE: Duration = Duration::from_millis(1);
+/// The values that exist twice meanwhile take at most the memory divided by this number.
+pub(crate) const RELOCATED_DIVISOR: u64 = 64;
 /// The memory that an eviction assumes for a waiting request, a watch or a stream.
-pub(crate) const WAIT_MEMORY: u64 = 4 * KIB as u64;
+pub(crate) const WAIT_MEMORY: u64 = 8 * KIB as u64;
 /// The memory that an eviction assumes at most for a request that waits with an unread body: the window of an HTTP/2 stream.
 pub(crate) const UNREAD_BODY: usize = 256 * KIB;
 

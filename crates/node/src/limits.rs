@@ -34,6 +34,8 @@ pub const REFUSAL_TIME: Duration = Duration::from_secs(1);
 pub(crate) const PROBE_CONNECTIONS: usize = 16;
 /// Extra connections for health probes from one client address.
 pub(crate) const PROBE_CONNECTIONS_PER_CLIENT: usize = 4;
+/// User-facing: A node that is nearly out of memory ends a new connection of HTTP/2 or of ZooKeeper after this time.
+pub(crate) const LATE_CONNECTION_TIME: Duration = Duration::from_secs(5);
 /// An extra connection for health probes is closed after this time.
 pub(crate) const PROBE_CONNECTION_TIME: Duration = Duration::from_secs(2);
 /// Shortest JSON body that is compressed for clients that accept gzip. As in Consul.
@@ -49,6 +51,8 @@ pub(crate) const HTTP2_STREAM_WINDOW: u32 = 256 * KIB as u32;
 /// closes the connection at half of this window. At 128 times [`ETCD_STREAM_WINDOW`], a stream window full of the
 /// smallest messages fits.
 pub(crate) const HTTP2_CONNECTION_WINDOW: u32 = 16 * MIB as u32;
+/// An HTTP/2 stream produces its next piece only while it has fewer unsent bytes than this.
+pub(crate) const HTTP2_SEND_BUFFER: usize = 16 * KIB;
 /// Largest frame that a client may send. It is the default of HTTP/2.
 pub(crate) const HTTP2_FRAME: usize = 16 * KIB;
 /// How many times per [`IDLE_TIMEOUT`] an HTTP/2 connection checks whether its client is still reading.

@@ -17,6 +17,7 @@ pub use crate::state::internal_command::InternalCommand;
 pub use crate::state::memory_plan::MemoryPlan;
 pub use crate::state::obstacles::{Blocked, blocked_locks};
 pub use crate::state::refusal::blame::{Blame, blame};
+pub use crate::state::relocation::Relocation;
 
 /// The names of all refusals that have a code.
 pub const REFUSALS: &[&str] = crate::state::refusal::Refusal::NAMES;

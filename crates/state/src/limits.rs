@@ -144,6 +144,8 @@ pub const MAX_POLICY: usize = 128 * KIB;
 pub(crate) const POLICIES_AT_ONCE: usize = 8;
 /// A server's cache of compiled ACL rules, measured by the length of the policies' text.
 pub const COMPILED_RULES_BYTES: usize = 128 * MIB;
+/// Tokens share the rules of policies with this much text, and copy those of shorter ones.
+pub(crate) const SHARED_RULES: usize = 2 * KIB;
 /// A cache of compiled rules up to this size is not dropped under memory pressure.
 pub(crate) const KEPT_COMPILED_RULES: usize = MIB;
 /// Tokens whose permissions a node caches after another node has resolved them, and the most tokens being resolved at

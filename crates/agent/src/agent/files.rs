@@ -12,6 +12,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use quorate_cluster::internal::replace_in_pieces;
+
 use super::local::{Item, Kept};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -92,7 +94,7 @@ impl Files {
             }
         }
         if !old.is_empty() {
-            self.rewrite(&kept).await.map_err(|e| failed(&e))?;
+            self.rewrite(kept.clone().into_iter()).await.map_err(|e| failed(&e))?;
             for path in &old {
                 self.world.disk.remove(path).await.map_err(|e| failed(&e))?;
             }
@@ -132,10 +134,10 @@ impl Files {
     ///
     /// # Errors
     /// The disk refuses. The next call stores everything that is missing.
-    pub async fn keep(
+    pub async fn keep<A: IntoIterator<Item = (Item, Kept), IntoIter: Send>>(
         &mut self,
         changes: &[(Item, Option<Kept>)],
-        all: impl FnOnce() -> BTreeMap<Item, Kept>,
+        all: impl FnOnce() -> A,
     ) -> io::Result<()> {
         if changes.is_empty() && !self.missed {
             return Ok(());
@@ -149,21 +151,35 @@ impl Files {
                 list.end += lines.len() as u64;
                 self.list = Some(list);
             }
-            None => self.rewrite(&all()).await?,
+            None => self.rewrite(all().into_iter()).await?,
         }
         self.missed = false;
         Ok(())
     }
 
-    async fn rewrite(&mut self, all: &BTreeMap<Item, Kept>) -> io::Result<()> {
-        let path = self.dir.join(LIST);
-        let mut text: Vec<u8> = all.iter().flat_map(|(item, kept)| line(item, Some(kept))).collect();
-        let end = text.len();
-        text.resize(end + end.max(limits::REGISTRATIONS_ROOM), 0);
-        let size = text.len() as u64;
-        small::replace(&self.world, &path, |_| text).await?;
+    async fn rewrite(&mut self, mut all: impl Iterator<Item = (Item, Kept)> + Send) -> io::Result<()> {
+        let (path, mut end, mut size) = (self.dir.join(LIST), 0, 0);
+        let mut pieces = std::iter::from_fn(|| {
+            let mut piece = Vec::new();
+            while piece.len() < limits::REGISTRATIONS_PIECE
+                && let Some((item, kept)) = all.next()
+            {
+                piece.extend(line(&item, Some(&kept)));
+            }
+            end += piece.len();
+            // After the last line come as many zeros as there is text.
+            if piece.len() < limits::REGISTRATIONS_PIECE {
+                let rest = end + end.max(limits::REGISTRATIONS_ROOM) - size;
+                piece.resize(rest.min(2 * limits::REGISTRATIONS_PIECE), 0);
+            }
+            size += piece.len();
+            Some(piece).filter(|piece| !piece.is_empty())
+        })
+        .fuse();
+        replace_in_pieces(&self.world, &path, &mut pieces).await?;
+        drop(pieces);
         let file = self.world.disk.open(&path, OpenMode::Write).await?;
-        self.list = Some(List { file, end: end as u64, size });
+        self.list = Some(List { file, end: end as u64, size: size as u64 });
         Ok(())
     }
 
@@ -185,8 +201,8 @@ pub async fn import(world: &World, dir: PathBuf, imported: Vec<Kept>, mut states
     let mut files = Files::open(world, dir).await?;
     let (own, own_states) = files.load().await?;
     states.extend(own_states);
-    let all = imported.into_iter().chain(own).map(|kept| (kept.item(), kept)).collect();
-    let written = async { files.rewrite(&all).await.and(files.keep_states(&states).await) }.await;
+    let all: BTreeMap<_, _> = imported.into_iter().chain(own).map(|kept| (kept.item(), kept)).collect();
+    let written = async { files.rewrite(all.into_iter()).await.and(files.keep_states(&states).await) }.await;
     written.map_err(|error| Error::io(format!("cannot write in {}", files.dir.display()), &error))
 }
 
@@ -283,6 +299,18 @@ mod tests {
                 keep(&mut files, &mut all, Item::Service("c".into()), Some(service("c", 3))).await;
                 assert_eq!(loaded(&world).await.1, [service("a", 1), service("c", 3)], "cut at {cut} of {end}");
             }
+        });
+    }
+
+    #[test]
+    fn a_list_of_many_pieces_is_whole_and_has_room() {
+        run(async |world| {
+            let names = (0..10).map(|digit| digit.to_string().repeat(limits::REGISTRATIONS_PIECE / 5));
+            let all = BTreeMap::from_iter(names.map(|name| (Item::Service(name.clone()), service(&name, 1))));
+            loaded(&world).await.0.rewrite(all.clone().into_iter()).await.unwrap();
+            let (files, kept) = loaded(&world).await;
+            assert!(kept.into_iter().eq(all.into_values()));
+            assert!(files.list.is_some_and(|list| list.size == 2 * list.end));
         });
     }
 

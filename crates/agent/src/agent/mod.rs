@@ -44,6 +44,7 @@ use tokio::sync::{Mutex as AsyncMutex, watch};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::sidecar::Registration;
 use crate::backoff::Backoff;
+use crate::budget::Memory;
 use crate::config::CheckRules;
 use crate::error::{Error, Result};
 use crate::gossip::Gossip;
@@ -202,6 +203,8 @@ impl Agent {
         let Setup { servers, tokens, node, server, gossip, dir, defined, sidecar_ports } = setup;
         let now = world.clock.now();
         let mut local = Local::new(node.name.clone(), defined.rules).with_sidecar_ports(sidecar_ports);
+        let [on_server, on_client] = limits::REGISTRATION_MEMORY_DIVISORS;
+        local.limit_memory(Memory::of(world).bytes() / if server { on_server } else { on_client });
         let (mut stored, mut states) = (Vec::new(), files::States::new());
         let files = match dir {
             None => None,
@@ -474,7 +477,7 @@ impl Inner {
         let (changes, numbers): (Vec<(Item, Option<Kept>)>, Vec<u64>) =
             unkept.into_iter().map(|(item, kept, number)| ((item, kept), number)).unzip();
         if let Some(mut files) = files {
-            let stored = files.keep(&changes, || self.local().all_kept()).await;
+            let stored = files.keep(&changes, || self.local().each_kept()).await;
             self.world.problems().observe(ProblemKind::WriteFailed, "registrations", &stored);
             stored?;
         }
@@ -487,9 +490,9 @@ impl Inner {
     async fn keep_states(&self) -> Option<files::States> {
         // The check's own files first, because they count if both differ.
         let own = self.keep().await;
-        let Some(files) = &self.files else { return Some(self.local().states()) };
+        let Some(files) = &self.files else { return Some(self.local().kept_states()) };
         let files = files.lock().await;
-        let states = self.local().states();
+        let states = self.local().kept_states();
         let stored = files.keep_states(&states).await;
         self.world.problems().observe(ProblemKind::WriteFailed, "status of checks", &stored);
         own.and(stored).ok().map(|()| states)
@@ -503,7 +506,7 @@ async fn files_follow(agent: Opaque<Inner>) {
     while changes.changed().await.is_ok() {
         agent.world.sleep(limits::STATES_INTERVAL).await;
         changes.borrow_and_update();
-        if agent.local().states() == kept {
+        if agent.local().kept_states() == kept {
             continue;
         }
         let mut backoff = Backoff::new(limits::STATES_INTERVAL, limits::REFUSED_AGAIN);

@@ -9,10 +9,12 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use quorate_base::internal::{expensive_check, probe};
+use quorate_state::internal::RightsExt;
 use tokio::sync::watch;
 
 use crate::acl::{Access, Bearer, Rights, Rules};
 use crate::acl::{DownPolicy, Resolution, UnknownToken};
+use crate::budget::Memory;
 use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -39,6 +41,8 @@ struct Tables {
     /// The secrets of `cached` in the order of eviction: whether the token is known, and the time. Unknown tokens go first,
     /// so that wrong secrets cannot push out what an outage needs.
     eviction: BTreeSet<(bool, Instant, String)>,
+    /// The memory of the rules in `cached`.
+    bytes: usize,
     pending: BTreeMap<String, Lookup>,
     /// That of the forwarder, and since when this cache knows it.
     generation: (u64, Instant),
@@ -134,6 +138,7 @@ impl TokenCache {
         if generation > tables.generation.0 {
             probe!(!tables.cached.is_empty(), "replaced data empties the token cache");
             tables.eviction.clear();
+            tables.bytes = 0;
             (tables.cached, tables.generation) = (BTreeMap::new(), (generation, self.world.clock.now()));
         }
     }
@@ -195,7 +200,8 @@ impl TokenCache {
             let resolved = cache.world.timeout(limits::TOKEN_RESOLVE_TIMEOUT, resolving).await;
             let resolved = resolved.unwrap_or_else(|| Err(timed_out()));
             let resolved = cache.world.fault_point(FaultPoint::TokenResolution).await.and(resolved);
-            cache.tables().finish(secret, started, &resolved);
+            let room = Memory::of(&cache.world).bytes() / limits::RIGHTS_MEMORY_DIVISOR;
+            cache.tables().finish(secret, started, &resolved, room as usize);
             done.send_replace(Some(resolved));
         });
         Ok(lookup)
@@ -207,19 +213,25 @@ impl TokenCache {
 }
 
 impl Tables {
-    fn finish(&mut self, secret: String, started: Instant, resolved: &Resolved) {
+    fn finish(&mut self, secret: String, started: Instant, resolved: &Resolved, room: usize) {
         self.pending.remove(&secret);
         let Some(resolution) = resolved.as_ref().ok().filter(|_| started >= self.generation.1) else { return };
         if let Some((since, old)) = self.cached.insert(secret.clone(), (started, resolution.clone())) {
             self.eviction.remove(&(old.rights.is_some(), since, secret.clone()));
+            self.bytes -= footprint(&old);
         }
+        self.bytes += footprint(resolution);
         self.eviction.insert((resolution.rights.is_some(), started, secret));
-        if self.cached.len() > limits::RIGHTS_KEPT
+        while (self.cached.len() > limits::RIGHTS_KEPT || (self.bytes > room && self.cached.len() > 1))
             && let Some((_, _, secret)) = self.eviction.pop_first()
         {
-            self.cached.remove(&secret);
+            self.bytes -= self.cached.remove(&secret).map_or(0, |(_, old)| footprint(&old));
         }
     }
+}
+
+fn footprint(resolution: &Resolution) -> usize {
+    resolution.rights.as_ref().map_or(0, RightsExt::footprint)
 }
 
 fn timed_out() -> Error {

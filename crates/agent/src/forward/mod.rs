@@ -15,6 +15,7 @@
 mod attempts;
 pub(crate) mod cache;
 pub(crate) mod calls;
+mod evictable;
 mod generation;
 mod health;
 pub(crate) mod line;

@@ -11,7 +11,8 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 
-use super::{Tasks, pipe};
+use super::evictable::{Evictable, tracked};
+use super::pipe;
 use crate::budget::{Memory, Resource};
 use crate::limits;
 use crate::rpc::{self, Receiver, Sender};
@@ -33,13 +34,13 @@ impl Streams {
     {
         let mut stopping = self.stopping.subscribe();
         let service = service_fn(move |request: Request<hyper::body::Incoming>| {
-            answer(request.map(Body::new)).map(Ok::<_, Infallible>)
+            answer(request.map(Body::new)).map(|response| Ok::<_, Infallible>(tracked(response)))
         });
         // The budget of waits must end first, so that waits never fill the connection.
         let waits = Memory::of(world).capacity(Resource::Waits);
         let streams = limits::CARRIED_AT_ONCE.max(waits as u32);
         {
-            let served = http2::Builder::new(Tasks(world.clone()))
+            let served = http2::Builder::new(Evictable(world.clone()))
                 .auto_date_header(false)
                 .max_concurrent_streams(streams)
                 // After a pause, this server finds all the requests that the agent has moved to another one cancelled.

@@ -1,12 +1,14 @@
 //! Takes memory back from clients: who holds how much, and how their connections learn that they must end.
 //!
-//! A client holds what it is charged for, and the rows that its unfinished responses keep from being freed.
+//! A client holds what it is charged for, and the rows that its unfinished responses keep from being freed. A charge can be
+//! missing, so the backstop also has a list of all connections.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
 use std::task::Poll;
+use std::time::Duration;
 
 use futures_util::task::AtomicWaker;
 
@@ -21,6 +23,8 @@ type Callback = Arc<dyn Fn() + Send + Sync>;
 pub(super) struct Reclaimable {
     caches: Mutex<Vec<Callback>>,
     views: Mutex<BTreeMap<u64, View>>,
+    /// By their ids, so the newest comes last.
+    connections: Mutex<BTreeMap<u64, Weak<Open>>>,
     tickets: AtomicU64,
     /// The bytes of rows that were replaced or deleted since the start. A view keeps at most those since its own start.
     replaced: AtomicU64,
@@ -37,7 +41,32 @@ struct View {
 #[derive(Default)]
 pub(super) struct Signal {
     is_evicted: AtomicBool,
+    is_enlisted: AtomicBool,
     task: AtomicWaker,
+}
+
+impl Open {
+    /// Adds it to the backstop's list. A forwarded request gets there only if it can stay for long.
+    pub(super) fn enlist(self: &Arc<Self>) {
+        if !self.eviction.is_enlisted.load(Relaxed) && !self.eviction.is_enlisted.swap(true, Relaxed) {
+            self.budgets.reclaimable.connections.locked().insert(self.id, Arc::downgrade(self));
+        }
+    }
+
+    /// Tells it to end. Returns `false` if it was told before.
+    pub(super) fn evict(&self) -> bool {
+        let was_evicted = self.eviction.is_evicted.swap(true, SeqCst);
+        self.eviction.task.wake();
+        !was_evicted
+    }
+}
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        if *self.eviction.is_enlisted.get_mut() {
+            self.budgets.reclaimable.connections.locked().remove(&self.id);
+        }
+    }
 }
 
 /// Waits until the backstop wants this connection closed. Only one task may wait for that.
@@ -113,8 +142,7 @@ impl Holder {
             ends
         });
         for Holding { connection, views, .. } in &holdings {
-            connection.eviction.is_evicted.store(true, SeqCst);
-            connection.eviction.task.wake();
+            connection.evict();
             views.iter().for_each(|end| end());
         }
         holdings.len()
@@ -131,6 +159,30 @@ impl Budgets {
         self.reclaimable.replaced.fetch_add(bytes, Relaxed);
     }
 
+    /// The memory that all clients are charged for.
+    pub(crate) fn charged(&self) -> u64 {
+        let used = |resource: Resource| self.budgets[resource as usize].used.load(Relaxed) as u64 * resource.unit();
+        Resource::ALL.into_iter().map(used).sum()
+    }
+
+    /// Closes the connections that have stalled for this time, and returns their number.
+    pub(crate) fn close_stalled(&self, time: Duration) -> usize {
+        self.open_connections().iter().filter(|it| it.stalled_for() >= Some(time) && it.evict()).count()
+    }
+
+    /// Closes so many of the connections as `part` says of their number: those with a backlog first, and then the newest.
+    pub(crate) fn close_newest(&self, part: impl FnOnce(usize) -> usize) -> usize {
+        let mut connections = self.open_connections();
+        connections.sort_by_cached_key(|it| std::cmp::Reverse((it.has_backlog(), it.id)));
+        connections.iter().take(part(connections.len())).filter(|it| it.evict()).count()
+    }
+
+    fn open_connections(&self) -> Vec<Arc<Open>> {
+        // Dropping a connection takes the lock.
+        let listed = Vec::from_iter(self.reclaimable.connections.locked().values().cloned());
+        listed.iter().filter_map(Weak::upgrade).filter(|it| !it.eviction.is_evicted.load(SeqCst)).collect()
+    }
+
     /// All clients that hold something, the largest first. A view keeps at most `state` bytes.
     pub(crate) fn holders(&self, state: u64) -> Vec<Holder> {
         let mut clients = BTreeMap::<Client, BTreeMap<u64, Holding>>::new();
@@ -140,10 +192,9 @@ impl Budgets {
             change(holding.or_insert(Holding { connection, charged: 0, kept: 0, views: Vec::new() }));
         };
         for resource in Resource::ALL {
-            let unit = if resource.is_memory() { 1 } else { limits::WAIT_MEMORY };
             let ledger = self.budgets[resource as usize].lock();
             for ((client, _), held) in &ledger.connections {
-                add(*client, &held.connection, &|it| it.charged += held.whole as u64 * unit);
+                add(*client, &held.connection, &|it| it.charged += held.whole as u64 * resource.unit());
             }
             // The connection has buffered a part of each body that waits for its turn.
             for waiter in ledger.waiters.values().filter(|_| resource == Resource::Requests) {

@@ -12,7 +12,9 @@ pub(crate) enum Pressure {
     Caches,
     /// The client that holds most loses it.
     Clients,
-    /// The leader refuses growth.
+    /// The node admits no new work.
+    Work,
+    /// The leader refuses growth, and connections are closed.
     Growth,
     /// A snapshot or a restore is given up.
     Procedures,
@@ -20,7 +22,7 @@ pub(crate) enum Pressure {
 
 impl Pressure {
     pub fn of(used: u64, limit: u64) -> Pressure {
-        let levels = [Pressure::Procedures, Pressure::Growth, Pressure::Clients, Pressure::Caches];
+        let levels = [Pressure::Procedures, Pressure::Growth, Pressure::Work, Pressure::Clients, Pressure::Caches];
         levels.into_iter().find(|level| used >= level.threshold(limit)).unwrap_or(Pressure::None)
     }
 
@@ -31,6 +33,7 @@ impl Pressure {
                 Pressure::None => 0,
                 Pressure::Caches => limits::DROP_CACHES_PERCENT,
                 Pressure::Clients => limits::EVICT_CLIENTS_PERCENT,
+                Pressure::Work => limits::REFUSE_WORK_PERCENT,
                 Pressure::Growth => limits::REFUSE_GROWTH_PERCENT,
                 Pressure::Procedures => limits::END_PROCEDURES_PERCENT,
             }

@@ -10,11 +10,14 @@
 //! Each connection also has a small allowance outside of the capacity. It needs no lock and is always there, so ordinary
 //! requests and renewals go on while a budget is exhausted. The number of connections bounds its sum.
 //!
-//! A charge must also fit into the memory that is really free (`gauge.rs`), and the backstop can take back what a client
-//! holds (`eviction.rs`).
+//! The charges make refusals fair, but a node's safety does not depend on them. New work is admitted by the memory that is
+//! really used (`gauge.rs`, `admission.rs`), and the backstop can close any connection (`eviction.rs`). A holder that has
+//! stopped reading loses its part to whoever waits for it (`backlog.rs`).
 //!
 //! Start with [`Account::acquire`] and `Ledger::available`.
 
+pub(crate) mod admission;
+pub(crate) mod backlog;
 pub(crate) mod charged;
 pub(crate) mod eviction;
 pub(crate) mod ext;
@@ -26,13 +29,15 @@ mod tests;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 
 use quorate_base::internal::expensive_check;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
+use self::admission::OpenWaits;
+use self::backlog::Backlog;
 use self::eviction::{Reclaimable, Signal};
 use self::gauge::Gauge;
 pub use self::memory::Memory;
@@ -40,7 +45,7 @@ use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
-use crate::world::World;
+use crate::world::{Instant, World};
 
 /// What clients compete for. Whoever holds a permit waits only for a later resource, so no waits form a cycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,6 +83,11 @@ impl Resource {
 
     fn is_memory(self) -> bool {
         !matches!(self, Resource::Streams | Resource::Waits)
+    }
+
+    /// The bytes of memory for an amount of 1.
+    fn unit(self) -> u64 {
+        if self.is_memory() { 1 } else { limits::WAIT_MEMORY }
     }
 }
 
@@ -121,6 +131,7 @@ pub struct Budgets {
     budgets: [Budget; RESOURCES],
     connections: AtomicU64,
     pub(crate) gauge: Arc<Gauge>,
+    waits: OpenWaits,
     reclaimable: Reclaimable,
 }
 
@@ -146,8 +157,8 @@ impl Budgets {
     pub fn new(world: &World) -> Arc<Budgets> {
         let memory = Memory::of(world);
         let budgets = Resource::ALL.map(|resource| Budget { capacity: memory.capacity(resource), ..Budget::default() });
-        let (gauge, reclaimable) = Default::default();
-        Arc::new(Budgets { world: world.clone(), budgets, connections: 0.into(), gauge, reclaimable })
+        let (gauge, waits, reclaimable) = Default::default();
+        Arc::new(Budgets { world: world.clone(), budgets, connections: 0.into(), gauge, waits, reclaimable })
     }
 
     pub fn memory(&self) -> Memory {
@@ -156,17 +167,20 @@ impl Budgets {
 
     /// For a connection that a port has accepted.
     pub fn connection(self: &Arc<Self>) -> Connection {
-        self.open(limits::CONNECTION_ALLOWANCE)
+        let connection = self.open(false);
+        connection.0.enlist();
+        connection
     }
 
     /// For one request that another node has forwarded. Nothing here bounds their number, so each of their waits counts.
     pub fn forwarded(self: &Arc<Self>) -> Connection {
-        self.open(0)
+        self.open(true)
     }
 
-    fn open(self: &Arc<Self>, allowed_count: usize) -> Connection {
-        let (id, (allowed, queued, eviction)) = (self.connections.fetch_add(1, Relaxed), Default::default());
-        Connection(Arc::new(Open { budgets: self.clone(), id, allowed_count, allowed, queued, eviction }))
+    fn open(self: &Arc<Self>, is_forwarded: bool) -> Connection {
+        let (budgets, id) = (self.clone(), self.connections.fetch_add(1, Relaxed));
+        let (is_late, allowed, queued, backlog, eviction) = Default::default();
+        Connection(Arc::new(Open { budgets, id, is_forwarded, is_late, allowed, queued, backlog, eviction }))
     }
 
     pub fn usage(&self, resource: Resource) -> Usage {
@@ -190,12 +204,14 @@ pub struct Connection(Arc<Open>);
 struct Open {
     budgets: Arc<Budgets>,
     id: u64,
-    /// The allowance of the resources that are no memory.
-    allowed_count: usize,
+    is_forwarded: bool,
+    /// See [`admission::mark_late`].
+    is_late: AtomicBool,
     /// The used part of each allowance.
     allowed: [AtomicUsize; RESOURCES],
     /// The requests in [`Account::acquire_queued`].
     queued: AtomicUsize,
+    backlog: Backlog,
     eviction: Signal,
 }
 
@@ -272,11 +288,12 @@ impl Account {
         Box::pin(self.acquire(resource, amount)).await
     }
 
-    /// [`Account::acquire`] without a timeout, for a stream: it is delayed, and never refused.
+    /// [`Account::acquire`] for a stream, which cannot be refused. It waits for its own client as long as that takes, but
+    /// for other clients only [`limits::BUDGET_WAIT`]. Then it overdraws the budget, or its connection is closed.
     pub async fn acquire_eventually(&self, resource: Resource, amount: usize) -> Permit {
         match self.try_acquire(resource, amount) {
             Some(permit) => permit,
-            None => Box::pin(self.wait(resource, amount)).await,
+            None => Box::pin(self.wait_or_overdraw(resource, amount)).await,
         }
     }
 
@@ -309,6 +326,7 @@ impl Account {
     pub fn refuse(&self, resource: Resource) -> Error {
         let budget = self.budget(resource);
         budget.refusals.fetch_add(1, Relaxed);
+        self.close_stalled_holders(resource);
         let client = self.client.describe();
         let cause = format!("{client} has used up its share of a budget of {}; see limits.memory", budget.capacity);
         let (what, cure) = match resource {
@@ -346,14 +364,23 @@ impl Account {
     }
 
     fn within_allowance(&self, resource: Resource, amount: usize) -> Option<Permit> {
-        let allowance = match resource.is_memory() {
-            true if amount <= limits::UNCOUNTED_BYTES => return Some(Permit::default()),
-            true => limits::CONNECTION_ALLOWANCE_BYTES,
-            false => self.connection.allowed_count,
+        let allowance = match resource {
+            Resource::Streams | Resource::Waits if self.connection.is_forwarded => 0,
+            Resource::Streams => limits::ALLOWED_STREAMS,
+            Resource::Waits => limits::ALLOWED_WAITS,
+            _ if amount <= limits::UNCOUNTED_BYTES => return Some(Permit::default()),
+            _ => limits::CONNECTION_ALLOWANCE_BYTES,
         };
         let add = |used: usize| used.checked_add(amount).filter(|sum| *sum <= allowance);
         self.connection.allowed[resource as usize].fetch_update(Relaxed, Relaxed, add).ok()?;
-        Some(Permit(Some((self.clone(), resource, Charge::Allowance(amount)))))
+        Some(self.permit(resource, Charge::Allowance(amount)))
+    }
+
+    fn permit(&self, resource: Resource, charge: Charge) -> Permit {
+        if resource == Resource::Waits {
+            self.connection.budgets.waits.count.fetch_add(1, Relaxed);
+        }
+        Permit(Some((self.clone(), resource, charge)))
     }
 
     fn take(&self, ledger: &mut Ledger, resource: Resource, amount: usize) -> Option<Permit> {
@@ -369,7 +396,7 @@ impl Account {
         if resource.is_memory() {
             self.gauge().take(amount);
         }
-        Permit(Some((self.clone(), resource, Charge::Ledger(amount))))
+        self.permit(resource, Charge::Ledger(amount))
     }
 
     /// Splits an amount into what counts against the share, and the rest. Otherwise the largest would never fit.
@@ -377,6 +404,22 @@ impl Account {
     fn split(&self, resource: Resource, amount: usize) -> (usize, usize) {
         let shared = amount.min(self.capacity(resource) / if self.is_anonymous() { 64 } else { 32 });
         (shared, amount - shared)
+    }
+
+    async fn wait_or_overdraw(&self, resource: Resource, amount: usize) -> Permit {
+        let mut waiting = pin!(self.wait(resource, amount));
+        loop {
+            if let Some(permit) = self.connection.budgets.world.timeout(limits::BUDGET_WAIT, &mut waiting).await {
+                return permit;
+            }
+            let mut ledger = self.budget(resource).lock();
+            if !ledger.clients.contains_key(&self.client) {
+                if self.gauge().has_room(amount) {
+                    return self.enter(&mut ledger, resource, amount);
+                }
+                self.connection.evict();
+            }
+        }
     }
 
     async fn wait(&self, resource: Resource, amount: usize) -> Permit {
@@ -404,6 +447,7 @@ impl Account {
             if let Some(permit) = self.connection.budgets.world.timeout(pause, &mut granted).await {
                 return permit.unwrap_or_default();
             }
+            self.close_stalled_holders(resource);
             let mut ledger = budget.lock();
             if ledger.waiters.contains_key(&leave.1)
                 && let Some(permit) = self.take(&mut ledger, resource, amount)
@@ -461,10 +505,13 @@ impl Permit {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        match self.0.take() {
-            None => {}
-            Some((account, resource, Charge::Ledger(amount))) => account.release(resource, amount),
-            Some((account, resource, Charge::Allowance(amount))) => {
+        let Some((account, resource, charge)) = self.0.take() else { return };
+        if resource == Resource::Waits {
+            account.connection.budgets.waits.count.fetch_sub(1, Relaxed);
+        }
+        match charge {
+            Charge::Ledger(amount) => account.release(resource, amount),
+            Charge::Allowance(amount) => {
                 debug_assert!(
                     account.connection.allowed[resource as usize].load(Relaxed) >= amount,
                     "more of an allowance is given back than was taken"
@@ -487,6 +534,8 @@ struct Ledger {
     /// By their tickets, so the oldest comes first.
     waiters: BTreeMap<u64, Waiter>,
     tickets: u64,
+    /// When somebody has last looked for stalled holders.
+    searched: Option<Instant>,
 }
 
 /// What a client has on one connection.

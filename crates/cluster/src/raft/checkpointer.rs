@@ -128,6 +128,18 @@ impl Checkpointer {
         self.stored()
     }
 
+    /// Takes `view` for the stored state if it has the same rows, which may be in other allocations. Returns whether it has.
+    pub(super) async fn adopt(&self, view: Arc<View>) -> bool {
+        let _turn = self.turn.lock().await;
+        if self.stored().applied != view.applied {
+            return false;
+        }
+        debug_assert_eq!(self.stored().state.digest(), view.state.digest(), "two states of one entry differ");
+        let older = self.stored.swap(view);
+        let _ = self.world.blocking(move || drop(older)).await;
+        true
+    }
+
     /// Writes `view` whole if its changes would mostly remove rows. It tries once, because the changes can need less room.
     async fn rewrite_if_obsolete(&self, view: &View) {
         if self.stored().applied >= view.applied || !is_obsolete(&self.stored().state, &view.state) {

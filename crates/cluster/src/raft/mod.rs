@@ -54,6 +54,7 @@ mod profiles;
 mod propose;
 mod reads;
 pub mod recovery;
+mod relocation;
 mod retention;
 mod room;
 mod runtime;

@@ -13,7 +13,7 @@ use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use quorate_base::internal::{expensive_check, probe};
-use quorate_state::internal::StateExt;
+use quorate_state::internal::{Relocation, StateExt};
 
 use super::checkpointer::Checkpointer;
 use super::integrity::digests::Digests;
@@ -104,6 +104,14 @@ impl StateMachine {
             );
             responder.send(response);
         }
+    }
+
+    /// Takes one step of a relocation, and publishes the equal state. Returns what still has the old allocations.
+    pub(super) fn relocate(&mut self, relocation: &mut Relocation, bytes: u64) -> Arc<Checkpointer> {
+        self.assert_published();
+        relocation.step(&mut self.view.state, bytes);
+        self.published.publish(self.view.clone(), Some(&[]));
+        self.checkpointer.clone()
     }
 
     fn assert_published(&self) {

@@ -36,6 +36,12 @@ pub trait Service: Send + Sync + 'static {
         false
     }
 
+    /// Whether the node has too little memory for many more peers that are no members.
+    #[doc(hidden)]
+    fn is_nearly_full(&self) -> bool {
+        false
+    }
+
     /// Tells that a peer was refused whose cluster is a fork of this node's.
     fn superseded(&self, _peer: &Peer) {}
 

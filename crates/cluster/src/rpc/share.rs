@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use quorate_base::internal::probe;
@@ -33,6 +33,8 @@ pub(super) struct Shares {
     outgoing: Arc<Semaphore>,
     /// The most connections of all strangers together.
     connections: usize,
+    /// Their number when the node became nearly full, or `usize::MAX`.
+    before_pressure: AtomicUsize,
 }
 
 /// The number of running calls, and their bytes.
@@ -58,12 +60,23 @@ impl Shares {
             incoming: Arc::new(Semaphore::new(limits::RPC_STRANGER_BYTES)),
             outgoing: Arc::new(Semaphore::new(limits::RPC_STRANGER_BYTES)),
             connections: affordable(open_files, memory.connections(), limits::RPC_FILES),
+            before_pressure: usize::MAX.into(),
         })
     }
 
     /// The most connections that have not finished the handshake.
     pub(super) fn handshakes(&self) -> usize {
         limits::RPC_HANDSHAKES.min(self.connections)
+    }
+
+    /// A node that is nearly full takes only a few more strangers. The others try another server.
+    fn has_memory_for_stranger(&self, strangers: usize) -> bool {
+        if !self.service.is_nearly_full() {
+            self.before_pressure.store(usize::MAX, Ordering::Relaxed);
+            return true;
+        }
+        strangers.saturating_sub(self.before_pressure.fetch_min(strangers, Ordering::Relaxed))
+            < limits::LATE_CONNECTIONS
     }
 
     fn most(&self, place: Place) -> usize {
@@ -107,7 +120,9 @@ impl Seat {
         let member = shares.service.is_member(&peer);
         let places = Place::of(&peer, member);
         let mut seats = hold(&shares.seats);
-        if places.iter().any(|place| seats.get(place).is_some_and(|taken| *taken >= shares.most(*place))) {
+        if places.iter().any(|place| seats.get(place).is_some_and(|taken| *taken >= shares.most(*place)))
+            || (!member && !shares.has_memory_for_stranger(seats.get(&Place::Strangers).copied().unwrap_or(0)))
+        {
             return Err(Refusal::TooManyConnections);
         }
         places.iter().for_each(|place| *seats.entry(*place).or_default() += 1);

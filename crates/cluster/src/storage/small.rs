@@ -31,13 +31,24 @@ pub async fn replace(
     path: &Path,
     content: impl FnOnce(Option<WallTime>) -> Vec<u8> + Send,
 ) -> io::Result<()> {
-    replace_with(world, path, Box::new(content)).await
+    replace_with(world, path, Box::new(content), &mut std::iter::empty()).await
 }
+
+/// [`replace`] for a file that is too large to be in memory as a whole.
+///
+/// # Errors
+/// As [`replace`].
+pub(crate) async fn replace_in_pieces(world: &World, path: &Path, pieces: Pieces<'_>) -> io::Result<()> {
+    let first = pieces.next().unwrap_or_default();
+    replace_with(world, path, Box::new(|_| first), pieces).await
+}
+
+type Pieces<'a> = &'a mut (dyn Iterator<Item = Vec<u8>> + Send);
 
 /// A trait object, so that all callers share one copy of [`replace_with`].
 type Content<'a> = Box<dyn FnOnce(Option<WallTime>) -> Vec<u8> + Send + 'a>;
 
-async fn replace_with(world: &World, path: &Path, content: Content<'_>) -> io::Result<()> {
+async fn replace_with(world: &World, path: &Path, content: Content<'_>, more: Pieces<'_>) -> io::Result<()> {
     let beside = path.with_added_extension("tmp");
     match world.disk.remove(&beside).await {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -45,7 +56,13 @@ async fn replace_with(world: &World, path: &Path, content: Content<'_>) -> io::R
     }
     let file = world.disk.open(&beside, OpenMode::Create).await?;
     let created = world.disk.created(&beside).await?;
-    file.write_and_sync(0, content(created)).await?;
+    let (mut piece, mut offset) = (content(created), 0);
+    for next in more {
+        let length = piece.len() as u64;
+        file.write_at(offset, std::mem::replace(&mut piece, next)).await?;
+        offset += length;
+    }
+    file.write_and_sync(offset, piece).await?;
     world.disk.rename(&beside, path).await?;
     world.disk.sync_dir(path.parent().unwrap_or(Path::new(""))).await
 }

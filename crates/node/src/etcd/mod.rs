@@ -170,7 +170,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
         let tls = acceptor.clone().map(|acceptor| Tls { acceptor, patience: config.limits.https_handshake_timeout });
         // With TLS, a browser has checked the name of the host.
         let loopback = is_loopback && tls.is_none();
-        Acceptor { router: router.clone(), budgets: context.budgets.clone(), loopback, tls }.spawn(&port, listener);
+        Acceptor { router: router.clone(), loopback, tls }.spawn(&port, listener);
     }
     Ok(Some(Box::new(Server { addrs, service, acceptor, port })))
 }

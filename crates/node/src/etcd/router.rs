@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use http::header::{CONNECTION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
+use quorate_cluster::internal::AccountExt;
 use serde_json::json;
 
 use super::requests::{self, DecodedSize, Requests};
@@ -391,6 +392,9 @@ async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Respons
     {
         let awaits_restore = call.service.store().awaits_restore();
         return Err(if awaits_restore { Status::new(Code::Unavailable, why.to_string()) } else { why.into() });
+    }
+    if route.awaits_changes() {
+        call.account.admit_wait()?;
     }
     // A call keeps its token.
     let open = call.account.acquire_now(Resource::Streams, 1 + call.caller.token().len() / limits::UNCOUNTED_BYTES)?;

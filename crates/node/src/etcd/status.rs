@@ -130,6 +130,13 @@ impl Status {
     }
 }
 
+/// Clients try another server after this code. The words for a missing leader would end their watches.
+impl From<quorate_cluster::internal::NearlyFull> for Status {
+    fn from(full: quorate_cluster::internal::NearlyFull) -> Status {
+        Status::new(Code::Unavailable, full.to_string())
+    }
+}
+
 impl From<Error> for Status {
     fn from(error: Error) -> Status {
         // The client gets etcd's words, so only the log has the cause.

@@ -15,6 +15,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use quorate_cluster::internal::AccountExt;
 use serde_json::json;
 
 use super::json::Json;
@@ -23,7 +24,7 @@ use super::{Call, Service};
 use crate::budget::{Permit, Resource};
 use crate::error::Error;
 use crate::limits;
-use crate::serve::body::with_permit;
+use crate::serve::body::with_whole_permit;
 use crate::serve::view;
 
 pub(super) const GRPC: &str = "application/grpc";
@@ -156,6 +157,7 @@ impl Format {
         call: &Call,
         messages: impl Stream<Item = Result<Outgoing<M>, Status>> + Send + Unpin + 'static,
     ) -> Encoded {
+        let is_event = call.awaits_changes;
         let encoded = stream::unfold(
             (call.service.clone(), call.account.clone(), messages),
             move |(service, account, mut messages)| async move {
@@ -166,7 +168,9 @@ impl Format {
                         Outgoing::Chunks(chunks) => return Ok(Outgoing::Chunks(chunks)),
                     };
                     let length = self.length(&message, LINE)?;
-                    let permit = account.acquire_eventually(Resource::Answers, length).await;
+                    // The response to a keep-alive must not wait for a budget.
+                    let charge = if is_event { account.event_charge(length) } else { length };
+                    let permit = account.acquire_eventually(Resource::Answers, charge).await;
                     self.encode(&service, (message, length), LINE, permit).await.map(Outgoing::Whole)
                 };
                 Some((bytes.await, (service, account, messages)))
@@ -261,7 +265,7 @@ impl Format {
                     text
                 }
             };
-            with_permit(bytes.into(), permit)
+            with_whole_permit(bytes.into(), permit)
         };
         match length > limits::ETCD_LONG_ANSWER {
             true => Ok(service.world.blocking(encode).await.map_err(|lost| Error::Retry(lost.to_string()))?),

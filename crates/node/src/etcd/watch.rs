@@ -18,7 +18,7 @@ use futures_util::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use http::Response;
 use prost::Message;
 use quorate_base::internal::probe;
-use quorate_cluster::internal::{Changes, EtcdStoreExt, KeptView};
+use quorate_cluster::internal::{AccountExt, Changes, EtcdStoreExt, KeptView};
 
 use self::long::Long;
 use super::kv::key_value;
@@ -237,6 +237,7 @@ impl Watches {
         }
         let Call { service, caller, account, .. } = &self.call;
         let kept = request.key.len() + request.range_end.len();
+        account.admit_wait()?;
         let _permit = account.acquire_now(Resource::Waits, 1 + kept / limits::WAIT_BYTES)?;
         let start = Some(request.start_revision).filter(|start| *start != 0);
         let start = start.map(u64::try_from).transpose().map_err(|_| status::COMPACTED)?;

@@ -233,7 +233,10 @@ impl Call {
     fn wait_permit(&self) -> Result<Permit, Failure> {
         match admission::waits_of(&self.head.uri, self.waits, &self.query) {
             0 => Ok(Permit::default()),
-            waits => Ok(self.account.acquire_now(Resource::Waits, waits)?),
+            waits => {
+                quorate_cluster::internal::AccountExt::admit_wait(&self.account)?;
+                Ok(self.account.acquire_now(Resource::Waits, waits)?)
+            }
         }
     }
 

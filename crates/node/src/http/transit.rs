@@ -4,6 +4,7 @@
 use axum::body::Body;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
+use quorate_cluster::internal::AccountExt;
 
 use super::admission::waits_of;
 use super::middleware::gate;
@@ -49,7 +50,10 @@ impl<'a> Transit<'a> {
     ) -> Result<Response> {
         let wait = match self.waits {
             0 => Permit::default(),
-            waits => self.try_acquire(Waits, waits).await.ok_or_else(|| self.account().refuse(Waits))?,
+            waits => {
+                self.account().admit_wait()?;
+                self.try_acquire(Waits, waits).await.ok_or_else(|| self.account().refuse(Waits))?
+            }
         };
         let response = first.await?;
         let window = u64::from(limits::CARRIED_WINDOW);

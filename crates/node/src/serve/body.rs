@@ -7,6 +7,7 @@ use bytes::Bytes;
 use http::HeaderMap;
 use http::header::EXPECT;
 use http_body_util::BodyExt;
+use quorate_cluster::internal::is_free;
 
 use super::Response;
 use crate::budget::Permit;
@@ -47,15 +48,20 @@ pub async fn drain(world: &World, mut body: Pin<&mut Body>) {
     world.timeout(limits::DRAIN_TIME, draining).await;
 }
 
-/// Bytes that keep a permit until the connection has written them.
+/// Bytes that keep a permit until the connection has written them. A few bytes need none.
 pub(crate) fn with_permit(bytes: Bytes, permit: Permit) -> Bytes {
+    if bytes.len() <= limits::UNCOUNTED_BYTES { bytes } else { with_whole_permit(bytes, permit) }
+}
+
+/// The same for any number of bytes.
+pub(crate) fn with_whole_permit(bytes: Bytes, permit: Permit) -> Bytes {
     struct Owner(Bytes, #[expect(dead_code, reason = "it is dropped with the bytes")] Permit);
     impl AsRef<[u8]> for Owner {
         fn as_ref(&self) -> &[u8] {
             &self.0
         }
     }
-    if bytes.len() <= limits::UNCOUNTED_BYTES { bytes } else { Bytes::from_owner(Owner(bytes, permit)) }
+    if is_free(&permit) { bytes } else { Bytes::from_owner(Owner(bytes, permit)) }
 }
 
 /// Keeps a value until the body of an answer is sent or dropped.

@@ -22,8 +22,9 @@ use tokio::sync::watch;
 
 use super::body::holding;
 use super::patience::{Patience, Watched};
-use super::{Accepted, Port, Response, http2};
-use crate::budget::{Budgets, Connection};
+use super::rejections::Limit;
+use super::{Accepted, Port, Response, Tracked, http2};
+use crate::budget::Connection;
 use crate::limits;
 use crate::tls;
 use crate::world::{BoxListener, BoxStream, ProblemKind, World};
@@ -78,7 +79,6 @@ pub(crate) struct Client {
 /// Accepts the connections of one address.
 pub(crate) struct Acceptor<R> {
     pub router: Arc<R>,
-    pub budgets: Arc<Budgets>,
     /// Whether the listener has a loopback address.
     pub loopback: bool,
     /// Does the TLS handshakes, if the listener is for HTTPS.
@@ -124,45 +124,51 @@ async fn detect_http2(world: &World, stream: BoxStream) -> Option<tls::Negotiate
 
 impl<R: Answers> Acceptor<R> {
     pub fn spawn(self, port: &Port, listener: BoxListener) {
-        let (Acceptor { router, budgets, loopback, tls }, world) = (self, port.world.clone());
+        let (Acceptor { router, loopback, tls }, world) = (self, port.world.clone());
         let protocol = port.protocol;
         // With TLS, an answer would need a handshake.
-        let refusal = tls.is_none().then(too_many_connections);
-        port.accept(listener, refusal, move |Accepted { stream, client, stopping, seat, probes_only, .. }| {
-            let (world, router, tls) = (world.clone(), router.clone(), tls.clone());
-            let client = Client { address: client, connection: budgets.connection(), loopback };
-            async move {
-                let http1 = |stream| tls::Negotiated { stream, is_http2: false, common_name: None };
-                let negotiated = match tls {
-                    // With HTTP/2, a client of gRPC would send its calls here instead of to another server.
-                    Some(tls) if probes_only => Box::pin(tls.acceptor.accept(stream)).await.ok().map(http1),
-                    Some(tls) => {
-                        tls.finish(&world, client.address, protocol, Box::pin(tls.acceptor.negotiate(stream))).await
+        let refusal = tls.is_none().then_some(refusal as fn(Limit) -> Bytes);
+        port.accept(
+            listener,
+            refusal,
+            move |Accepted { stream, client, stopping, seat, probes_only, late, connection, .. }| {
+                let (world, router, tls) = (world.clone(), router.clone(), tls.clone());
+                let stream: BoxStream = Box::new(Tracked::new(stream, connection.clone()));
+                let (client, is_late) = (Client { address: client, connection, loopback }, late.is_some());
+                async move {
+                    let http1 = |stream| tls::Negotiated { stream, is_http2: false, common_name: None };
+                    let negotiated = match tls {
+                        // With HTTP/2, a client of gRPC would send its calls here instead of to another server.
+                        Some(tls) if probes_only => Box::pin(tls.acceptor.accept(stream)).await.ok().map(http1),
+                        Some(tls) => {
+                            tls.finish(&world, client.address, protocol, Box::pin(tls.acceptor.negotiate(stream))).await
+                        }
+                        None if R::PLAIN_HTTP2 && !probes_only => detect_http2(&world, stream).await,
+                        None => Some(http1(stream)),
+                    };
+                    let Some(tls::Negotiated { stream, is_http2, common_name }) = negotiated else { return };
+                    let router = common_name.into_iter().fold(router, R::for_certificate);
+                    let router = if probes_only { router.for_probes() } else { router };
+                    match is_http2 {
+                        true => Box::pin(http2::serve(world, router, stopping, client, stream, is_late)).await,
+                        false => serve_connection(world, router, stopping, client, stream, is_late).await,
                     }
-                    None if R::PLAIN_HTTP2 && !probes_only => detect_http2(&world, stream).await,
-                    None => Some(http1(stream)),
-                };
-                let Some(tls::Negotiated { stream, is_http2, common_name }) = negotiated else { return };
-                let router = common_name.into_iter().fold(router, R::for_certificate);
-                let router = if probes_only { router.for_probes() } else { router };
-                match is_http2 {
-                    true => Box::pin(http2::serve(world, router, stopping, client, stream)).await,
-                    false => serve_connection(world, router, stopping, client, stream).await,
+                    drop((seat, late));
                 }
-                drop(seat);
-            }
-        });
+            },
+        );
     }
 }
 
 /// Serves one connection until it ends. If the client closes it, a request that waits ends at once: hyper reads on while
-/// a handler runs, and drops the handler's future when the stream ends.
+/// a handler runs, and drops the handler's future when the stream ends. One that [is late](Accepted::late) serves one request.
 pub(crate) async fn serve_connection<R: Answers>(
     world: World,
     router: Arc<R>,
     mut stopping: watch::Receiver<bool>,
     client: Client,
     stream: BoxStream,
+    is_late: bool,
 ) {
     let patience = Patience::new(world.clone());
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
@@ -181,6 +187,7 @@ pub(crate) async fn serve_connection<R: Answers>(
         .auto_date_header(false)
         // See `patience`.
         .header_read_timeout(None)
+        .keep_alive(!is_late)
         .max_buf_size(limits::MAX_HEAD)
         // Writes `X-Consul-Index` as Go does, because scripts search for it.
         .title_case_headers(true)
@@ -198,9 +205,17 @@ pub(crate) async fn serve_connection<R: Answers>(
     world.timeout(limits::SHUTDOWN_GRACE, connection).await;
 }
 
-/// The answer to a client with too many connections, as Consul gives it.
-fn too_many_connections() -> Bytes {
-    const TEXT: &str = "Too many connections from this address (limits.http_max_conns_per_client)";
-    let head = "HTTP/1.1 429 Too Many Requests\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n";
-    format!("{head}Content-Length: {}\r\n\r\n{TEXT}", TEXT.len()).into()
+/// The answer to a connection above a limit. For a client with too many, it has Consul's status.
+fn refusal(limit: Limit) -> Bytes {
+    let (status, text) = match limit {
+        Limit::Memory => (
+            "503 Service Unavailable",
+            "This node is nearly out of memory (limits.memory): try another node, or connect again later",
+        ),
+        Limit::Port | Limit::Client => {
+            ("429 Too Many Requests", "Too many connections from this address (limits.http_max_conns_per_client)")
+        }
+    };
+    let head = format!("HTTP/1.1 {status}\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n");
+    format!("{head}Content-Length: {}\r\n\r\n{text}", text.len()).into()
 }

@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use std::task::Poll;
 
 use axum::body::Body;
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use futures_util::future::{BoxFuture, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
@@ -23,7 +23,7 @@ use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use quorate_cluster::internal::evicted;
+use quorate_cluster::internal::{Unsent, evicted, stalled_for};
 use tokio::sync::watch;
 use tokio::task::coop::{has_budget_remaining, unconstrained};
 
@@ -76,11 +76,12 @@ pub(super) async fn serve<R: Answers>(
     stopping: watch::Receiver<bool>,
     client: Client,
     stream: BoxStream,
+    is_late: bool,
 ) {
     let (queue, cork) = (Arc::<Queue>::default(), Cork::new(stream));
     let accepted = Accepted(Arc::downgrade(&queue));
     let mut evicted = evicted(&client.connection).boxed();
-    let connection = run_connection(world.clone(), router, stopping, client, cork.clone(), accepted);
+    let connection = run_connection(world.clone(), router, stopping, client, cork.clone(), accepted, is_late);
     let mut connection = pin!(connection);
     // A socket keeps only one waker for writing. So one future does all the writing.
     let connection = poll_fn(|cx| {
@@ -109,31 +110,8 @@ pub(super) async fn serve<R: Answers>(
     .await;
 }
 
-/// A piece of an answer that notes when h2 sends a part of it. The socket cannot tell, because pings go on while flow
-/// control holds all answers back.
-struct Unsent {
-    bytes: Bytes,
-    has_sent: Option<Arc<AtomicBool>>,
-}
-
-impl Buf for Unsent {
-    fn remaining(&self) -> usize {
-        self.bytes.len()
-    }
-
-    fn chunk(&self) -> &[u8] {
-        &self.bytes
-    }
-
-    fn advance(&mut self, sent: usize) {
-        self.bytes.advance(sent);
-        if let Some(has_sent) = self.has_sent.as_ref().filter(|_| sent > 0) {
-            has_sent.store(true, Relaxed);
-        }
-    }
-}
-
-/// Reads and writes frames until the client leaves or stops reading, the connection is idle, or the server stops.
+/// Reads and writes frames until the client leaves or stops reading, the connection is idle or has had its time, or the
+/// server stops.
 async fn run_connection<R: Answers>(
     world: World,
     router: Arc<R>,
@@ -141,22 +119,20 @@ async fn run_connection<R: Answers>(
     client: Client,
     stream: Cork,
     accepted: Accepted,
+    is_late: bool,
 ) {
     // Each open request holds a reference.
     let was_used = Arc::new(AtomicBool::new(false));
-    // Each unsent piece of an answer holds one.
-    let has_sent = Arc::new(AtomicBool::new(false));
     let service = service_fn(|request: Request<Incoming>| {
-        let (router, client, open, has_sent) =
-            (router.clone(), client.clone(), was_used.clone(), Arc::downgrade(&has_sent));
+        let (router, client, open) = (router.clone(), client.clone(), was_used.clone());
         open.store(true, Relaxed);
         async move {
-            let is_head = request.method() == http::Method::HEAD;
+            let (is_head, connection) = (request.method() == http::Method::HEAD, client.connection.clone());
             let answer = router.answer(as_http1(request, R::IGNORES_AUTHORITY), client).await;
             // hyper leaves it out only in HTTP/1.
             let answer = holding(if is_head { answer.map(|_| Body::empty()) } else { answer }, open);
-            let unsent =
-                move |frame: Frame<Bytes>| frame.map_data(|bytes| Unsent { bytes, has_sent: has_sent.upgrade() });
+            // The socket cannot tell whether the client reads, because pings go on while flow control holds all answers back.
+            let unsent = move |frame: Frame<Bytes>| frame.map_data(|bytes| Unsent::new(&connection, bytes));
             Ok::<_, Infallible>(answer.map(|body| body.map_frame(unsent)))
         }
     });
@@ -168,19 +144,22 @@ async fn run_connection<R: Answers>(
         .initial_connection_window_size(limits::HTTP2_CONNECTION_WINDOW)
         // A client that gives up its calls while the server stalls must keep its connection.
         .max_pending_accept_reset_streams(router.max_streams() as usize)
+        .max_send_buf_size(limits::HTTP2_SEND_BUFFER)
         .max_frame_size(limits::HTTP2_FRAME as u32)
         .max_header_list_size(limits::MAX_HEAD as u32);
     let stream = tokio::io::join(AnyAuthority::new(stream.clone(), R::IGNORES_AUTHORITY), stream);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     let idle = async {
-        // The checks in a row that have found no request, and those that have found an answer standing still.
-        let (mut unused, mut stalled) = (0, 0);
-        while unused.max(stalled) < limits::HTTP2_IDLE_CHECKS {
+        if is_late {
+            return world.sleep(limits::LATE_CONNECTION_TIME).await;
+        }
+        // The checks in a row that have found no request.
+        let (mut unused, mut stalled) = (0, None);
+        while unused < limits::HTTP2_IDLE_CHECKS && stalled < Some(limits::IDLE_TIMEOUT) {
             world.sleep(limits::IDLE_TIMEOUT / limits::HTTP2_IDLE_CHECKS).await;
-            let (is_sending, is_moving) = (Arc::strong_count(&has_sent) > 1, has_sent.swap(false, Relaxed));
-            let is_used = was_used.swap(false, Relaxed) || Arc::strong_count(&was_used) > 1 || is_sending;
+            stalled = stalled_for(&client.connection);
+            let is_used = was_used.swap(false, Relaxed) || Arc::strong_count(&was_used) > 1 || stalled.is_some();
             unused = if is_used { 0 } else { unused + 1 };
-            stalled = if is_sending && !is_moving { stalled + 1 } else { 0 };
         }
     };
     tokio::select! {
@@ -254,7 +233,7 @@ mod tests {
     fn other_headers_stay_the_same_beside_a_replaced_authority() {
         let run = block_on(async |world| {
             let ((near, far), (_stop, stopping)) = (tokio::io::duplex(100), watch::channel(false));
-            world.spawn(serve(world.clone(), Arc::new(Echo), stopping, client(&world), Box::new(far)));
+            world.spawn(serve(world.clone(), Arc::new(Echo), stopping, client(&world), Box::new(far), false));
             let (mut sender, connection) = h2::client::handshake(near).await.unwrap();
             world.spawn(connection);
             for number in 0..300 {
@@ -280,7 +259,7 @@ mod tests {
                 (headers(1, b"\x82\x86\x84\x01\x01a"), headers(3, b"\x02\x07CONNECT\x01\x01a\x5c\x011"));
             near.write_all(&[&preface[..], &settings, &get, &connect].concat()).await.unwrap();
             let (router, client) = (Arc::new(Large), client(&world));
-            let served = Box::pin(serve(world.clone(), router.clone(), stopping, client, Box::new(far)));
+            let served = Box::pin(serve(world.clone(), router.clone(), stopping, client, Box::new(far), false));
             world.timeout(Duration::from_secs(60), served).await.unwrap();
             assert_eq!(Arc::strong_count(&router), 1);
         });
@@ -292,7 +271,7 @@ mod tests {
         let (world, clock) = crate::serve::testing::test_world();
         let ((near, far), (_stop, stopping)) = (tokio::io::duplex(100_000), watch::channel(false));
         let router = Arc::new(Large);
-        world.spawn(serve(world.clone(), router.clone(), stopping, client(&world), Box::new(far)));
+        world.spawn(serve(world.clone(), router.clone(), stopping, client(&world), Box::new(far), false));
         let (mut sender, connection) = h2::client::handshake(near).await.unwrap();
         world.spawn(connection);
         let (answer, _) = sender.send_request(Request::get("http://agent/").body(()).unwrap(), true).unwrap();
@@ -322,7 +301,7 @@ mod tests {
         let run = block_on(async |world| {
             let ((near, far), (_stop, stopping)) = (tokio::io::duplex(1_000), watch::channel(false));
             let client = client(&world);
-            world.spawn(serve(world.clone(), Arc::new(Large), stopping, client, Box::new(far)));
+            world.spawn(serve(world.clone(), Arc::new(Large), stopping, client, Box::new(far), false));
             let mut builder = hyper::client::conn::http2::Builder::new(Tasks(world.clone()));
             builder.initial_stream_window_size(1 << 30).initial_connection_window_size(1 << 30);
             let (sender, connection) = builder.handshake(TokioIo::new(near)).await.unwrap();

@@ -22,6 +22,7 @@ mod rejections;
 mod request_line;
 #[cfg(test)]
 pub(crate) mod testing;
+mod tracked;
 pub(crate) mod view;
 
 use std::future::poll_fn;
@@ -35,6 +36,7 @@ pub(crate) use self::implicit_token::{CertificateTokens, ImplicitToken};
 pub(crate) use self::logins::Logins;
 pub(crate) use self::passwords::Passwords;
 pub(crate) use self::port::{Accepted, Capacity, Port, Ports, listen};
+pub(crate) use self::tracked::Tracked;
 use crate::config::Config;
 use crate::error::Result;
 

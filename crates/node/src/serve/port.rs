@@ -6,10 +6,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_base::internal::probe;
+use quorate_cluster::internal::{LATE_CONNECTIONS, client_connections, is_nearly_full, mark_late};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
 use super::rejections::{Limit, Rejections};
+use crate::budget::{Budgets, Connection};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -49,19 +52,21 @@ impl Ports {
         let ports = rejections.clone();
         context.metrics.register(move || {
             let samples = ports.locked().iter().flat_map(|port| port.samples()).collect();
-            let help = "Connections refused at the limit of a port or of a client address.";
+            let help = "Connections refused at the limit of a port, of a client address or of the memory.";
             vec![Metric { name: "quorate_rejected_connections_total", help, samples }]
         });
         Ports { context, connections: Vec::new(), files, opened, rejections }
     }
 
     /// `protocol` is its name in the log.
-    pub fn open(&mut self, protocol: &'static str, capacity: Capacity) -> Port {
+    pub fn open(&mut self, protocol: &'static str, mut capacity: Capacity) -> Port {
+        let budgets = self.context.budgets.clone();
+        capacity.connections = capacity.connections.min(client_connections(budgets.memory()));
         let (world, files) = (&self.context.world, capacity.files.min(self.files));
         self.files -= files;
         let most = affordable(world.disk.open_files(), capacity.connections, files);
         let name = capacity.port;
-        let port = Port::new(world, protocol, capacity, most, self.opened.clone());
+        let port = Port::new(world, budgets, protocol, capacity, most, self.opened.clone());
         self.connections.push((name, port.seats.clone()));
         self.rejections.locked().push(port.rejections.clone());
         port
@@ -82,7 +87,10 @@ pub(crate) async fn listen(world: &World, addr: SocketAddr, protocol: &str) -> R
 pub(crate) struct Port {
     pub(super) world: World,
     pub(super) protocol: &'static str,
+    budgets: Arc<Budgets>,
     seats: Arc<Seats>,
+    /// For the connections that come while the node is nearly out of memory.
+    late: Arc<Seats>,
     /// For the probes that find no room in `seats`.
     reserve: Arc<Seats>,
     rejections: Arc<Rejections>,
@@ -97,6 +105,11 @@ pub(crate) struct Accepted {
     pub client_port: u16,
     /// The connection is above a limit, and ends soon. See [`Port::with_probes`].
     pub probes_only: bool,
+    /// Set if the node is nearly out of memory. The connection then gets no wait, and must end after
+    /// [`limits::LATE_CONNECTION_TIME`], or after one request. That is enough to renew, to delete and to diagnose.
+    pub late: Option<Seat>,
+    /// What its requests are charged to.
+    pub connection: Connection,
     /// See [`Port::stopping`].
     pub stopping: watch::Receiver<bool>,
     /// The connection counts until this is dropped.
@@ -106,6 +119,7 @@ pub(crate) struct Accepted {
 impl Port {
     pub(super) fn new(
         world: &World,
+        budgets: Arc<Budgets>,
         protocol: &'static str,
         capacity: Capacity,
         affordable: usize,
@@ -114,7 +128,8 @@ impl Port {
         let seats = Seats::new(affordable, capacity.per_client);
         let rejections = Arc::new(Rejections::new(capacity, affordable));
         let reserve = Seats::new(0, 0);
-        Port { world: world.clone(), protocol, seats, reserve, rejections, opened, stop: watch::Sender::new(false) }
+        let (late, stop) = (Seats::new(LATE_CONNECTIONS, LATE_CONNECTIONS / 4), watch::Sender::new(false));
+        Port { world: world.clone(), protocol, budgets, seats, late, reserve, rejections, opened, stop }
     }
 
     /// Accepts a few short connections above the limits, on which the protocol must answer only probes. Otherwise a
@@ -128,12 +143,12 @@ impl Port {
         self.stop.subscribe()
     }
 
-    /// Serves each connection of a listener in a task of its own. A client with too many connections gets `refusal`, or
-    /// a closed connection.
+    /// Serves each connection of a listener in a task of its own. A connection above a limit gets the `refusal`, or is
+    /// closed.
     pub fn accept<F>(
         &self,
         listener: BoxListener,
-        refusal: Option<Bytes>,
+        refusal: Option<fn(Limit) -> Bytes>,
         serve: impl Fn(Accepted) -> F + Send + 'static,
     ) where
         F: Future<Output = ()> + Send + 'static,
@@ -141,7 +156,7 @@ impl Port {
         let (world, protocol, seats) = (self.world.clone(), self.protocol, self.seats.clone());
         let (opened, mut stopping) = (self.opened.clone(), self.stopping());
         let rejections = self.rejections.clone();
-        let reserve = self.reserve.clone();
+        let (budgets, late, reserve) = (self.budgets.clone(), self.late.clone(), self.reserve.clone());
         self.world.spawn(async move {
             if let Some(mut opened) = opened {
                 // Nothing is ever sent.
@@ -161,25 +176,37 @@ impl Port {
                         continue;
                     }
                 };
-                let accept = |stream, seat, probes_only| {
-                    serve(Accepted { stream, client, client_port, probes_only, stopping: stopping.clone(), seat })
+                let accept = |stream, seat, probes_only, late: Option<Seat>| {
+                    let (connection, stopping) = (budgets.connection(), stopping.clone());
+                    if late.is_some() {
+                        mark_late(&connection);
+                    }
+                    serve(Accepted { stream, client, client_port, probes_only, late, connection, stopping, seat })
                 };
                 let (limit, seat) = match seats.admit(client) {
-                    Admission::Granted(seat) => {
-                        world.spawn(accept(stream, seat, false));
-                        continue;
-                    }
+                    Admission::Granted(seat) => match is_nearly_full(&budgets).then(|| late.admit(client)) {
+                        None => {
+                            world.spawn(accept(stream, seat, false, None));
+                            continue;
+                        }
+                        Some(Admission::Granted(late)) => {
+                            probe!("a node that is nearly full accepts a connection for a short time");
+                            world.spawn(accept(stream, seat, false, Some(late)));
+                            continue;
+                        }
+                        Some(_) => (Limit::Memory, Some(seat)),
+                    },
                     Admission::ClientFull(seat) => (Limit::Client, Some(seat)),
                     // A full port may have no file descriptors left for a refusal.
                     Admission::Full => (Limit::Port, None),
                 };
                 rejections.record(limit, client, &world);
                 if let Admission::Granted(seat) = reserve.admit(client) {
-                    let probing = Box::pin(accept(stream, seat, true));
+                    let probing = Box::pin(accept(stream, seat, true, None));
                     let timer = world.clone();
                     world.spawn(async move { _ = timer.timeout(limits::PROBE_CONNECTION_TIME, probing).await });
-                } else if let Some((refusal, seat)) = refusal.clone().zip(seat) {
-                    world.spawn(refuse(world.clone(), stream, refusal, seat));
+                } else if let Some((refusal, seat)) = refusal.zip(seat) {
+                    world.spawn(refuse(world.clone(), stream, refusal(limit), seat));
                 }
             }
         });

@@ -10,9 +10,10 @@ use crate::world::{ProblemKind, World};
 
 /// The limit that a connection exceeds.
 #[derive(Clone, Copy)]
-pub(super) enum Limit {
+pub(crate) enum Limit {
     Port,
     Client,
+    Memory,
 }
 
 /// Those of one port.
@@ -21,7 +22,7 @@ pub(super) struct Rejections {
     /// The connections that the open files allow.
     affordable: usize,
     /// By [`Limit`].
-    counts: [AtomicU64; 2],
+    counts: [AtomicU64; 3],
 }
 
 impl Rejections {
@@ -44,6 +45,7 @@ impl Rejections {
         };
         match limit {
             Limit::Port => format!("the port has its {most} connections; {grow}"),
+            Limit::Memory => "this node is nearly out of memory (limits.memory); spread the clients over more nodes, or give it more memory".into(),
             Limit::Client => format!(
                 "one address may have {per_client} connections{}, and never the last of the port's {most}; have the client \
                  reuse its connections, or {grow}",
@@ -52,8 +54,8 @@ impl Rejections {
         }
     }
 
-    pub fn samples(&self) -> [(Labels, Value); 2] {
-        [(Limit::Port, "port"), (Limit::Client, "client")].map(|(limit, name)| {
+    pub fn samples(&self) -> [(Labels, Value); 3] {
+        [(Limit::Port, "port"), (Limit::Client, "client"), (Limit::Memory, "memory")].map(|(limit, name)| {
             let labels = Labels::from([("port", self.capacity.port.into()), ("limit", name.into())]);
             (labels, Value::Counter(self.counts[limit as usize].load(Relaxed)))
         })

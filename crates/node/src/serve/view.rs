@@ -39,7 +39,7 @@ pub(crate) fn evictable<T: Send + 'static>(
 pub(crate) fn out_of_memory() -> Error {
     busy::reported_as(
         ProblemKind::LimitReached,
-        "This node is short of memory, and this client held most of it (limits.memory): read responses faster or in \
-         pages, or end some watches",
+        "This node is short of memory, and has taken back what this client held (limits.memory): read responses faster or \
+         in pages, end some watches, or try another node",
     )
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_base::internal::probe;
-use quorate_cluster::internal::evicted;
+use quorate_cluster::internal::{admit_work, evicted};
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncWriteExt, ReadHalf};
 use tokio::sync::{mpsc, watch};
@@ -19,9 +19,10 @@ use super::transport::Transport;
 use super::wire::{Frames, Hello, Malformed, Reader, Writer};
 use super::{Service, words};
 use crate::budget::{self, Account, Permit, Resource};
+use crate::error::Error;
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::serve::{Accepted, ImplicitToken, view};
+use crate::serve::{Accepted, ImplicitToken, Tracked, view};
 use crate::state::Quota;
 use crate::state::zookeeper::{Credentials, Handshake, Identity};
 use crate::store::zookeeper::{Client, Lease};
@@ -32,12 +33,21 @@ use crate::world::{BoxStream, Instant};
 const PASSWORD: usize = 16;
 
 pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accepted: Accepted) {
-    let Accepted { stream, client, client_port, probes_only, mut stopping, seat: _seat } = accepted;
+    let Accepted { stream, client, client_port, probes_only, late, connection: budget, mut stopping, seat: _seat } =
+        accepted;
     let (_open, address) = (service.counters.open_connection(), client.to_canonical());
-    let budget = service.context.budgets.connection();
+    let stream: BoxStream = Box::new(Tracked::new(stream, budget.clone()));
     let evicted = evicted(&budget);
     let running =
         run(&service, transport, (stream, budget), (address, client_port).into(), probes_only, stopping.clone());
+    // The client of a late connection takes its session to the next server, unless this one has room again.
+    let out_of_time = async {
+        if let Some(_seat) = late {
+            service.world.sleep(limits::LATE_CONNECTION_TIME).await;
+            admit_work(&service.context.budgets, "a connection").map_err(Error::from)?;
+        }
+        std::future::pending().await
+    };
     let stopped = async {
         let _ = stopping.wait_for(|stopping| *stopping).await;
         service.world.sleep(limits::ZOOKEEPER_STOP).await;
@@ -46,6 +56,7 @@ pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accept
         biased;
         result = Box::pin(running) => result,
         () = stopped => Ok(()),
+        result = out_of_time => result,
         () = evicted => Err(view::out_of_memory().into()),
     };
     result.unwrap_or_else(|closed| service.counters.close(address, &closed, &service.world));
@@ -79,6 +90,10 @@ async fn run(
     if !service.store().knows_leader() {
         probe!("a server without a leader turns a ZooKeeper client away");
         return Err(Closed::NoLeader);
+    }
+    // A client that returns must be able to keep its session alive.
+    if hello.session == 0 {
+        admit_work(&service.context.budgets, "a session").map_err(Error::from)?;
     }
     service.store().require_data().await?;
     let (account, accounts) = watch::channel(client.account.clone());

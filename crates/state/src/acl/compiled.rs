@@ -1,14 +1,16 @@
-//! Compiles the rules of a token once for all tokens with the same sources.
+//! Compiles the rules of a token once for all tokens with the same sources, and a large policy once for all its tokens.
 //!
 //! The sources name each policy with the index of its last change. So a change needs no invalidation: it gives other
 //! sources, and only to the tokens that it concerns.
 
 use std::collections::BTreeMap;
+use std::slice;
 use std::sync::Arc;
 
 use quorate_base::internal::expensive_check;
 use uuid::Uuid;
 
+use super::layers::Layers;
 use super::{Access, Resource, Rules};
 use crate::limits;
 use crate::state::Acl;
@@ -42,8 +44,8 @@ pub(super) struct Compiled(Mutex<Cache>);
 
 #[derive(Debug, Default)]
 struct Cache {
-    /// With their sizes.
-    rules: BTreeMap<Vec<Source>, (Arc<Rules>, usize)>,
+    /// With the sizes of the rules that no other entry counts.
+    rules: BTreeMap<Vec<Source>, (Layers, usize)>,
     bytes: usize,
     /// Only the simulator counts them.
     lookups: u64,
@@ -51,7 +53,7 @@ struct Cache {
 
 impl Compiled {
     /// The rules of a token in a datacenter.
-    pub fn rules(&self, acl: &Acl, accessor: Uuid, grants: &Grants, datacenter: &str) -> Arc<Rules> {
+    pub fn rules(&self, acl: &Acl, accessor: Uuid, grants: &Grants, datacenter: &str) -> Layers {
         let mut sources = Vec::new();
         gather(acl, Owner::Token(accessor), grants, datacenter, &mut sources);
         sources.sort_unstable();
@@ -66,12 +68,22 @@ impl Compiled {
         rules
     }
 
-    /// A small cache stays, because every request would have to fill it again.
+    /// A small cache stays, because every request would have to fill it again. So do the policies that requests are using,
+    /// because the next request would make a second copy.
     pub fn shed(&self) {
         let mut cache = self.lock();
-        let dropped = (cache.bytes > limits::KEPT_COMPILED_RULES).then(|| std::mem::take(&mut *cache));
+        if cache.bytes <= limits::KEPT_COMPILED_RULES {
+            return;
+        }
+        let dropped = std::mem::take(&mut *cache);
         drop(cache);
-        drop(dropped);
+        // The entries that only refer to a policy are freed first.
+        let policies = Vec::from_iter(dropped.rules.into_iter().filter(|(sources, _)| sources.len() == 1));
+        for (sources, entry) in policies {
+            if entry.0.0.iter().any(|rules| Arc::strong_count(rules) > 1) {
+                self.lock().insert(&sources, entry);
+            }
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Cache> {
@@ -79,27 +91,63 @@ impl Compiled {
     }
 
     /// Compiles without the lock, because a large policy takes long.
-    fn of(&self, acl: &Acl, sources: &[Source]) -> (Arc<Rules>, usize) {
+    fn of(&self, acl: &Acl, sources: &[Source]) -> (Layers, usize) {
         if let Some(cached) = self.lock().rules.get(sources) {
             return cached.clone();
         }
-        let (mut rules, mut size) = (Rules::default(), OVERHEAD);
-        for source in sources {
-            let (part, bytes) = match source {
-                Source::Policy { .. } if sources.len() > 1 => self.of(acl, std::slice::from_ref(source)),
-                // A manager may write where no rule matches, and these rules would match everywhere.
-                Source::ReadOtherProtocols if rules.about(Resource::Acl, b"") == Some(Access::Write) => continue,
-                _ => compile(acl, source),
-            };
-            rules.join(&part);
-            size += bytes;
+        let is_shared = |sources: &[Source]| text_length(acl, sources) >= limits::SHARED_RULES;
+        let (mut layers, mut copied) = (Vec::new(), sources.to_vec());
+        // Each large policy is a layer.
+        if sources.len() > 1 {
+            for large in copied.extract_if(.., |source| is_shared(slice::from_ref(source))) {
+                layers.extend_from_slice(&self.of(acl, &[large]).0.0);
+            }
         }
-        self.lock().insert(sources, (rules.into(), size))
+        // So are many small policies together, because the tokens of a role differ mostly in their identities.
+        let policies = copied.partition_point(|source| matches!(source, Source::Policy { .. }));
+        if policies < sources.len() && is_shared(&copied[..policies]) {
+            layers.extend_from_slice(&self.of(acl, copied.drain(..policies).as_slice()).0.0);
+        }
+        // The last layer has a copy of the rest.
+        let (mut own, mut size) = (Rules::default(), OVERHEAD);
+        for source in &copied {
+            // A manager may write where no rule matches, and these rules would match everywhere.
+            if *source == Source::ReadOtherProtocols && is_manager(layers.iter().map(Arc::as_ref).chain([&own])) {
+                continue;
+            }
+            match source {
+                Source::Policy { .. } if sources.len() > 1 => {
+                    let (policy, bytes) = self.of(acl, slice::from_ref(source));
+                    policy.0.iter().for_each(|rules| own.join(rules));
+                    size += bytes;
+                }
+                _ => {
+                    let (rules, bytes) = compile(acl, source);
+                    own.join(&rules);
+                    size += bytes;
+                }
+            }
+        }
+        layers.push(own.into());
+        self.lock().insert(sources, (Layers(layers.into()), size))
     }
 }
 
+fn text_length(acl: &Acl, sources: &[Source]) -> usize {
+    let length = |source: &Source| match source {
+        Source::Policy { id, .. } => acl.policy(*id).map_or(0, |row| row.policy.rules.len()),
+        _ => 0,
+    };
+    sources.iter().map(length).sum()
+}
+
+fn is_manager<'a>(layers: impl Iterator<Item = &'a Rules>) -> bool {
+    let levels = Vec::from_iter(layers.filter_map(|rules| rules.about(Resource::Acl, b"")));
+    levels.contains(&Access::Write) && !levels.contains(&Access::Deny)
+}
+
 impl Cache {
-    fn insert(&mut self, sources: &[Source], new: (Arc<Rules>, usize)) -> (Arc<Rules>, usize) {
+    fn insert(&mut self, sources: &[Source], new: (Layers, usize)) -> (Layers, usize) {
         expensive_check(|| {
             debug_assert_eq!(
                 self.bytes,
@@ -142,7 +190,7 @@ fn gather(acl: &Acl, owner: Owner, grants: &Grants, datacenter: &str, sources: &
 }
 
 /// The rules of a source, and the length of their text.
-fn compile(acl: &Acl, source: &Source) -> (Arc<Rules>, usize) {
+fn compile(acl: &Acl, source: &Source) -> (Rules, usize) {
     let mut rules = Rules::default();
     match source {
         Source::Policy { id, .. } => {
@@ -152,7 +200,7 @@ fn compile(acl: &Acl, source: &Source) -> (Arc<Rules>, usize) {
             if *id == MANAGEMENT {
                 rules.join(&Rules::beginning(Resource::Intention, "", Access::Write));
             }
-            return (rules.into(), text.len());
+            return (rules, text.len());
         }
         Source::ReadOtherProtocols => {
             rules.join(&Rules::beginning(Resource::EtcdKey, "", Access::Read));
@@ -173,13 +221,13 @@ fn compile(acl: &Acl, source: &Source) -> (Arc<Rules>, usize) {
             rules = policy.rules().unwrap_or_default();
         }
     }
-    (rules.into(), 0)
+    (rules, 0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::acl::{Change, Policy};
+    use crate::state::acl::{Change, Policy, ServiceIdentity};
     use crate::state::{Command, Entry, LogTime, State};
 
     #[test]
@@ -193,16 +241,40 @@ mod tests {
             compiled.rules(state.acl(), Uuid::from_u128(number), &grants, "dc1")
         };
         let first = set(10, true, r#"operator = "read""#);
-        assert!(Arc::ptr_eq(&first, &set(11, true, "")));
+        assert!(Arc::ptr_eq(&first.0, &set(11, true, "").0));
         assert_eq!(first.about(Resource::Operator, b""), Some(Access::Read));
         assert_eq!(set(10, false, r#"operator = "deny""#).about(Resource::Operator, b""), Some(Access::Deny));
+    }
+
+    #[test]
+    fn tokens_with_identities_of_their_own_share_large_policies_and_many_small_ones() {
+        for (policies, rules) in [(2, 200), (100, 4)] {
+            let (compiled, mut state) = (Compiled::default(), State::default());
+            let ids = Vec::from_iter((10..10 + policies).map(Uuid::from_u128));
+            for id in &ids {
+                let rules = (0..rules).map(|rule| format!("key \"{id}/{rule}\" {{ policy = \"read\" }}\n")).collect();
+                let policy = Policy { name: id.to_string(), rules, ..Policy::default() };
+                let command = Command::Acl(Change::SetPolicy { id: *id, new: true, policy }.into());
+                state.apply(1, &Entry { time: LogTime(1), request: None, command, rights: None }, &mut Vec::new());
+            }
+            let [web, db] = ["web", "db"].map(|name| {
+                let services = vec![ServiceIdentity { name: name.into(), datacenters: Vec::new() }];
+                let grants = Grants { policies: ids.clone(), services, ..Grants::default() };
+                compiled.rules(state.acl(), Uuid::nil(), &grants, "dc1")
+            });
+            let own = web.0.iter().filter(|layer| !db.0.iter().any(|other| Arc::ptr_eq(layer, other)));
+            assert!(own.map(|layer| layer.footprint()).sum::<usize>() < 500, "with {policies} policies");
+            assert_eq!(web.about(Resource::Key, format!("{}/3", ids[1]).as_bytes()), Some(Access::Read));
+            let access = [&web, &db].map(|rules| rules.about(Resource::Service, b"web"));
+            assert_eq!(access, [Some(Access::Write), Some(Access::Read)]);
+        }
     }
 
     #[test]
     fn the_cache_keeps_its_bound() {
         let mut cache = Cache::default();
         for name in ["b", "c", "a", "d", "d"] {
-            cache.insert(&[Source::Node(name.into())], (Arc::default(), limits::COMPILED_RULES_BYTES / 3));
+            cache.insert(&[Source::Node(name.into())], (Layers::default(), limits::COMPILED_RULES_BYTES / 3));
         }
         assert!(cache.rules.len() <= 3 && cache.bytes == cache.rules.len() * (limits::COMPILED_RULES_BYTES / 3));
     }

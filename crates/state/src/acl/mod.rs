@@ -10,6 +10,7 @@ mod authorizer;
 mod compiled;
 pub(crate) mod control;
 pub mod etcd;
+mod layers;
 mod permission;
 mod policy;
 mod purpose;

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Rules;
+use super::layers::Layers;
 use super::users::Ranges;
 use super::visibility::Readable;
 use crate::state::etcd::{End, KeyRange};
@@ -133,7 +134,7 @@ pub struct Rights(Arc<Held>);
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Held {
     bearer: Bearer,
-    rules: Arc<Rules>,
+    rules: Layers,
     otherwise: Access,
     /// Those of a user, in place of rules about etcd's keys. They never leave their server.
     #[serde(skip)]
@@ -146,7 +147,7 @@ impl Rights {
         Rights::sharing(bearer, rules.into(), otherwise)
     }
 
-    pub(super) fn sharing(bearer: Bearer, rules: Arc<Rules>, otherwise: Access) -> Rights {
+    pub(super) fn sharing(bearer: Bearer, rules: Layers, otherwise: Access) -> Rights {
         Rights(Arc::new(Held { bearer, rules, otherwise, ranges: None }))
     }
 
@@ -188,7 +189,9 @@ impl Rights {
     #[doc(hidden)]
     pub fn is_unconfirmed(&self) -> bool {
         // A real token can have that accessor, too.
-        self.0.bearer == Bearer::PRIMARY_DOWN && self.0.otherwise == Access::Deny && *self.0.rules == Rules::default()
+        self.0.bearer == Bearer::PRIMARY_DOWN
+            && self.0.otherwise == Access::Deny
+            && self.0.rules.joined() == Rules::default()
     }
 
     /// The access to a name. For resources without names it is empty.
@@ -202,12 +205,12 @@ impl Rights {
 
     /// The same rights for agents of an earlier release, which cannot read rules about the mesh or about etcd.
     pub fn without_mesh(&self) -> Rights {
-        Rights::new(self.0.bearer.clone(), Rules::clone(&self.0.rules).split_mesh().0, self.0.otherwise)
+        Rights::new(self.0.bearer.clone(), self.0.rules.joined().split_mesh().0, self.0.otherwise)
     }
 
     /// The same rights for agents of the last release, which cannot read rules about znodes.
     pub fn without_znodes(&self) -> Rights {
-        Rights::new(self.0.bearer.clone(), Rules::clone(&self.0.rules).without(Resource::Znode), self.0.otherwise)
+        Rights::new(self.0.bearer.clone(), self.0.rules.joined().without(Resource::Znode), self.0.otherwise)
     }
 
     /// Whether this access is allowed.
@@ -284,12 +287,12 @@ impl Rights {
         if is_allowed { Ok(()) } else { self.demand(resource, "", wanted) }
     }
 
-    /// See [`Rules::readable`].
+    /// See [`Layers::readable`].
     pub(super) fn readable(&self, resource: Resource, counts: &dyn Fn(&[u8]) -> bool) -> Readable {
         self.0.rules.readable(resource, self.otherwise(resource), counts)
     }
 
-    /// See [`Rules::boundaries`].
+    /// See [`Layers::boundaries`].
     pub(super) fn boundaries(&self, resource: Resource) -> impl Iterator<Item = Vec<u8>> {
         self.0.rules.boundaries(resource).chain(self.ranges(resource).into_iter().flat_map(Ranges::boundaries))
     }
@@ -313,12 +316,19 @@ impl Rights {
 pub trait RightsExt {
     /// All that decides what an [`Authorizer`](super::Authorizer) with these rights shows of Consul's data. It leaves out the
     /// bearer, so tokens with the same policies have equal ones.
-    fn permissions(&self) -> (&Rules, Access);
+    fn permissions(&self) -> (&[Arc<Rules>], Access);
+
+    /// About how much memory the rules take.
+    fn footprint(&self) -> usize;
 }
 
 impl RightsExt for Rights {
-    fn permissions(&self) -> (&Rules, Access) {
-        (&self.0.rules, self.0.otherwise)
+    fn permissions(&self) -> (&[Arc<Rules>], Access) {
+        (&self.0.rules.0, self.0.otherwise)
+    }
+
+    fn footprint(&self) -> usize {
+        self.0.rules.0.iter().map(|layer| layer.footprint()).sum()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Combines the rules of policies, and finds the rule for a name.
+//! Parses and combines the rules of policies. `layers.rs` finds the rule for a name.
 //!
 //! A rule gives access to one name (`key "a"`), to all names with a prefix (`key_prefix "a/"`), or to a resource
 //! without names (`operator = "read"`). The rule for the exact name wins, then the one with the longest prefix.
@@ -11,12 +11,14 @@ use std::ops::Bound::{Included, Unbounded};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::layers::Layers;
 use super::policy::Policy;
-use super::visibility::Readable;
 use super::{Access, Resource};
 use crate::hcl::{self, Node};
 use crate::limits::MAX_POLICY;
-use crate::state::etcd::{End, KeyRange};
+
+/// The memory of a rule besides its name, roughly.
+const RULE_OVERHEAD: usize = 64;
 
 /// The rules of one or more policies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,11 +26,11 @@ pub struct Rules(BTreeMap<Resource, Section>);
 
 /// The rules about one resource.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Section {
+pub(super) struct Section {
     /// For a resource without names.
     whole: Option<Access>,
-    names: BTreeMap<Vec<u8>, Access>,
-    beginnings: BTreeMap<Vec<u8>, Access>,
+    pub names: BTreeMap<Vec<u8>, Access>,
+    pub beginnings: BTreeMap<Vec<u8>, Access>,
 }
 
 impl Rules {
@@ -81,31 +83,17 @@ impl Rules {
 
     /// The access to a name. `None` if no rule matches.
     pub fn about(&self, resource: Resource, name: &[u8]) -> Option<Access> {
-        let best = |resource| self.0.get(&resource)?.best(name);
-        match resource {
-            Resource::Intention => intention(best(Resource::Intention), best(Resource::Service)),
-            Resource::Mesh => best(Resource::Mesh).or_else(|| best(Resource::Operator)).map(|(_, access)| access),
-            _ => best(resource).map(|(_, access)| access),
-        }
+        Layers([self]).about(resource, name)
     }
 
-    /// The access to the intentions of the destination `*`. They apply to every service, so the right to one service is
-    /// enough to read them, and writing them needs the right to all.
-    pub(super) fn about_all_intentions(&self, otherwise: Access) -> Access {
-        let sections = [Resource::Intention, Resource::Service].map(|resource| self.0.get(&resource));
-        let below = |prefix: &[u8]| {
-            let [explicit, service] = sections.map(|section| section?.longest(prefix));
-            intention(explicit, service)
-        };
-        let mut all = vec![below(b"").unwrap_or(otherwise)];
-        for section in sections.into_iter().flatten() {
-            all.extend(section.names.keys().filter_map(|name| self.about(Resource::Intention, name)));
-            all.extend(section.beginnings.keys().filter_map(|prefix| below(prefix)));
-        }
-        match all.iter().all(|access| *access == Access::Write) {
-            true => Access::Write,
-            false => all.into_iter().max().unwrap_or(otherwise).min(Access::Read),
-        }
+    /// About how much memory they take.
+    pub(super) fn footprint(&self) -> usize {
+        let names = self.0.values().flat_map(|section| section.names.keys().chain(section.beginnings.keys()));
+        names.map(|name| RULE_OVERHEAD + name.len()).sum()
+    }
+
+    pub(super) fn section(&self, resource: Resource) -> Option<&Section> {
+        self.0.get(&resource)
     }
 
     pub(super) fn without(mut self, resource: Resource) -> Rules {
@@ -121,56 +109,7 @@ impl Rules {
 
     /// The lowest access to any possible name with a prefix. `otherwise` counts where no rule matches.
     pub fn least_below(&self, resource: Resource, beginning: &[u8], otherwise: Access) -> Access {
-        self.below(resource, beginning, otherwise).min().unwrap_or(otherwise)
-    }
-
-    /// The access of each rule that applies to a possible name with a prefix.
-    pub(super) fn below(
-        &self,
-        resource: Resource,
-        beginning: &[u8],
-        otherwise: Access,
-    ) -> impl Iterator<Item = Access> {
-        let section = self.0.get(&resource);
-        let own = section.and_then(|section| section.longest(beginning)).map_or(otherwise, |(_, access)| access);
-        let tables = section.into_iter().flat_map(|section| [&section.names, &section.beginnings]);
-        let inner = tables.flat_map(move |rules| {
-            let from = rules.range::<[u8], _>((Included(beginning), Unbounded));
-            from.take_while(move |(name, _)| name.starts_with(beginning)).map(|(_, access)| *access)
-        });
-        [own].into_iter().chain(inner)
-    }
-
-    /// The names at which the access can change: where a rule begins to apply, and where it no longer does.
-    pub(super) fn boundaries(&self, resource: Resource) -> impl Iterator<Item = Vec<u8>> {
-        self.0.get(&resource).into_iter().flat_map(|section| {
-            let names = section.names.keys().flat_map(|name| [name.clone(), [name, &[0][..]].concat()]);
-            let ends = section.beginnings.keys().filter_map(|prefix| match KeyRange::prefix(prefix).end {
-                End::Before(end) => Some(end.as_bytes().to_vec()),
-                _ => None,
-            });
-            names.chain(section.beginnings.keys().cloned()).chain(ends)
-        })
-    }
-
-    /// The names that may be read, by the rules whose name or prefix `counts`.
-    pub(super) fn readable(&self, resource: Resource, otherwise: Access, counts: &dyn Fn(&[u8]) -> bool) -> Readable {
-        let section = self.0.get(&resource);
-        let by_prefix = |name: &[u8]| {
-            section.and_then(|section| section.longest(name)).map_or(otherwise, |(_, access)| access) >= Access::Read
-        };
-        // The rule for a prefix overrides those that are shorter by at least one byte.
-        let exceptions = |rules: &BTreeMap<Vec<u8>, Access>, shorter: usize| {
-            let differs = |(name, access): &(&Vec<u8>, &Access)| {
-                counts(name) && by_prefix(&name[..name.len().saturating_sub(shorter)]) != (**access >= Access::Read)
-            };
-            Vec::from_iter(rules.iter().filter(differs).map(|(name, _)| name.clone()))
-        };
-        Readable {
-            default: by_prefix(b""),
-            prefixes: section.map(|section| exceptions(&section.beginnings, 1)).unwrap_or_default(),
-            names: section.map(|section| exceptions(&section.names, 0)).unwrap_or_default(),
-        }
+        Layers([self]).least_below(resource, beginning, otherwise)
     }
 
     /// Only the deny rules.
@@ -256,23 +195,17 @@ impl Rules {
 }
 
 /// How exactly a rule matches a name, and its level.
-type Match = (usize, Access);
-
-/// The access to intentions, from the best rule with `intentions` and the best rule about the service.
-fn intention(explicit: Option<Match>, service: Option<Match>) -> Option<Access> {
-    let explicit = explicit.filter(|(own, _)| service.is_none_or(|(other, _)| *own >= other));
-    explicit.map(|(_, access)| access).or(service.map(|(_, access)| access.min(Access::Read)))
-}
+pub(super) type Match = (usize, Access);
 
 impl Section {
-    fn best(&self, name: &[u8]) -> Option<Match> {
-        let exact = self.whole.or_else(|| self.names.get(name).copied());
-        exact.map(|access| (usize::MAX, access)).or_else(|| self.longest(name))
+    /// The rule for exactly this name.
+    pub fn exact(&self, name: &[u8]) -> Option<Access> {
+        self.whole.or_else(|| self.names.get(name).copied())
     }
 
     /// The rule with the longest prefix of a name. The last rule that sorts before the name shows how long its prefix
     /// can be at most. So only few rules are compared, even for a long name.
-    fn longest(&self, name: &[u8]) -> Option<Match> {
+    pub fn longest(&self, name: &[u8]) -> Option<Match> {
         let mut end = name.len();
         loop {
             let (found, access) = self.beginnings.range::<[u8], _>((Unbounded, Included(&name[..end]))).next_back()?;

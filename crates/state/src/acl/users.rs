@@ -36,7 +36,7 @@ impl Ranges {
         false
     }
 
-    /// As [`Rules::boundaries`].
+    /// As [`Layers::boundaries`](super::layers::Layers::boundaries).
     pub fn boundaries(&self) -> impl Iterator<Item = Vec<u8>> {
         let ranges = self.0.iter().flat_map(|role| &role.permissions).map(|permission| &permission.range);
         ranges.flat_map(|own| [Some(own.from.clone()), key_after(own)]).flatten().map(|key| key.as_bytes().into())

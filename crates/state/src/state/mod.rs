@@ -52,6 +52,7 @@ mod queue;
 mod quota;
 mod recovery;
 pub mod refusal;
+pub(crate) mod relocation;
 pub mod replica;
 mod requests;
 pub mod restore;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::digest::{Digest, RowHash};
 use super::footprint::row_overhead;
+use super::relocation::Portion;
 use super::tree::{self, Dated, Tree};
 use super::{Key, StoredRow};
 use crate::codec::{self, Stored};
@@ -274,6 +275,24 @@ impl<R: Row> Table<R> {
             let remaining = self.rows.clone();
             *self = Table { rows: remaining.clone(), ..Table::default() };
             remaining.range(b"", None).for_each(|(key, row)| self.add(key.as_bytes(), row));
+        }
+    }
+
+    /// Replaces some rows, their keys and their paths by equal copies. A row without a `copy` stays.
+    pub fn relocate(&mut self, Portion { after, bytes, moved }: Portion<'_>, copy: &dyn Fn(&R) -> Option<R>) {
+        let (old, mut visited) = (self.rows.clone(), 0);
+        for (key, row) in old.range(b"", after.take().as_ref().map(Key::as_bytes)) {
+            let size = hash(key.as_bytes(), &**row).size() + row_overhead(R::TABLE);
+            if let Some(copy) = copy(row) {
+                debug_assert!(copy == **row, "a relocation changes a row of table {}", R::TABLE);
+                self.rows.insert(key.as_bytes().into(), copy.into());
+                *moved += size;
+            }
+            visited += size;
+            if visited >= bytes {
+                *after = Some(key.clone());
+                return;
+            }
         }
     }
 

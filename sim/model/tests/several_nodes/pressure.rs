@@ -1,12 +1,16 @@
 //! Servers whose memory is nearly full, as their backstop reads it.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
+use quorate_model::status;
+use quorate_node::world::BoxStream;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::forward::STABLE;
 use crate::testbed::{THREE, Testbed, ip};
+use crate::zookeeper::Session;
 use crate::{Checked, ensure};
 
 /// The memory of a machine that names no limit.
@@ -64,31 +68,114 @@ pub async fn leader_that_stays_without_memory(t: &Testbed) -> Checked {
     t.at(fit).put("/v1/kv/k", "v".into()).await.map(drop)
 }
 
+/// Opens a connection that stays, and sends a request.
+async fn open(t: &Testbed, node: &str, request: &str) -> Checked<BoxStream> {
+    let mut stream = t.world.net.connect(SocketAddr::new(ip(node), 8500)).await.map_err(|e| e.to_string())?;
+    send(&mut stream, request).await?;
+    Ok(stream)
+}
+
+async fn send(stream: &mut BoxStream, request: &str) -> Checked {
+    let head = format!("{request} HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    stream.write_all(head.as_bytes()).await.map_err(|e| e.to_string())
+}
+
+/// What arrives until the connection is silent for a moment, and whether it has ended.
+async fn receive(t: &Testbed, stream: &mut BoxStream) -> (String, bool) {
+    let mut bytes = Vec::new();
+    loop {
+        let read = t.world.timeout(Duration::from_millis(500), stream.read_buf(&mut bytes)).await;
+        if !matches!(read, Some(Ok(1..))) {
+            return (String::from_utf8_lossy(&bytes).into(), read.is_some());
+        }
+    }
+}
+
 pub async fn stalled_list_under_pressure(t: &Testbed) -> Checked {
     found(t, &["s1"]).await?;
-    let client = t.at("s1");
-    let write_all = async |letter: &str| -> Checked {
-        for number in 0..24 {
-            client.put(&format!("/v1/kv/k/{number}"), json!(letter.repeat(400_000))).await?;
-        }
-        Ok(())
-    };
-    write_all("a").await?;
-    for (percent, is_complete) in [(84, true), (93, false)] {
-        let mut list = t.world.net.connect(SocketAddr::new(ip("s1"), 8500)).await.map_err(|e| e.to_string())?;
-        let request = b"GET /v1/kv/k/?recurse HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-        list.write_all(request).await.map_err(|e| e.to_string())?;
-        t.sleep(1.0).await;
-        write_all(&percent.to_string()[..1]).await?;
+    t.join("a1", &[]).await?;
+    for number in 0..24 {
+        t.at("s1").put(&format!("/v1/kv/k/{number}"), json!("v".repeat(400_000))).await?;
+    }
+    for (node, percent, is_complete) in [("s1", 87, true), ("s1", 93, false), ("a1", 87, true), ("a1", 93, false)] {
+        let mut list = open(t, node, "GET /v1/kv/k/?recurse").await?;
+        t.sleep(3.0).await;
         fill(t, "s1", percent).await;
         fill(t, "s1", 10).await;
-        let mut response = Vec::new();
-        let _ = list.read_to_end(&mut response).await;
-        ensure!(
-            response.ends_with(b"\r\n0\r\n\r\n") == is_complete,
-            "at {percent} %, it has {} bytes",
-            response.len()
-        )?;
+        let bytes = receive(t, &mut list).await.0.len();
+        ensure!((bytes > 24 * 533_000) == is_complete, "at {percent} %, a client of {node} gets {bytes} bytes")?;
     }
     Ok(())
+}
+
+pub async fn nearly_full_server_takes_no_new_work(t: &Testbed) -> Checked {
+    THREE.iter().for_each(|server| t.set_memory_used(server, 1));
+    t.found(&THREE, &[STABLE, "ports { etcd = 2379, zookeeper = 2181 }"]).await?;
+    t.join("a1", &[]).await?;
+    let [leader, follower, third] = t.roles().await?;
+    let client = t.at(follower);
+    let session = client.create("/v1/session/create", json!({"TTL": "60s"})).await?;
+    client.put("/v1/kv/k", "v".into()).await?;
+    let query = "GET /v1/kv/k?index=999999&wait=3s";
+    let mut watcher = open(t, follower, query).await?;
+    let earlier = Session::open(t, follower, None).await?.hello;
+    fill(t, follower, 89).await;
+
+    // Each protocol sends new work elsewhere.
+    client.expect(query, Value::Null, status(503)).await?;
+    client.expect("POST /v3/watch", json!({"create_request": {"key": "aw=="}}), status(503)).await?;
+    client.refuses("PUT /v1/agent/service/register", json!({"Name": "web"}), "limits.memory").await?;
+    ensure!(Session::open(t, follower, None).await.is_err(), "it opens a session of ZooKeeper")?;
+    // A new connection can still renew, delete and diagnose.
+    ensure!(Session::open(t, follower, Some(&earlier)).await?.hello.session == earlier.session, "a session is lost")?;
+    client.put(&format!("/v1/session/renew/{session}"), Value::Null).await?;
+    client.delete("/v1/kv/other").await?;
+    let (problems, has_ended) = receive(t, &mut open(t, follower, "GET /v1/agent/problems").await?).await;
+    ensure!(problems.contains("memory for a registration") && has_ended, "{has_ended} after {problems}")?;
+    // A client that was waiting may repeat its query.
+    for _ in 0..2 {
+        t.sleep(3.5).await;
+        let (response, has_ended) = receive(t, &mut watcher).await;
+        ensure!(response.starts_with("HTTP/1.1 200") && !has_ended, "the watcher gets {response}")?;
+        send(&mut watcher, query).await?;
+    }
+    // An agent finds the one server that has room.
+    for roomy in [leader, follower, third] {
+        for server in THREE {
+            fill(t, server, if server == roomy { 10 } else { 89 }).await;
+        }
+        t.at("a1").expect(query, Value::Null, status(200)).await?;
+    }
+    Ok(())
+}
+
+pub async fn rising_use_closes_the_newest_connections(t: &Testbed) -> Checked {
+    found(t, &["s1"]).await?;
+    let mut connections = Vec::new();
+    // They hold nothing that a budget knows of.
+    for _ in 0..16 {
+        connections.push(open(t, "s1", "GET /v1/status/leader").await?);
+        t.sleep(0.1).await;
+    }
+    for (percent, kept) in [(93, 16), (93, 16), (94, 14), (94, 14), (95, 11), (97, 0)] {
+        fill(t, "s1", percent).await;
+        for (number, connection) in connections.iter_mut().enumerate() {
+            let has_ended = receive(t, connection).await.1;
+            ensure!(has_ended == (number >= kept), "at {percent} %, connection {number} has ended: {has_ended}")?;
+        }
+    }
+    Ok(())
+}
+
+pub async fn read_beside_frozen_readers(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[STABLE, r#"limits { memory = "1GiB" }"#]).await?;
+    t.at("s1").put("/v1/kv/k", json!("v".repeat(500_000))).await?;
+    let mut frozen = Vec::new();
+    for _ in 0..120 {
+        frozen.push(open(t, "s1", "GET /v1/kv/k?raw").await?);
+    }
+    t.sleep(1.0).await;
+    t.at("s1").within(8.0, "GET /v1/kv/k?raw", Value::Null, status(200)).await?;
+    let problems = t.at("s1").get("/v1/agent/problems").await?.to_string();
+    ensure!(problems.contains("had read nothing"), "the register has {problems}")
 }

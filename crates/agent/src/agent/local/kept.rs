@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::{Item, Kept, Local, Source};
+use crate::agent::States;
 use crate::agent::work::Work;
 use crate::convert::to_api;
+use crate::limits;
 
 impl Local {
     /// Notes that a definition has changed and must be stored.
@@ -28,9 +30,26 @@ impl Local {
 
     /// All definitions of programs.
     pub fn all_kept(&self) -> BTreeMap<Item, Kept> {
+        self.each_kept().collect()
+    }
+
+    /// The same, copied one at a time.
+    pub(in crate::agent) fn each_kept(&self) -> impl Iterator<Item = (Item, Kept)> + Send + use<> {
         let services = self.services.keys().cloned().map(Item::Service);
-        let items = services.chain(self.checks.keys().cloned().map(Item::Check));
-        items.filter_map(|item| Some((self.given(&item)?, item))).map(|(kept, item)| (item, kept)).collect()
+        let items = Vec::from_iter(services.chain(self.checks.keys().cloned().map(Item::Check)));
+        let local = self.clone();
+        items.into_iter().filter_map(move |item| local.given(&item).map(|kept| (item, kept)))
+    }
+
+    /// [`Local::states`] with a bound on all outputs together.
+    pub(in crate::agent) fn kept_states(&self) -> States {
+        let mut room = limits::STORED_OUTPUT_BYTES;
+        let states = self.checks.iter().map(|(id, own)| {
+            let output = if own.check.output.len() <= room { own.check.output.clone() } else { String::new() };
+            room -= output.len();
+            (id.clone(), (own.check.status, output))
+        });
+        states.collect()
     }
 
     /// The definition of a program. For a check with a TTL, it has the last reported status.

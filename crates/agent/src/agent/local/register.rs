@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::{Item, Local, OwnCheck, OwnService, Refused, Result, Source, take_checks, unknown};
+use super::{Item, Local, OwnCheck, OwnService, Refused, Result, Source, room, take_checks, unknown};
 use super::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use crate::agent::judge::Judge;
 use crate::agent::taken;
@@ -76,8 +76,9 @@ impl Local {
         self.limit_copies(origin, &service, checks.iter().map(|check| &*check.id), !replace_checks)?;
         let checks = checks.into_iter().map(|check| self.prepare(check, origin, Some(&service)));
         let checks = checks.collect::<Result<Vec<_>>>()?;
-        let new = [Item::Service(id.clone())].into_iter().chain(checks.iter().map(|(id, _)| Item::Check(id.clone())));
-        self.make_room(new)?;
+        let mut sizes = vec![(Item::Service(id.clone()), room::definition_size(&definition))];
+        sizes.extend(checks.iter().map(|(id, own)| (Item::Check(id.clone()), self.check_size(own))));
+        self.check_room(origin, &sizes)?;
 
         if replace_checks {
             let gone = self.ids_under(&id).into_iter().filter(|id| !checks.iter().any(|(new, _)| new == id));
@@ -103,6 +104,7 @@ impl Local {
         }
         self.list_service(&id, own);
         checks.into_iter().for_each(|(id, own)| self.put_check(id, own, now));
+        self.room.take(source, sizes);
         for check in self.orphans.remove(&id).into_iter().flatten() {
             if !self.checks.contains_key(&check) {
                 let credential = self.credential(&Item::Service(id.clone()));
@@ -131,8 +133,10 @@ impl Local {
             let times = [&mut own.check.interval, &mut own.check.timeout];
             times.into_iter().filter(|time| time.is_empty()).for_each(|time| "0s".clone_into(time));
         }
-        self.make_room([Item::Check(id.clone())])?;
+        let sizes = vec![(Item::Check(id.clone()), self.check_size(&own))];
+        self.check_room(origin, &sizes)?;
         self.put_check(id, own, now);
+        self.room.take(origin.source(), sizes);
         self.follow(now);
         Ok(())
     }
@@ -202,15 +206,6 @@ impl Local {
              tags or checks",
             limits::COPIED_TAG_BYTES / limits::MIB
         )))
-    }
-
-    fn make_room(&self, new: impl IntoIterator<Item = Item>) -> Result<()> {
-        let fresh = new.into_iter().filter(|item| !self.has(item));
-        if self.services.len() + self.checks.len() + fresh.count() > limits::AGENT_ITEMS {
-            let text = format!("an agent has at most {} services and checks", limits::AGENT_ITEMS);
-            return Err(Refused::Denied(text));
-        }
-        Ok(())
     }
 }
 

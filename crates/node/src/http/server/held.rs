@@ -13,12 +13,13 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::body::{Body as _, Frame, SizeHint};
+use quorate_cluster::internal::AccountExt;
 
 use super::reply::{Failure, Response};
 use crate::budget::Resource::{self, Answers};
 use crate::budget::{Account, Permit};
 use crate::limits;
-use crate::serve::body::with_permit;
+use crate::serve::body::{with_permit, with_whole_permit};
 
 /// Marks an answer that has its permit.
 #[derive(Clone)]
@@ -149,8 +150,8 @@ impl hyper::body::Body for Metered {
         }
         let frame = ready!(Pin::new(&mut *body).poll_frame(cx));
         let charge = |bytes: Bytes| {
-            let permit = account.charge(Answers, bytes.len());
-            with_permit(bytes, permit)
+            let permit = account.charge(Answers, account.event_charge(bytes.len()));
+            with_whole_permit(bytes, permit)
         };
         let frame = frame.map(|frame| frame.map(|frame| frame.map_data(charge)));
         if !body.is_end_stream() && !account.has_room(Answers) {
@@ -212,6 +213,19 @@ mod tests {
         assert_eq!(first.into_body().collect().await.unwrap().to_bytes().len(), limits::HELD_ANSWERS);
         assert!(third.now_or_never().expect("the room is free again").is_ok());
         assert_eq!(held(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_stream_waits_for_other_clients_only_for_a_while() {
+        let (world, clock) = test_world();
+        let budgets = Budgets::new(&world.with_memory_limit(4 << 30));
+        let other = budgets.connection().account(Client::Host(Host::new(None, "other")));
+        let _all = Vec::from_iter((0..300).map(|_| other.charge(Answers, limits::MIB)));
+        let own = account(&budgets);
+        let [mut first, mut again] = [&own, &other].map(|it| it.acquire_eventually(Answers, limits::MIB).boxed());
+        assert!((&mut first).now_or_never().is_none() && (&mut again).now_or_never().is_none());
+        clock.advance(limits::BUDGET_WAIT);
+        assert!(first.now_or_never().is_some() && again.now_or_never().is_none());
     }
 
     #[test]

@@ -48,7 +48,7 @@ impl Network for InProcess {
         let (world, stopping) = (router.edge.world.clone(), router.edge.stopping.clone());
         let (ours, theirs) = tokio::io::duplex(limits::IN_PROCESS_BUFFER);
         let client = Client { address: self.address, connection: router.edge.budgets.connection(), loopback: true };
-        world.spawn(serve_connection(world.clone(), router, stopping, client, Box::new(theirs)));
+        world.spawn(serve_connection(world.clone(), router, stopping, client, Box::new(theirs), false));
         Ok(Box::new(ours))
     }
 

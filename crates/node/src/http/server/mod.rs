@@ -78,7 +78,7 @@ pub(crate) async fn start(ports: &mut Ports, node: NodeParts, config: Settings) 
         if tls.is_some() { &mut secure } else { &mut addrs }.extend(addr);
         // With TLS, a browser has checked the name of the host.
         let loopback = tls.is_none() && addr.is_some_and(|addr| addr.ip().to_canonical().is_loopback());
-        Acceptor { router: router.clone(), budgets: edge.budgets.clone(), loopback, tls }.spawn(&port, listener);
+        Acceptor { router: router.clone(), loopback, tls }.spawn(&port, listener);
     }
     Ok(Server { addrs, secure, port, router })
 }
@@ -216,11 +216,17 @@ impl Forwarded {
         let connection = router.edge.budgets.forwarded();
         // The outcome of a write that is cut short would be unknown.
         let (evicted, is_read) = (evicted(&connection), request.method() == http::Method::GET);
-        request.extensions_mut().insert(connection);
-        tokio::select! {
+        request.extensions_mut().insert(connection.clone());
+        let mut response = tokio::select! {
             biased;
             response = router.route(request, None) => response,
-            () = evicted, if is_read => Failure::from(crate::serve::view::out_of_memory()).into_response(),
+            () = evicted, if is_read => return Failure::from(crate::serve::view::out_of_memory()).into_response(),
+        };
+        // The agent takes a shorter response at once, whether its client reads or not.
+        if hyper::body::Body::size_hint(response.body()).upper().is_none_or(|size| size > limits::CARRIED_WINDOW.into())
+        {
+            response.extensions_mut().insert(connection);
         }
+        response
     }
 }

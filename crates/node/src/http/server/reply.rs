@@ -11,6 +11,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, VARY, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use quorate_cluster::internal::NearlyFull;
 
 use super::offload::Offload;
 use crate::acl::Denied;
@@ -162,6 +163,13 @@ impl From<AccessError> for Failure {
             }
             AccessError::Failed(error) => error.into(),
         }
+    }
+}
+
+/// An agent tries another server.
+impl From<NearlyFull> for Failure {
+    fn from(full: NearlyFull) -> Self {
+        Failure { elsewhere: true, ..Error::from(full).into() }
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use axum::body::Body;
 use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use quorate_cluster::internal::admit_work;
 use serde::de::DeserializeOwned;
 use twox_hash::XxHash3_128;
 
@@ -270,6 +271,7 @@ pub async fn register(call: Call, body: Body) -> Outcome {
         // The checks get the token of their service.
         definition.check.iter_mut().chain(&mut definition.checks).for_each(|check| check.token.clear());
     }
+    admit_work(&call.edge.budgets, "a registration")?;
     guarded.respond(guarded.agent.register_all(all, replace).await)
 }
 
@@ -308,6 +310,7 @@ pub async fn register_check(call: Call, body: Body) -> Outcome {
     let asked = definition.clone();
     let guarded = authorize(&call, move |authorizer| authorizer.check(&asked, None)).await?;
     definition.token = call.caller.token().into();
+    admit_work(&call.edge.budgets, "a registration")?;
     guarded.respond(guarded.agent.register_check(definition).await)
 }
 

@@ -15,6 +15,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream
 use tokio::sync::{Mutex, Notify, mpsc};
 
 use super::*;
+use crate::budget::Budgets;
 use crate::serve::Capacity;
 use crate::serve::testing::{HandClock, test_world};
 use crate::world::{Listener, real};
@@ -75,8 +76,8 @@ fn bench(per_client: usize) -> Bench {
     let (connect, queue) = mpsc::unbounded_channel();
     let connections = limits::HTTP_CONNECTIONS;
     let capacity = Capacity { port: "http", connections, per_client, per_client_setting: None, files: 0 };
-    let server = Port::new(&world, "HTTP", capacity, connections, None);
-    let acceptor = Acceptor { router: Arc::new(router), budgets: Budgets::new(&world), loopback: true, tls: None };
+    let server = Port::new(&world, Budgets::new(&world), "HTTP", capacity, connections, None);
+    let acceptor = Acceptor { router: Arc::new(router), loopback: true, tls: None };
     acceptor.spawn(&server, Box::new(Queue(Mutex::new(queue))));
     Bench { clock, connect, server, slow }
 }
@@ -308,7 +309,8 @@ async fn no_bytes_bring_a_connection_down() {
         // Not spawned, so that a panic fails the test.
         let client =
             Client { address: [127, 0, 0, 1].into(), connection: Budgets::new(&world).connection(), loopback: true };
-        let serving = pin!(serve_connection(world.clone(), router.clone(), stopping.clone(), client, Box::new(stream)));
+        let serving =
+            pin!(serve_connection(world.clone(), router.clone(), stopping.clone(), client, Box::new(stream), false));
         // A request that is cut short looks like a half-close, until its time is over.
         let time = async {
             loop {

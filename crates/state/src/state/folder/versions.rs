@@ -14,6 +14,7 @@ use crate::limits::VERSIONS_AT_ONCE;
 use crate::state::digest::RowHash;
 use crate::state::index::OrdSet;
 use crate::state::refusal::{Refusal, Result};
+use crate::state::relocation::{self, Portion};
 use crate::state::table::{self, Row, Table};
 use crate::state::{FACTS_VERSION, ISOLATION_VERSION, Key, KvRow, State, Step, Subject};
 
@@ -86,6 +87,15 @@ pub struct Versions {
     pub(super) stamps: Table<Stamp>,
     /// Derived from the rows, not stored.
     by_revision: OrdSet<(u64, Key)>,
+}
+
+impl Versions {
+    pub(in crate::state) fn relocate(&mut self, portion: Portion<'_>) {
+        self.rows.relocate(portion, &|version| {
+            let value = version.value().map(|value| Value { bytes: relocation::copy(&value.bytes), ..*value })?;
+            Some(Version { content: Content::Value(value), ..*version })
+        });
+    }
 }
 
 /// Versions that a key has lost, with their stamps.

@@ -138,6 +138,11 @@ impl PartialEq for Namespace {
 }
 
 impl Namespace {
+    pub(super) fn relocate(&mut self, portion: super::relocation::Portion<'_>) {
+        let copy = |data: &Data| super::relocation::copy(data).into();
+        self.nodes.rows.relocate(portion, &|node| Some(Znode { data: node.data.as_ref().map(copy), ..node.clone() }));
+    }
+
     /// The number of the last write that has changed nodes.
     pub fn zxid(&self) -> u64 {
         self.head().zxid

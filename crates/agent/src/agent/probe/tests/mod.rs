@@ -141,7 +141,8 @@ fn a_datagram_that_is_refused_is_critical() {
         };
         let (found, ()) = tokio::join!(see(&world, udp(&address)), answer);
         assert_eq!(found, success);
-        drop(silent);
+        // Closing the socket would not do: a child that another test has just forked keeps it open for a moment.
+        let address = format!("127.0.0.2:{}", silent.local_addr().unwrap().port());
         let refused = (Status::Critical, format!("UDP connect {address}: Connection refused"));
         assert_eq!(see(&world, udp(&address)).await, refused);
     })

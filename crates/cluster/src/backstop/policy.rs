@@ -1,132 +1,85 @@
-//! Reads the real use of memory, and frees some before the system ends the process.
-//!
-//! The budgets and the quota predict the use, and their sum exceeds the memory, because few nodes fill all of them at
-//! once. As the use rises through the levels of [`Pressure`], the backstop drops caches, and then evicts the client that
-//! holds most. Budgets, the leader and snapshots look at its [`Gauge`](crate::budget::gauge::Gauge) themselves.
-//!
-//! It decides no result of an entry. [`Policy`] decides, and [`run`] acts.
+//! Decides what the backstop does after each reading of the memory.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
-use quorate_base::internal::{expensive_check, probe};
-use quorate_state::internal::{MemoryPlan, StateExt};
+use quorate_base::internal::expensive_check;
+use quorate_state::internal::MemoryPlan;
 
 use crate::budget::Budgets;
 use crate::budget::gauge::Pressure;
 use crate::limits;
-use crate::store::{AuthorizedStore, Store};
-use crate::world::{Instant, ProblemKind, World};
-
-const MIB: u64 = limits::MIB as u64;
-
-/// Keeps the process below the memory limit of its world. It ends at once if the world does not know what is used.
-///
-/// Run it beside Raft, where no load of clients delays it.
-pub fn run(world: World, budgets: Arc<Budgets>, store: Option<AuthorizedStore>) -> BoxFuture<'static, ()> {
-    Box::pin(watch(world, budgets, store))
-}
-
-async fn watch(world: World, budgets: Arc<Budgets>, authorized: Option<AuthorizedStore>) {
-    let limit = world.spawn.memory_limit().unwrap_or(limits::REFERENCE_MEMORY);
-    if world.spawn.memory_used(limit).is_none() {
-        return;
-    }
-    let store = authorized.as_ref().map(|store| store.unchecked().clone());
-    if let Some(store) = &store {
-        store.raft().attach_gauge(budgets.gauge.clone());
-    }
-    let negligible = world.entropy.portion(limits::NEGLIGIBLE_HOLDING) as u64;
-    let mut policy = Policy { limit, negligible, ..Policy::default() };
-    let mut before = store.as_ref().map(Progress::of).unwrap_or_default();
-    loop {
-        // A failed reading changes nothing.
-        let used = world.spawn.memory_used(limit).unwrap_or_else(|| budgets.gauge.reading().0);
-        budgets.gauge.set(used, limit);
-        let progress = store.as_ref().map(Progress::of).unwrap_or_default();
-        budgets.count_replaced(progress.replaced_since(before));
-        before = progress;
-
-        let now = world.clock.now();
-        let usage = || format!("{} of {} MiB are in use", used / MIB, limit / MIB);
-        if policy.drops_caches(used, now) {
-            probe!("the backstop drops the caches");
-            debug_assert!(
-                Pressure::of(used, limit) >= Pressure::Caches && policy.dropped_caches == Some(now),
-                "caches are dropped without pressure, or without a pause"
-            );
-            if let Some(store) = &store {
-                store.raft().request_checkpoint();
-            }
-            let (budgets, authorized) = (budgets.clone(), authorized.clone());
-            world.spawn.blocking(Box::new(move || {
-                budgets.drop_caches();
-                authorized.iter().for_each(AuthorizedStore::drop_caches);
-            }));
-            world.problems().report(ProblemKind::LimitReached, "memory", format!("{}; see limits.memory", usage()));
-        }
-        if policy.may_evict(used, now) {
-            let (budgets, evicting) = (budgets.clone(), policy);
-            let evicted = world.blocking(move || evicting.evict(&budgets, used, progress.footprint)).await;
-            let evicted = evicted.unwrap_or_default();
-            policy.has_evicted(used, world.clock.now());
-            debug_assert!(Pressure::of(used, limit) >= Pressure::Clients, "clients are evicted without pressure");
-            for cause in evicted {
-                probe!("the backstop evicts a client");
-                world.problems().report(
-                    ProblemKind::LimitReached,
-                    "memory of clients",
-                    format!("{}: {cause}", usage()),
-                );
-            }
-        }
-        world.sleep(policy.pause(used)).await;
-    }
-}
-
-/// How far a server's state has come.
-#[derive(Debug, Clone, Copy, Default)]
-struct Progress {
-    log_bytes: u64,
-    footprint: u64,
-    replacements: u64,
-}
-
-impl Progress {
-    fn of(store: &Store) -> Progress {
-        let (raft, footprint) = (store.raft(), store.here(|state| state.memory()));
-        Progress { log_bytes: raft.appended_bytes(), footprint, replacements: raft.replacements() }
-    }
-
-    /// About how many bytes of rows have left the state: what was written, less what the state has grown.
-    fn replaced_since(self, before: Progress) -> u64 {
-        if self.replacements != before.replacements {
-            return before.footprint;
-        }
-        (self.log_bytes.saturating_sub(before.log_bytes) + before.footprint).saturating_sub(self.footprint)
-    }
-}
+use crate::world::Instant;
 
 #[derive(Debug, Clone, Copy, Default)]
-struct Policy {
-    limit: u64,
+pub(super) struct Policy {
+    pub limit: u64,
     /// See [`limits::NEGLIGIBLE_HOLDING`].
     negligible: u64,
     dropped_caches: Option<Instant>,
     /// With the use at that time.
     evicted: Option<(Instant, u64)>,
+    /// `None` below [`Pressure::Growth`].
+    rise: Option<Rise>,
+    /// The bytes of the rows that were freed since the values last moved.
+    freed: u64,
+}
+
+/// The highest use for which connections were closed, or the first one at that level.
+#[derive(Debug, Clone, Copy)]
+struct Rise {
+    used: u64,
+    /// The size of the state at that time.
+    state: u64,
+    /// The next time, it closes the connections divided by this number.
+    divisor: usize,
 }
 
 impl Policy {
+    pub fn new(limit: u64, negligible: u64) -> Policy {
+        Policy { limit, negligible, ..Policy::default() }
+    }
+
+    /// The limit divided by a number. A simulator that scales [`Policy::negligible`] down scales this too.
+    fn part(&self, divisor: u64) -> u64 {
+        self.limit / divisor / limits::NEGLIGIBLE_HOLDING as u64 * self.negligible
+    }
+
+    /// Whether to move the values, because much of the use is not `explained` by the state and the charges, and freed
+    /// rows can be the reason. Moving costs at most twice as much as it took to write those rows.
+    pub fn relocates(&mut self, used: u64, explained: u64, state: u64, freed: u64) -> bool {
+        self.freed += freed;
+        let relocates = used.saturating_sub(explained) >= self.limit / limits::UNEXPLAINED_DIVISOR
+            && self.freed >= self.part(limits::FREED_DIVISOR).max(state / 2);
+        if relocates {
+            self.freed = 0;
+        }
+        relocates
+    }
+
+    /// By which number to divide the connections that are closed now, whatever they are charged.
+    ///
+    /// Nobody knows what they hold, and the allocator may keep what they free. So only a further rise shows that closing has
+    /// not been enough. Closing does not help against a state that grows.
+    pub fn closes_connections(&mut self, used: u64, state: u64) -> Option<usize> {
+        if Pressure::of(used, self.limit) < Pressure::Growth {
+            self.rise = None;
+            return None;
+        }
+        let last = *self.rise.get_or_insert(Rise { used, state, divisor: limits::FIRST_CLOSED_DIVISOR });
+        let percent = used.saturating_sub(last.used + state.saturating_sub(last.state)) / (self.limit / 100).max(1);
+        let divisor = last.divisor.unbounded_shr(u32::try_from(percent.checked_sub(1)?).ok()?).max(1);
+        self.rise = Some(Rise { used, state, divisor: (divisor / 2).max(1) });
+        Some(divisor)
+    }
+
     /// The next reading comes before the fastest growth can reach the first level.
-    fn pause(&self, used: u64) -> Duration {
+    pub fn pause(&self, used: u64) -> Duration {
         let free = Pressure::Caches.threshold(self.limit).saturating_sub(used);
         let (least, most) = limits::BACKSTOP_POLL.into_inner();
         Duration::from_millis(free / (limits::FASTEST_GROWTH / 1000)).clamp(least, most)
     }
 
-    fn drops_caches(&mut self, used: u64, now: Instant) -> bool {
+    pub fn drops_caches(&mut self, used: u64, now: Instant) -> bool {
         let is_due = self.dropped_caches.is_none_or(|last| now.since(last) >= limits::BACKSTOP_PAUSE);
         let drops = is_due && Pressure::of(used, self.limit) >= Pressure::Caches;
         self.dropped_caches = if drops { Some(now) } else { self.dropped_caches };
@@ -134,31 +87,37 @@ impl Policy {
     }
 
     /// The allocator takes a while to return what was freed. Meanwhile the next client is spared, unless the use rises.
-    fn may_evict(&self, used: u64, now: Instant) -> bool {
+    pub fn may_evict(&self, used: u64, now: Instant) -> bool {
         Pressure::of(used, self.limit) >= Pressure::Clients
             && self
                 .evicted
                 .is_none_or(|(last, then)| used >= then + self.negligible || now.since(last) >= limits::BACKSTOP_PAUSE)
     }
 
-    fn has_evicted(&mut self, used: u64, now: Instant) {
+    pub fn has_evicted(&mut self, used: u64, now: Instant) {
         self.evicted = Some((now, used));
     }
 
-    /// Evicts the largest holders until the use would be below all levels, and describes each.
+    /// Evicts the largest holders until the use would be below all levels, and describes each. All stay if they hold too
+    /// little to matter.
     ///
     /// While a restore or a snapshot takes its planned memory, the clients keep half of their own part. They lose that too
     /// before the leader refuses writes for long.
-    fn evict(&self, budgets: &Budgets, used: u64, state: u64) -> Vec<String> {
+    pub fn evict(&self, budgets: &Budgets, used: u64, state: u64) -> Vec<String> {
+        let is_critical = Pressure::of(used, self.limit) >= Pressure::Growth;
+        let mut evicted = Vec::new();
+        let stalled = if is_critical { budgets.close_stalled(limits::CRITICAL_STALL_TIME) } else { 0 };
+        evicted.extend((stalled > 0).then(|| format!("closed {stalled} connections that read nothing")));
         let holders = budgets.holders(state);
         expensive_check(|| {
             assert!(holders.is_sorted_by(|a, b| a.bytes() >= b.bytes()), "a smaller holder is evicted first")
         });
-        let is_critical = Pressure::of(used, self.limit) >= Pressure::Growth;
         let spared = if is_critical { 0 } else { MemoryPlan::of(self.limit).clients / 2 };
         let held: u64 = holders.iter().map(|holder| holder.bytes()).sum();
+        if held < self.part(limits::WORTHWHILE_DIVISOR) {
+            return evicted;
+        }
         let mut needed = used.saturating_sub(Pressure::Caches.threshold(self.limit)).min(held.saturating_sub(spared));
-        let mut evicted = Vec::new();
         for holder in holders {
             let (client, bytes) = (holder.client, holder.bytes());
             if needed == 0 || bytes < self.negligible {
@@ -167,8 +126,7 @@ impl Policy {
             let connections = holder.evict(needed, self.negligible);
             needed = needed.saturating_sub(bytes);
             evicted.push(format!(
-                "closed {connections} connections of {}, which held {} KiB in responses, old data and watches; see \
-                 limits.memory",
+                "closed {connections} connections of {}, which held {} KiB in responses, old data and watches",
                 client.describe(),
                 bytes / limits::KIB as u64
             ));
@@ -190,10 +148,11 @@ mod tests {
     use crate::budget::{Account, Client, Connection};
     use crate::world::real::block_on;
 
+    const MIB: u64 = limits::MIB as u64;
     const LIMIT: u64 = 1000 * MIB;
 
     fn policy() -> Policy {
-        Policy { limit: LIMIT, negligible: limits::NEGLIGIBLE_HOLDING as u64, ..Policy::default() }
+        Policy::new(LIMIT, limits::NEGLIGIBLE_HOLDING as u64)
     }
 
     fn connect(budgets: &Arc<Budgets>, token: u128) -> (Connection, Account) {
@@ -224,7 +183,7 @@ mod tests {
         block_on(async |world| {
             let budgets = Budgets::new(&world.with_memory_limit(LIMIT));
             let (watcher, account) = connect(&budgets, 1);
-            let _watches = account.charge(Waits, 5_000);
+            let _watches = account.charge(Waits, 2_500);
             let (renewer, account) = connect(&budgets, 2);
             let _stream = account.charge(Waits, 20);
             assert!(policy().evict(&budgets, 900 * MIB, 0).is_empty());
@@ -232,6 +191,54 @@ mod tests {
             assert_eq!([&watcher, &renewer].map(is_evicted), [true, false]);
         })
         .unwrap();
+    }
+
+    #[test]
+    fn nobody_is_evicted_if_that_would_not_help() {
+        block_on(async |world| {
+            let budgets = Budgets::new(&world.with_memory_limit(LIMIT));
+            let (watcher, account) = connect(&budgets, 1);
+            let _watches = account.charge(Waits, 200);
+            assert!(policy().evict(&budgets, 950 * MIB, 0).is_empty() && !is_evicted(&watcher));
+        })
+        .unwrap();
+    }
+
+    #[test]
+    fn more_connections_are_closed_with_each_rise_that_is_not_the_states() {
+        let mut policy = policy();
+        // The use and the state in MiB, and the divisor.
+        for (used, state, divisor) in [
+            (910, 0, None),
+            (925, 0, None),
+            (934, 0, None),
+            (945, 20, None),
+            (955, 20, Some(8)),
+            (930, 0, None),
+            (955, 0, None),
+            (975, 0, Some(2)),
+            (985, 0, Some(1)),
+            (900, 0, None),
+            (990, 0, None),
+        ] {
+            assert_eq!(policy.closes_connections(used * MIB, state * MIB), divisor, "at {used} MiB");
+        }
+    }
+
+    #[test]
+    fn values_move_once_for_each_large_amount_of_freed_rows() {
+        let mut policy = policy();
+        // In MiB: the use, the state, and what was freed since the last reading.
+        for (used, state, freed, relocates) in [
+            (900, 50, 0, false),
+            (300, 50, 200, false),
+            (400, 50, 0, true),
+            (900, 50, 10, false),
+            (900, 300, 100, false),
+            (900, 300, 100, true),
+        ] {
+            assert_eq!(policy.relocates(used * MIB, state * MIB, state * MIB, freed * MIB), relocates, "at {used} MiB");
+        }
     }
 
     #[test]

@@ -1,0 +1,98 @@
+//! Limits the services and checks of an agent in number, and those of programs also in memory.
+
+use serde::Serialize;
+
+use super::register::Origin;
+use super::{Item, Local, OwnCheck, Refused, Result, Source};
+use crate::agent::work::{Work, output_limit};
+use crate::limits;
+use crate::state::index::OrdMap;
+
+/// The memory of what programs have registered, as estimated at each registration.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Room {
+    sizes: OrdMap<Item, usize>,
+    used: usize,
+    most: Option<usize>,
+}
+
+impl Room {
+    pub fn take(&mut self, source: Source, sizes: Vec<(Item, usize)>) {
+        for (item, size) in sizes {
+            self.free(&item);
+            if source == Source::Program {
+                self.sizes.insert(item, size);
+                self.used += size;
+            }
+        }
+    }
+
+    pub fn free(&mut self, item: &Item) {
+        self.used -= self.sizes.remove(item).unwrap_or(0);
+    }
+}
+
+pub(super) fn definition_size(definition: &impl Serialize) -> usize {
+    serde_json::to_vec(definition).expect("definitions are JSON").len() * limits::REGISTRATION_COPIES
+}
+
+impl Local {
+    pub(in crate::agent) fn limit_memory(&mut self, bytes: u64) {
+        self.room.most = usize::try_from(bytes).ok();
+    }
+
+    /// With the longest output, because a report is never refused. Neither is maintenance, so it counts as nothing.
+    pub(super) fn check_size(&self, own: &OwnCheck) -> usize {
+        if own.work == Work::Nothing {
+            return 0;
+        }
+        let tags = own.check.service_tags.iter().map(|tag| size_of::<String>() + tag.len()).sum::<usize>();
+        definition_size(&own.definition) + tags + output_limit(&own.definition, &self.rules)
+    }
+
+    /// Refuses items with these sizes if they do not fit. The operator's files and earlier registrations must always load.
+    pub(super) fn check_room(&self, origin: Origin, sizes: &[(Item, usize)]) -> Result<()> {
+        let fresh = sizes.iter().filter(|(item, _)| !self.has(item));
+        if self.services.len() + self.checks.len() + fresh.count() > limits::AGENT_ITEMS {
+            let text = format!("an agent has at most {} services and checks", limits::AGENT_ITEMS);
+            return Err(Refused::Denied(text));
+        }
+        let old: usize = sizes.iter().filter_map(|(item, _)| self.room.sizes.get(item)).sum();
+        let growth = sizes.iter().map(|(_, size)| size).sum::<usize>().saturating_sub(old);
+        let is_limited = growth > 0 && matches!(origin, Origin::New(Source::Program));
+        match self.room.most.filter(|most| is_limited && self.room.used + growth > *most) {
+            None => Ok(()),
+            Some(most) => Err(Refused::Denied(format!(
+                "the services and checks of this agent have used up their {} MiB of its memory (limits.memory): deregister \
+                 some, register at another agent, or give this agent more memory",
+                most / limits::MIB
+            ))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+    use crate::world::Instant;
+
+    #[test]
+    fn programs_can_replace_and_remove_but_not_add_while_their_memory_is_used_up() {
+        let (mut local, now) = (Local::new("n".into(), Default::default()), Instant(0));
+        local.limit_memory(limits::MIB as u64);
+        let register = |local: &mut Local, number: usize, source| {
+            let service = json!({"Name": format!("s{number}"), "Tags": ["t".repeat(60_000)], "Check": {"TTL": "1h"}});
+            local.register(from_value(service).unwrap(), source, false, now)
+        };
+        let registered = (0..10).take_while(|number| register(&mut local, *number, Source::Program).is_ok()).count();
+        assert_eq!(registered, 4);
+        assert!(register(&mut local, 4, Source::Program).unwrap_err().text().contains("limits.memory"));
+        register(&mut local, 0, Source::Program).unwrap();
+        register(&mut local, 9, Source::Configuration).unwrap();
+        local.maintain(Some("s1"), Some("upgrade"), now).unwrap();
+        (0..4).for_each(|number| local.deregister(&format!("s{number}"), now).unwrap());
+        assert_eq!((local.room.used, local.room.sizes.len()), (0, 0));
+    }
+}

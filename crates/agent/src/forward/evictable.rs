@@ -1,0 +1,112 @@
+//! Lets a server take back a response that the client behind an agent does not read.
+//!
+//! Each forwarded request is a [`Connection`] to the budgets. All clients of an agent share its real connection, so an eviction
+//! ends only the task of one stream. HTTP/2 then resets the stream, and frees what it has queued.
+
+use std::cell::OnceCell;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, ready};
+
+use axum::body::Body;
+use bytes::{Buf, Bytes};
+use futures_util::FutureExt;
+use http::Response;
+use hyper::body::{Frame, SizeHint};
+use hyper::rt::Executor;
+use quorate_cluster::internal::{Unsent, drained, evicted};
+
+use crate::budget::Connection;
+use crate::world::World;
+
+tokio::task_local! {
+    /// Set when the stream of this task has a response that can stall.
+    static CONNECTION: OnceCell<Connection>;
+}
+
+/// Runs each stream in a task that ends at its eviction.
+#[derive(Clone)]
+pub(super) struct Evictable(pub World);
+
+impl<F: Future + Send + 'static> Executor<F> for Evictable {
+    fn execute(&self, stream: F) {
+        let mut stream = Box::pin(stream);
+        let until_evicted = poll_fn(move |cx| {
+            if stream.poll_unpin(cx).is_ready() {
+                return Poll::Ready(());
+            }
+            CONNECTION.with(|connection| connection.get().map_or(Poll::Pending, |it| evicted(it).poll_unpin(cx)))
+        });
+        drop(self.0.spawn(CONNECTION.scope(OnceCell::new(), until_evicted)));
+    }
+}
+
+/// Counts the unsent pieces of a response, if its extensions have its [`Connection`].
+pub(super) fn tracked(mut response: Response<Body>) -> Response<Tracked> {
+    let connection = response.extensions_mut().remove::<Connection>();
+    if let Some(connection) = &connection {
+        CONNECTION.with(|own| drop(own.set(connection.clone())));
+    }
+    response.map(|body| Tracked { body, connection, has_ended: false })
+}
+
+pub(super) struct Tracked {
+    body: Body,
+    connection: Option<Connection>,
+    has_ended: bool,
+}
+
+pub(super) enum Piece {
+    Plain(Bytes),
+    Tracked(Unsent),
+}
+
+impl hyper::body::Body for Tracked {
+    type Data = Piece;
+    type Error = axum::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Piece>, axum::Error>>> {
+        let Tracked { body, connection, has_ended } = &mut *self;
+        if !*has_ended && let Some(frame) = ready!(Pin::new(body).poll_frame(cx)) {
+            let piece = |bytes| match connection {
+                Some(connection) => Piece::Tracked(Unsent::new(connection, bytes)),
+                None => Piece::Plain(bytes),
+            };
+            return Poll::Ready(Some(frame.map(|frame| frame.map_data(piece))));
+        }
+        *has_ended = true;
+        // The task of the stream ends with the body, and only that task can reset the stream.
+        if let Some(connection) = connection {
+            ready!(pin!(drained(connection)).poll(cx));
+        }
+        Poll::Ready(None)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.connection.is_none() && self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+impl Buf for Piece {
+    fn remaining(&self) -> usize {
+        self.chunk().len()
+    }
+
+    fn chunk(&self) -> &[u8] {
+        match self {
+            Piece::Plain(bytes) => bytes,
+            Piece::Tracked(unsent) => unsent.chunk(),
+        }
+    }
+
+    fn advance(&mut self, sent: usize) {
+        match self {
+            Piece::Plain(bytes) => bytes.advance(sent),
+            Piece::Tracked(unsent) => unsent.advance(sent),
+        }
+    }
+}

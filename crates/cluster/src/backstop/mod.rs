@@ -1,0 +1,182 @@
+//! Reads the real use of memory, and frees some before the system ends the process.
+//!
+//! The budgets and the quota predict the use, and their sum exceeds the memory, because few nodes fill all of them at
+//! once. A prediction can also be wrong. As the use rises through the levels of [`Pressure`], the backstop drops caches,
+//! evicts the client that holds most, and then closes connections whatever they are charged. Budgets, ports, the leader and
+//! snapshots look at its [`Gauge`](crate::budget::gauge::Gauge) themselves.
+//!
+//! It decides no result of an entry. [`Policy`] decides, and [`run`] acts.
+
+mod policy;
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use quorate_base::internal::probe;
+use quorate_state::internal::StateExt;
+
+use self::policy::Policy;
+use crate::budget::Budgets;
+use crate::budget::gauge::Pressure;
+use crate::limits;
+use crate::store::{AuthorizedStore, Store};
+use crate::sync::Notify;
+use crate::world::{ProblemKind, World};
+
+const MIB: u64 = limits::MIB as u64;
+
+/// Keeps the process below the memory limit of its world. It ends at once if the world does not know what is used.
+///
+/// Run it beside Raft, where no load of clients delays it.
+pub fn run(world: World, budgets: Arc<Budgets>, store: Option<AuthorizedStore>) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let backstop = Backstop { world, budgets, authorized: store, relocation: Notify::new() };
+        tokio::select! {
+            biased;
+            () = backstop.watch() => {}
+            () = backstop.relocate_when_told() => {}
+        }
+    })
+}
+
+struct Backstop {
+    world: World,
+    budgets: Arc<Budgets>,
+    /// `None` on a client agent.
+    authorized: Option<AuthorizedStore>,
+    relocation: Notify,
+}
+
+impl Backstop {
+    fn store(&self) -> Option<&Store> {
+        self.authorized.as_ref().map(AuthorizedStore::unchecked)
+    }
+
+    fn limit(&self) -> u64 {
+        self.world.spawn.memory_limit().unwrap_or(limits::REFERENCE_MEMORY)
+    }
+
+    async fn watch(&self) {
+        let Backstop { world, budgets, .. } = self;
+        let mut policy = Policy::new(self.limit(), world.entropy.portion(limits::NEGLIGIBLE_HOLDING) as u64);
+        if world.spawn.memory_used(policy.limit).is_none() {
+            return;
+        }
+        if let Some(store) = self.store() {
+            store.raft().attach_gauge(budgets.gauge.clone());
+        }
+        let mut before = self.store().map(Progress::of).unwrap_or_default();
+        let mut limit_read = world.clock.now();
+        loop {
+            // The limit of a container can change while it runs.
+            let now = world.clock.now();
+            if now.since(limit_read) >= limits::BACKSTOP_PAUSE {
+                (policy.limit, limit_read) = (self.limit(), now);
+            }
+            // A failed reading changes nothing.
+            let used = world.spawn.memory_used(policy.limit).unwrap_or_else(|| budgets.gauge.reading().0);
+            budgets.set_memory_used(used, policy.limit);
+            let progress = self.store().map(Progress::of).unwrap_or_default();
+            let (state, freed) = (progress.footprint, progress.replaced_since(before));
+            budgets.count_replaced(freed);
+            before = progress;
+
+            if policy.relocates(used, state + budgets.charged(), state, freed) {
+                self.relocation.notify_one();
+            }
+            if policy.drops_caches(used, now) {
+                self.drop_caches();
+            }
+            if policy.may_evict(used, now) {
+                self.evict(policy, used, state).await;
+                policy.has_evicted(used, world.clock.now());
+            }
+            if let Some(divisor) = policy.closes_connections(used, state) {
+                self.close_newest(divisor).await;
+            }
+            world.sleep(policy.pause(used)).await;
+        }
+    }
+
+    fn drop_caches(&self) {
+        probe!("the backstop drops the caches");
+        debug_assert!(self.budgets.gauge.pressure() >= Pressure::Caches, "caches are dropped without pressure");
+        if let Some(store) = self.store() {
+            store.raft().request_checkpoint();
+        }
+        let (budgets, authorized) = (self.budgets.clone(), self.authorized.clone());
+        self.world.spawn.blocking(Box::new(move || {
+            budgets.drop_caches();
+            authorized.iter().for_each(AuthorizedStore::drop_caches);
+        }));
+        self.world.problems().report(
+            ProblemKind::LimitReached,
+            "memory",
+            format!("{}; see limits.memory", self.usage()),
+        );
+    }
+
+    async fn evict(&self, policy: Policy, used: u64, state: u64) {
+        debug_assert!(self.budgets.gauge.pressure() >= Pressure::Clients, "clients are evicted without pressure");
+        let budgets = self.budgets.clone();
+        for cause in self.world.blocking(move || policy.evict(&budgets, used, state)).await.unwrap_or_default() {
+            probe!("the backstop evicts a client");
+            self.report_closed(&cause);
+        }
+    }
+
+    async fn close_newest(&self, divisor: usize) {
+        let budgets = self.budgets.clone();
+        let closed = self.world.blocking(move || budgets.close_newest(|all| all / divisor)).await.unwrap_or_default();
+        if closed > 0 {
+            probe!("the backstop closes the newest connections");
+            self.report_closed(&format!("closed the {closed} newest connections, because the use still rises"));
+            // Their waits must not come back.
+            self.world.sleep(limits::BACKSTOP_POLL.into_inner().0).await;
+            self.budgets.limit_waits();
+        }
+    }
+
+    fn report_closed(&self, cause: &str) {
+        let cause = format!("{}: {cause}; see limits.memory", self.usage());
+        self.world.problems().report(ProblemKind::LimitReached, "memory of clients", cause);
+    }
+
+    fn usage(&self) -> String {
+        let (used, limit) = self.budgets.gauge.reading();
+        format!("{} of {} MiB are in use", used / MIB, limit / MIB)
+    }
+
+    async fn relocate_when_told(&self) {
+        loop {
+            self.relocation.notified().await;
+            if let Some(store) = self.store() {
+                tracing::debug!(usage = self.usage(), "moving the values, so that freed memory can be returned");
+                store.raft().relocate_values(self.budgets.gauge.reading().1).await;
+            }
+        }
+    }
+}
+
+/// How far a server's state has come.
+#[derive(Debug, Clone, Copy, Default)]
+struct Progress {
+    log_bytes: u64,
+    footprint: u64,
+    replacements: u64,
+}
+
+impl Progress {
+    fn of(store: &Store) -> Progress {
+        let (raft, footprint) = (store.raft(), store.here(|state| state.memory()));
+        Progress { log_bytes: raft.appended_bytes(), footprint, replacements: raft.replacements() }
+    }
+
+    /// About how many bytes of rows have left the state: what was written, less what the state has grown.
+    fn replaced_since(self, before: Progress) -> u64 {
+        if self.replacements != before.replacements {
+            return before.footprint;
+        }
+        (self.log_bytes.saturating_sub(before.log_bytes) + before.footprint).saturating_sub(self.footprint)
+    }
+}

@@ -1,0 +1,95 @@
+//! Admits new work by the measured memory, so that a node is safe also from work that no budget is charged for.
+//!
+//! A node that is *nearly full* keeps the work that it has, and takes no more. A wait may still take the place of one that
+//! has ended: a client repeats its blocking query after each response, and gives up a lock that it cannot watch.
+
+use std::fmt;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use super::gauge::Pressure;
+use super::{Account, Budgets, Connection};
+use crate::busy;
+use crate::error::Error;
+use crate::limits;
+
+/// The refusal of new work. Nothing was done, and another node may have room.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NearlyFull(Error);
+
+impl fmt::Display for NearlyFull {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl From<NearlyFull> for Error {
+    fn from(NearlyFull(error): NearlyFull) -> Error {
+        error
+    }
+}
+
+/// The waits of all clients, whether or not they are charged.
+pub(super) struct OpenWaits {
+    pub count: AtomicUsize,
+    /// Their number when the node became nearly full.
+    most: AtomicUsize,
+}
+
+impl Default for OpenWaits {
+    fn default() -> OpenWaits {
+        OpenWaits { count: 0.into(), most: usize::MAX.into() }
+    }
+}
+
+impl Budgets {
+    /// Takes a reading of the backstop.
+    pub(crate) fn set_memory_used(&self, used: u64, limit: u64) {
+        self.gauge.set(used, limit);
+        if !is_nearly_full(self) {
+            self.waits.most.store(usize::MAX, Relaxed);
+        } else if self.waits.most.load(Relaxed) == usize::MAX {
+            self.limit_waits();
+        }
+    }
+
+    /// Allows no more waits than there are now, until the node has room again.
+    pub(crate) fn limit_waits(&self) {
+        self.waits.most.fetch_min(self.waits.count.load(Relaxed), Relaxed);
+    }
+}
+
+pub fn is_nearly_full(budgets: &Budgets) -> bool {
+    budgets.gauge.pressure() >= Pressure::Work
+}
+
+/// Admits work that stays in memory, such as a registration. `what` names it for the client and the operator.
+///
+/// # Errors
+/// The node is nearly full.
+pub fn admit_work(budgets: &Budgets, what: &str) -> Result<(), NearlyFull> {
+    if !is_nearly_full(budgets) {
+        return Ok(());
+    }
+    let (used, limit) = budgets.gauge.reading();
+    let [used, limit] = [used, limit].map(|bytes| bytes / limits::MIB as u64);
+    let cause = format!("refused {what}: this node uses {used} of its {limit} MiB of memory (limits.memory)");
+    let message = format!("{cause}. Try another node, repeat the request later, or give this node more memory");
+    Err(NearlyFull(busy::limit_reached(&budgets.world, format_args!("memory for {what}"), cause, message)))
+}
+
+/// Marks a connection that has come while the node was nearly full. It gets no wait.
+pub fn mark_late(connection: &Connection) {
+    connection.0.is_late.store(true, Relaxed);
+}
+
+impl Account {
+    /// See [`AccountExt::admit_wait`](super::ext::AccountExt::admit_wait).
+    pub(super) fn check_wait(&self) -> Result<(), NearlyFull> {
+        let (budgets, waits) = (&self.connection.budgets, &self.connection.budgets.waits);
+        if self.connection.is_late.load(Relaxed) || waits.count.load(Relaxed) >= waits.most.load(Relaxed) {
+            admit_work(budgets, "a watch or a blocking query")?;
+        }
+        self.connection.enlist();
+        Ok(())
+    }
+}

@@ -1,0 +1,129 @@
+//! Tells which connections have *stalled*: they have responses to send, and their client reads nothing.
+//!
+//! Only the code that writes to a socket knows that. It keeps an [`Unsent`] for whatever has to wait.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use futures_util::task::AtomicWaker;
+use quorate_base::internal::probe;
+
+use super::{Account, Connection, Open, Resource};
+use crate::limits;
+use crate::world::{Instant, ProblemKind};
+
+/// What one connection has not sent yet.
+#[derive(Default)]
+pub(super) struct Backlog {
+    bytes: AtomicUsize,
+    /// When the backlog began, or when some of it last left. The nanoseconds of an [`Instant`].
+    moved: AtomicU64,
+    drained: AtomicWaker,
+}
+
+/// A piece of a response. It is a part of its connection's backlog until it is dropped.
+pub struct Unsent {
+    connection: Arc<Open>,
+    bytes: Bytes,
+    counted: usize,
+}
+
+impl Unsent {
+    /// Without bytes, it stands for a write that the socket has no room for.
+    pub fn new(connection: &Connection, bytes: Bytes) -> Unsent {
+        let (connection, counted) = (connection.0.clone(), bytes.len() + limits::UNSENT_OVERHEAD);
+        if !connection.has_backlog() {
+            connection.note_progress();
+        }
+        connection.backlog.bytes.fetch_add(counted, Relaxed);
+        connection.enlist();
+        Unsent { connection, bytes, counted }
+    }
+}
+
+impl Buf for Unsent {
+    fn remaining(&self) -> usize {
+        self.bytes.len()
+    }
+
+    fn chunk(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    fn advance(&mut self, sent: usize) {
+        self.bytes.advance(sent);
+        if sent > 0 {
+            self.connection.note_progress();
+        }
+    }
+}
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        if self.connection.backlog.bytes.fetch_sub(self.counted, Relaxed) == self.counted {
+            self.connection.backlog.drained.wake();
+        }
+    }
+}
+
+/// For how long the connection has sent nothing of its backlog. `None` if it has none.
+pub fn stalled_for(connection: &Connection) -> Option<Duration> {
+    connection.0.stalled_for()
+}
+
+/// Waits until the connection has no backlog. Only one task may wait for that.
+pub async fn drained(connection: &Connection) {
+    std::future::poll_fn(|cx| {
+        connection.0.backlog.drained.register(cx.waker());
+        if connection.0.has_backlog() { std::task::Poll::Pending } else { std::task::Poll::Ready(()) }
+    })
+    .await;
+}
+
+impl Open {
+    pub(super) fn has_backlog(&self) -> bool {
+        self.backlog_bytes() > 0
+    }
+
+    pub(super) fn backlog_bytes(&self) -> usize {
+        self.backlog.bytes.load(Relaxed)
+    }
+
+    pub(super) fn stalled_for(&self) -> Option<Duration> {
+        self.has_backlog().then(|| self.budgets.world.clock.now().since(Instant(self.backlog.moved.load(Relaxed))))
+    }
+
+    fn note_progress(&self) {
+        self.backlog.moved.store(self.budgets.world.clock.now().0, Relaxed);
+    }
+}
+
+impl Account {
+    /// Closes the stalled connections that hold some of a resource, because this one lacks it.
+    pub(super) fn close_stalled_holders(&self, resource: Resource) {
+        let (budget, world) = (self.budget(resource), &self.connection.budgets.world);
+        // A connection with a backlog waits for its own client.
+        if self.connection.has_backlog() {
+            return;
+        }
+        let (now, mut ledger) = (world.clock.now(), budget.lock());
+        if ledger.searched.is_some_and(|last| now.since(last) < limits::STALL_SEARCH) {
+            return;
+        }
+        ledger.searched = Some(now);
+        let holders = Vec::from_iter(ledger.connections.values().filter_map(|held| held.connection.upgrade()));
+        drop(ledger);
+        let stalled = holders.iter().filter(|holder| holder.stalled_for() >= Some(limits::STALL_TIME));
+        let closed = stalled.filter(|holder| holder.evict()).count();
+        if closed > 0 {
+            probe!("a stalled connection is closed for another one");
+            let cause = format!(
+                "closed {closed} connections that had read nothing for {} s, because others needed their part of this budget",
+                limits::STALL_TIME.as_secs()
+            );
+            world.problems().report(ProblemKind::LimitReached, resource.name(), cause);
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Moves the values of this server's state into new allocations, between the entries of the log. The backstop decides when.
+//!
+//! The state of the last checkpoint keeps the old allocations. So a relocation pauses until that state has the new ones, and
+//! never needs much more memory than it frees.
+
+use std::sync::Arc;
+
+use quorate_base::internal::probe;
+use quorate_state::internal::Relocation;
+
+use super::Raft;
+use super::checkpointer::Checkpointer;
+use crate::limits;
+
+impl Raft {
+    /// Goes through the state once. It gives up if the server stops, or if no checkpoint can be written.
+    pub(crate) async fn relocate_values(&self, memory: u64) {
+        let world = &self.inner.world;
+        let (mut relocation, bytes) = (Relocation::default(), world.entropy.portion(limits::RELOCATION_STEP) as u64);
+        while !relocation.is_done() {
+            let step = self.inner.raft.with_state_machine(move |machine| {
+                let checkpointer = machine.relocate(&mut relocation, bytes);
+                Box::pin(std::future::ready((relocation, checkpointer)))
+            });
+            let Ok((advanced, checkpointer)) = step.await else { return };
+            relocation = advanced;
+            if relocation.moved > 0 && (relocation.is_done() || relocation.moved >= memory / limits::RELOCATED_DIVISOR)
+            {
+                probe!("a server moves values into new allocations");
+                if world.timeout(limits::CHECKPOINT_STALL, self.free_old_values(checkpointer)).await.is_none() {
+                    return;
+                }
+                relocation.moved = 0;
+            }
+            world.sleep(limits::RELOCATION_PAUSE).await;
+        }
+    }
+
+    async fn free_old_values(&self, checkpointer: Arc<Checkpointer>) {
+        let applied = self.view().applied;
+        while checkpointer.stored().applied <= applied && !checkpointer.adopt(self.view()).await {
+            self.request_checkpoint();
+            self.inner.world.sleep(limits::BACKSTOP_POLL.into_inner().0).await;
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! Finds the rule for a name in several sets of rules, as if they were [joined](Rules::join).
+//!
+//! Joining copies the rules. Thousands of tokens can have one large policy, so each keeps that policy as a *layer* that all of
+//! them share.
+
+use std::collections::BTreeSet;
+use std::ops::Bound::{Included, Unbounded};
+use std::ops::Deref;
+use std::sync::Arc;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::rules::{Match, Section};
+use super::visibility::Readable;
+use super::{Access, Resource, Rules};
+use crate::state::etcd::{End, KeyRange};
+
+/// A list of references to [`Rules`]. The default type is that of a token. Cloning it copies a pointer.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Layers<L = Arc<[Arc<Rules>]>>(pub L);
+
+impl From<Rules> for Layers {
+    fn from(rules: Rules) -> Layers {
+        Layers([rules.into()].into())
+    }
+}
+
+impl Layers {
+    /// A copy of all rules.
+    pub fn joined(&self) -> Rules {
+        let mut all = Rules::default();
+        self.0.iter().for_each(|layer| all.join(layer));
+        all
+    }
+}
+
+/// Other nodes get the joined rules.
+impl Serialize for Layers {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match &*self.0 {
+            [only] => only.serialize(serializer),
+            _ => self.joined().serialize(serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Layers {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Layers, D::Error> {
+        Rules::deserialize(deserializer).map(Layers::from)
+    }
+}
+
+/// The ways to keep the list.
+pub(super) trait List {
+    type Layer: Deref<Target = Rules>;
+
+    fn layers(&self) -> &[Self::Layer];
+}
+
+impl List for Arc<[Arc<Rules>]> {
+    type Layer = Arc<Rules>;
+
+    fn layers(&self) -> &[Arc<Rules>] {
+        self
+    }
+}
+
+impl<'a> List for [&'a Rules; 1] {
+    type Layer = &'a Rules;
+
+    fn layers(&self) -> &[&'a Rules] {
+        self
+    }
+}
+
+impl<L: List> Layers<L> {
+    /// The access to a name. `None` if no rule matches.
+    pub fn about(&self, resource: Resource, name: &[u8]) -> Option<Access> {
+        let best = |resource| self.best(resource, name);
+        match resource {
+            Resource::Intention => intention(best(Resource::Intention), best(Resource::Service)),
+            Resource::Mesh => best(Resource::Mesh).or_else(|| best(Resource::Operator)).map(|(_, access)| access),
+            _ => best(resource).map(|(_, access)| access),
+        }
+    }
+
+    /// The access to the intentions of the destination `*`. They apply to every service, so the right to one service is
+    /// enough to read them, and writing them needs the right to all.
+    pub fn about_all_intentions(&self, otherwise: Access) -> Access {
+        let below = |prefix: &[u8]| {
+            intention(self.longest(Resource::Intention, prefix), self.longest(Resource::Service, prefix))
+        };
+        let mut all = vec![below(b"").unwrap_or(otherwise)];
+        for section in self.sections(Resource::Intention).chain(self.sections(Resource::Service)) {
+            all.extend(section.names.keys().filter_map(|name| self.about(Resource::Intention, name)));
+            all.extend(section.beginnings.keys().filter_map(|prefix| below(prefix)));
+        }
+        match all.iter().all(|access| *access == Access::Write) {
+            true => Access::Write,
+            false => all.into_iter().max().unwrap_or(otherwise).min(Access::Read),
+        }
+    }
+
+    /// The lowest access to any possible name with a prefix. `otherwise` counts where no rule matches.
+    pub fn least_below(&self, resource: Resource, beginning: &[u8], otherwise: Access) -> Access {
+        self.below(resource, beginning, otherwise).min().unwrap_or(otherwise)
+    }
+
+    /// The access of each rule that applies to a possible name with a prefix.
+    pub fn below(&self, resource: Resource, beginning: &[u8], otherwise: Access) -> impl Iterator<Item = Access> {
+        let own = self.longest(resource, beginning).map_or(otherwise, |(_, access)| access);
+        let tables = self.sections(resource).flat_map(|section| [(&section.names, true), (&section.beginnings, false)]);
+        let inner = tables.flat_map(move |(rules, is_exact)| {
+            let from = rules.range::<[u8], _>((Included(beginning), Unbounded));
+            // Another layer can have a rule for the same name.
+            from.take_while(move |(name, _)| name.starts_with(beginning)).filter_map(move |(name, _)| match is_exact {
+                true => self.best(resource, name),
+                false => self.longest(resource, name),
+            })
+        });
+        [own].into_iter().chain(inner.map(|(_, access)| access))
+    }
+
+    /// The names at which the access can change: where a rule begins to apply, and where it no longer does.
+    pub fn boundaries(&self, resource: Resource) -> impl Iterator<Item = Vec<u8>> {
+        self.sections(resource).flat_map(|section| {
+            let names = section.names.keys().flat_map(|name| [name.clone(), [name, &[0][..]].concat()]);
+            let ends = section.beginnings.keys().filter_map(|prefix| match KeyRange::prefix(prefix).end {
+                End::Before(end) => Some(end.as_bytes().to_vec()),
+                _ => None,
+            });
+            names.chain(section.beginnings.keys().cloned()).chain(ends)
+        })
+    }
+
+    /// The names that may be read, by the rules whose name or prefix `counts`.
+    pub fn readable(&self, resource: Resource, otherwise: Access, counts: &dyn Fn(&[u8]) -> bool) -> Readable {
+        let may_read = |rule: Option<Match>| rule.map_or(otherwise, |(_, access)| access) >= Access::Read;
+        let by_prefix = |name: &[u8]| may_read(self.longest(resource, name));
+        let (mut prefixes, mut names) = (BTreeSet::new(), BTreeSet::new());
+        for section in self.sections(resource) {
+            // The rule for a prefix overrides those that are shorter by at least one byte.
+            let overrides = |it: &[u8]| by_prefix(it) != by_prefix(&it[..it.len().saturating_sub(1)]);
+            prefixes.extend(section.beginnings.keys().filter(|it| counts(it) && overrides(it)));
+            let overrides = |it: &[u8]| may_read(self.best(resource, it)) != by_prefix(it);
+            names.extend(section.names.keys().filter(|it| counts(it) && overrides(it)));
+        }
+        Readable {
+            default: by_prefix(b""),
+            prefixes: prefixes.into_iter().cloned().collect(),
+            names: names.into_iter().cloned().collect(),
+        }
+    }
+
+    fn sections(&self, resource: Resource) -> impl Iterator<Item = &Section> {
+        self.0.layers().iter().filter_map(move |layer| layer.section(resource))
+    }
+
+    fn best(&self, resource: Resource, name: &[u8]) -> Option<Match> {
+        let exact = self.sections(resource).filter_map(|section| Some((usize::MAX, section.exact(name)?)));
+        exact.reduce(closer).or_else(|| self.longest(resource, name))
+    }
+
+    fn longest(&self, resource: Resource, name: &[u8]) -> Option<Match> {
+        self.sections(resource).filter_map(|section| section.longest(name)).reduce(closer)
+    }
+}
+
+/// The rule that matches more exactly. Two rules that match equally are for the same name, and are merged.
+fn closer(mut one: Match, other: Match) -> Match {
+    if one.0 == other.0 {
+        one.1.merge(other.1);
+    }
+    if one.0 >= other.0 { one } else { other }
+}
+
+/// The access to intentions, from the best rule with `intentions` and the best rule about the service.
+fn intention(explicit: Option<Match>, service: Option<Match>) -> Option<Access> {
+    let explicit = explicit.filter(|(own, _)| service.is_none_or(|(other, _)| *own >= other));
+    explicit.map(|(_, access)| access).or(service.map(|(_, access)| access.min(Access::Read)))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use proptest::sample::select;
+
+    use super::*;
+
+    const RESOURCES: [Resource; 4] = [Resource::Service, Resource::Intention, Resource::Operator, Resource::Mesh];
+
+    fn any_rules() -> impl Strategy<Value = Arc<Rules>> {
+        let levels = select(&[Access::Deny, Access::Read, Access::List, Access::Write][..]);
+        vec((select(&RESOURCES[..]), "[ab]{0,2}", any::<bool>(), levels), 0..8).prop_map(|rules| {
+            let mut all = Rules::default();
+            for (resource, name, is_prefix, access) in rules {
+                let rule = if is_prefix && resource.has_names() { Rules::beginning } else { Rules::one };
+                all.join(&rule(resource, &name, access));
+            }
+            all.into()
+        })
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn layers_allow_what_their_joined_rules_allow(layers in vec(any_rules(), 0..4), name in "[ab]{0,3}", is_open: bool) {
+            let layers: Layers = Layers(layers.into());
+            let (name, otherwise) = (name.as_bytes(), if is_open { Access::Write } else { Access::Deny });
+            let findings = |rules: &Layers| RESOURCES.map(|resource| (
+                rules.about(resource, name),
+                rules.about_all_intentions(otherwise),
+                BTreeSet::from_iter(rules.below(resource, name, otherwise)),
+                BTreeSet::from_iter(rules.boundaries(resource)),
+                rules.readable(resource, otherwise, &|_| true),
+            ));
+            prop_assert_eq!(findings(&layers), findings(&layers.joined().into()));
+        }
+    }
+}

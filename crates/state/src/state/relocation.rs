@@ -1,0 +1,95 @@
+//! Copies keys and values into new allocations. Nothing changes that a reader or a digest can see.
+//!
+//! An allocator returns a page only when all of it is free, so a few kept values among many deleted ones hold most pages. Their
+//! copies lie close together.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::etcd::KeyRow;
+use super::{Key, KvRow, State};
+
+/// How far a relocation has come. The default is its start.
+#[derive(Debug, Clone, Default)]
+pub struct Relocation {
+    /// The position in [`TABLES`].
+    table: usize,
+    after: Option<Key>,
+    /// The memory of the rows that it has copied.
+    pub moved: u64,
+}
+
+/// Continues in one table.
+type Step = fn(&mut State, Portion<'_>);
+
+/// The tables that hold the values of clients. A row that a history shares stays, because both copies would be kept.
+const TABLES: [Step; 4] = [
+    |state, portion| {
+        let floor = state.kv.history.floor();
+        let copy = |row: &KvRow| (row.modify_index <= floor).then(|| KvRow { value: copy(&row.value), ..*row });
+        state.kv.rows.relocate(portion, &copy);
+    },
+    |state, portion| {
+        let floor = state.etcd.history.floor();
+        let copy = |row: &KeyRow| (row.mod_revision <= floor).then(|| KeyRow { value: copy(&row.value), ..*row });
+        state.etcd.rows.relocate(portion, &copy);
+    },
+    |state, portion| Arc::make_mut(&mut state.zookeeper).relocate(portion),
+    |state, portion| Arc::make_mut(&mut state.kv.tracking).versions.relocate(portion),
+];
+
+/// The part of a table for one step.
+pub(super) struct Portion<'a> {
+    /// The step sets this to the last row that it has visited, or to `None` at the end of the table.
+    pub after: &'a mut Option<Key>,
+    /// The step ends when it has visited rows with this much memory.
+    pub bytes: u64,
+    pub moved: &'a mut u64,
+}
+
+impl Relocation {
+    /// Visits rows with about so many bytes. The state may change between two steps.
+    pub fn step(&mut self, state: &mut State, bytes: u64) {
+        let Some(step) = TABLES.get(self.table) else { return };
+        step(state, Portion { after: &mut self.after, bytes, moved: &mut self.moved });
+        self.table += usize::from(self.after.is_none());
+    }
+
+    pub fn is_done(&self) -> bool {
+        self.table == TABLES.len()
+    }
+}
+
+pub(super) fn copy(bytes: &[u8]) -> Bytes {
+    Bytes::copy_from_slice(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::history::Bounds;
+    use crate::state::{Command, Entry, LogTime};
+
+    #[test]
+    fn values_move_unless_the_history_has_them_and_a_checkpoint_sees_no_change() {
+        let mut state = State::default();
+        state.kv.history.bind(Bounds { revisions: 3, ..Bounds::default() });
+        for number in 0..20 {
+            let (key, value) = (format!("k/{number:02}").as_str().into(), vec![number; 1_000].into());
+            let command = Command::KvSet { key, value, flags: 0, cas: None };
+            state.apply(1, &Entry { time: LogTime(1), request: None, command, rights: None }, &mut Vec::new());
+        }
+        let (before, mut relocation, mut steps) = (state.clone(), Relocation::default(), 0);
+        while !relocation.is_done() {
+            relocation.step(&mut state, 2_000);
+            steps += 1;
+        }
+        let addresses = |state: &State| Vec::from_iter(state.kv.prefix(b"").map(|(_, row)| row.value.as_ptr()));
+        let moved = addresses(&state).into_iter().zip(addresses(&before)).filter(|(new, old)| new != old).count();
+        assert_eq!((moved, relocation.moved / 1_000), (17, 20));
+        assert!(steps >= 10, "{steps} steps");
+        state.changes_since(&before, &mut |row| assert_eq!(row.table, 0, "a row has changed"));
+        assert!(state.kv.prefix(b"").eq(before.kv.prefix(b"")));
+    }
+}
