@@ -138,7 +138,7 @@ class Client:
             port, header = (ETCD, "Authorization") if target.startswith("/v3/") else (HTTP, "X-Consul-Token")
             connection = self.connect(port)
             headers = f"Host: {self.address}\r\n{header}: {self.token}\r\nConnection: close\r\nContent-Length: {len(body)}"
-            data = f"{step.method} {target} HTTP/1.1\r\n{headers}\r\n\r\n{body}".encode()
+            data = f"{step.method} {target} HTTP/1.1\r\n{headers}\r\n\r\n{body}".encode(errors="surrogateescape")
         connection.sendall(data)
         return connection
 

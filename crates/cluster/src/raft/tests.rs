@@ -91,6 +91,31 @@ fn a_write_is_read_and_outlives_a_restart() {
     });
 }
 
+/// The second relocation begins when the checkpoint has all entries, so no further checkpoint replaces its state.
+#[test]
+fn a_relocation_frees_the_old_values_also_on_an_idle_server() {
+    run(|machine| async move {
+        let raft = machine.start().await.unwrap();
+        let bounds = crate::state::history::Bounds { revisions: 0, bytes: 0 };
+        for command in [Command::KeepHistory(bounds), set("a", "1")] {
+            raft.propose(None, command).await.unwrap();
+        }
+        for _ in 0..2 {
+            let old = Arc::downgrade(raft.view().state.kv().get(b"a").unwrap());
+            raft.relocate_values(1 << 30).await;
+            // openraft drops its copy of a checkpoint's state a moment later.
+            let freed = async {
+                while old.strong_count() > 0 {
+                    machine.world.sleep(Duration::from_millis(10)).await;
+                }
+            };
+            assert!(machine.world.timeout(Duration::from_secs(30), freed).await.is_some(), "the old value is kept");
+        }
+        raft.shutdown().await;
+        assert_eq!(get(&machine.start().await.unwrap(), "a").await.as_deref(), Some("1"));
+    });
+}
+
 /// The simulator found this bug. A disk failed, raft stopped, and tasks that waited for a leader asked again in an
 /// endless loop.
 #[test]

@@ -8,6 +8,8 @@
 //! server accepts, and with the pairs of parts whose costs multiply. `requests.rs` has the bounds. The procedures are a
 //! restart, a snapshot, a new leader, a backup and a restore, with N and with 10 N rows.
 //!
+//! `fleets.rs` looks at the product of many clients with something small: connections, tokens and watches.
+//!
 //! Run it with `cargo test --test expense`, and add `-- --nocapture` to see the costs. It is too slow for `.ci/run`, so
 //! `.ci/long expense` runs it. `tests/run overload` sends the 30 most expensive requests to three real, full servers.
 //!
@@ -21,6 +23,7 @@
 //! |---|---|
 //! | `uncharged memory` | Charge the client's `Account` before you allocate, or produce the response in chunks. |
 //! | `memory` | Produce the response in chunks, or bound what the entry copies. |
+//! | `idle`, `frozen` | Share what each client of the fleet has a copy of, or charge it. |
 //! | `step` | Move the work to a background thread, or do it in batches. |
 //! | `estimate` | Count the entry's rows in `State::work`. |
 //! | `turns` | Admit the write by its work. |
@@ -34,6 +37,7 @@ mod client;
 mod doubles;
 mod export;
 mod findings;
+mod fleets;
 mod inventory;
 mod meter;
 mod procedures;
@@ -61,4 +65,11 @@ fn no_request_costs_more_than_was_charged() {
 #[cfg_attr(not(debug_assertions), ignore = "only a build with debug assertions counts visits and charges")]
 fn no_procedure_has_a_step_that_grows_with_the_data() {
     procedures::run().conclude("procedures");
+}
+
+#[test]
+#[cfg_attr(not(debug_assertions), ignore = "only a build with debug assertions counts visits and charges")]
+fn no_client_of_a_fleet_takes_more_than_was_planned_or_charged() {
+    let (runtime, site) = Site::new(1);
+    runtime.block_on(Box::pin(fleets::run(&site))).conclude("fleets");
 }
