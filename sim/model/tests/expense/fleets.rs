@@ -150,6 +150,7 @@ pub async fn run(site: &Arc<Site>) -> Findings {
     server.start("").await;
     let (client, mut findings, mut tokens) = (Client::new(&server), Findings::default(), (0..).map(secret));
     create_tokens(&client).await;
+    client.load(&[Step::parse(PUT)]).await;
     for Fleet { name, port, opening, waits, change } in FLEETS {
         let mut connect = async |clients| {
             let mut streams = Vec::<BoxStream>::new();

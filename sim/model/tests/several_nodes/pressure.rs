@@ -170,12 +170,21 @@ pub async fn rising_use_closes_the_newest_connections(t: &Testbed) -> Checked {
 pub async fn read_beside_frozen_readers(t: &Testbed) -> Checked {
     t.found(&["s1"], &[STABLE, r#"limits { memory = "1GiB" }"#]).await?;
     t.at("s1").put("/v1/kv/k", json!("v".repeat(500_000))).await?;
-    let mut frozen = Vec::new();
+    // A connection within a machine buffers little.
+    let (mut frozen, mut local) = (Vec::new(), t.world.clone());
+    t.change_world("s1", |world| local = world.clone());
     for _ in 0..120 {
-        frozen.push(open(t, "s1", "GET /v1/kv/k?raw").await?);
+        let mut stream = local.net.connect(SocketAddr::new(ip("s1"), 8500)).await.map_err(|e| e.to_string())?;
+        send(&mut stream, "GET /v1/kv/k?raw").await?;
+        frozen.push(stream);
     }
     t.sleep(1.0).await;
-    t.at("s1").within(8.0, "GET /v1/kv/k?raw", Value::Null, status(200)).await?;
+    let mut reader = local.net.connect(SocketAddr::new(ip("s1"), 8500)).await.map_err(|e| e.to_string())?;
+    send(&mut reader, "GET /v1/kv/k?raw").await?;
+    ensure!(receive(t, &mut reader).await.0.is_empty(), "the budget is not used up")?;
+    t.sleep(6.0).await;
+    let bytes = receive(t, &mut reader).await.0.len();
+    ensure!(bytes > 500_000, "the reader gets {bytes} bytes")?;
     let problems = t.at("s1").get("/v1/agent/problems").await?.to_string();
     ensure!(problems.contains("had read nothing"), "the register has {problems}")
 }
