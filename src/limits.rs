@@ -110,6 +110,8 @@ pub(crate) const SYNC_ERROR: usize = 1000;
 
 /// How long an agent waits for its first certificate before it tells systemd that it is ready.
 pub(crate) const ENROLLMENT_READY: Duration = Duration::from_secs(30);
+/// How often an agent updates its line in `systemctl status`.
+pub(crate) const SERVICE_STATUS: Duration = Duration::from_secs(2);
 
 // --- The service mesh ------------------------------------------------------------------------------------------------
 

@@ -10,8 +10,10 @@ use futures_util::future::BoxFuture;
 use quorate_api::text;
 use quorate_base::sync::MutexExt;
 use quorate_client::hidden::HiddenResults;
+use quorate_world::internal::systemd::is_journal;
 
 use super::agent::JOIN_TOKEN;
+use super::journal::Prioritized;
 use super::output::JsonOutput;
 use super::target::Target;
 use crate::limits;
@@ -80,7 +82,10 @@ impl Context {
         Context {
             world,
             out: Box::new(io::BufWriter::new(io::stdout())),
-            err: SharedWriter::new(io::stderr()),
+            err: match is_journal(io::stderr()) {
+                true => SharedWriter::new(Prioritized::new(io::stderr())),
+                false => SharedWriter::new(io::stderr()),
+            },
             input: Box::new(io::stdin()),
             watched: io::stderr().is_terminal(),
             colours: is_terminal && io::stderr().is_terminal() && !is_plain,

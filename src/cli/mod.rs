@@ -32,6 +32,7 @@ mod http_flags;
 mod info;
 mod intention;
 mod join;
+mod journal;
 mod keygen;
 mod keyring;
 mod kv;
@@ -241,12 +242,17 @@ async fn run(cx: &mut Context, args: Vec<OsString>) -> ExitCode {
         Ok(code) => code,
         Err(error) if is_broken_pipe(&error) => ExitCode::FAILURE,
         Err(error) => {
-            // If standard error is closed, only the exit code is left.
-            let _ = writeln!(cx.err, "Error! {error:#}{}", cure(&error));
-            real::process::report_failure(&format!("{error:#}"));
+            report(cx, &error);
             ExitCode::FAILURE
         }
     }
+}
+
+/// Prints the error that ends a command.
+fn report(cx: &Context, error: &anyhow::Error) {
+    // If standard error is closed, only the exit code is left.
+    let _ = writeln!(cx.err, "Error! {error:#}{}", cure(error));
+    real::process::report_failure(&format!("{error:#}"));
 }
 
 /// What the agent cannot say, because programs compare the whole text of its answer.

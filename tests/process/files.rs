@@ -1,10 +1,8 @@
-//! Files and settings as operators bring them, and the service manager that starts the agent.
+//! Files and settings as operators bring them.
 
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
-use std::os::unix::net::UnixDatagram;
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::json;
 
@@ -60,37 +58,6 @@ fn a_check_needs_no_name_no_host_and_no_escapes() {
         let passing = agent.get("/v1/health/state/passing").json();
         ["port", "page"].iter().all(|id| passing.as_array().unwrap().iter().any(|check| check["CheckID"] == *id))
     });
-}
-
-#[test]
-fn the_service_manager_hears_when_the_agent_answers() {
-    let dir = tempfile::tempdir().unwrap();
-    let manager = UnixDatagram::bind(dir.path().join("notify")).unwrap();
-    manager.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-    let mut command = Command::new(program());
-    command.env("NOTIFY_SOCKET", dir.path().join("notify"));
-    let port = free_port();
-    let agent = Agent::spawn_by(command, &["agent".into(), "-dev".into(), format!("-http-port={port}")], port);
-    let mut message = [0; 64];
-    let length = manager.recv(&mut message).unwrap();
-    assert_eq!(message[..length].trim_ascii(), b"READY=1");
-    assert_eq!(agent.get("/v1/agent/self").status, 200);
-}
-
-#[test]
-#[cfg(target_os = "linux")]
-fn the_socket_of_the_service_manager_can_be_abstract() {
-    use std::os::linux::net::SocketAddrExt;
-    let port = free_port();
-    let name = format!("manager-{port}");
-    let manager = UnixDatagram::bind_addr(&std::os::unix::net::SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
-    manager.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-    let mut command = Command::new(program());
-    command.env("NOTIFY_SOCKET", format!("@{name}"));
-    let _agent = Agent::spawn_by(command, &["agent".into(), "-dev".into(), format!("-http-port={port}")], port);
-    let mut message = [0; 64];
-    let length = manager.recv(&mut message).unwrap();
-    assert_eq!(message[..length].trim_ascii(), b"READY=1");
 }
 
 /// The first output of a check.

@@ -50,6 +50,8 @@ mod snapshot;
 mod status;
 mod stream;
 mod suggestions;
+#[cfg(target_os = "linux")]
+mod systemd;
 mod targets;
 mod telemetry;
 #[cfg(target_os = "linux")]

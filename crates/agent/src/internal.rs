@@ -9,6 +9,7 @@ pub use crate::config::advertise::{AddressChoice, AddressFacts, choose_address};
 pub use crate::config::enrollment::in_place::{has_implied_deny, has_token_file, is_in_place};
 pub use crate::config::enrollment::init_file::InitFile;
 pub use crate::config::enrollment::join_token::{primary_of, with_primary};
+pub use crate::config::load::load_config;
 pub use crate::config::recipients::{RecipientError, Recipients};
 pub use crate::config::rules::datacenter_name;
 pub use crate::config::secrets::has_met_others;

@@ -15,7 +15,7 @@ mod edges;
 mod mesh;
 mod monitor;
 mod obstacles;
-mod preflight;
+pub(crate) mod preflight;
 mod protection;
 mod recovery;
 mod server;
@@ -126,6 +126,11 @@ impl Drop for Stopping {
 /// # Errors
 /// [`Error::Operator`] with the cure, for example if another process uses the directory or a port.
 pub fn start(world: World, config: Config) -> BoxFuture<'static, Result<Node>> {
+    start_in(world.with_problems(), config)
+}
+
+/// Like [`start`], in a world that has its register of problems already, so that the caller can follow the start.
+pub(crate) fn start_in(world: World, config: Config) -> BoxFuture<'static, Result<Node>> {
     let open: OpenCheckpoint = if config.data_dir.is_some() {
         Box::new(|world, dir| {
             Box::pin(
@@ -135,7 +140,7 @@ pub fn start(world: World, config: Config) -> BoxFuture<'static, Result<Node>> {
     } else {
         Box::new(|_, _| Box::pin(async { Ok(Arc::new(MemoryCheckpoint::default()) as Arc<dyn CheckpointStore>) }))
     };
-    start_with(world, config, open)
+    Box::pin(launch(world, config, open, Vec::new()))
 }
 
 /// Like [`start`], with another checkpoint store. The future is boxed, because an `async fn` is compiled again in every
@@ -158,7 +163,7 @@ pub fn start_observed(
     open_checkpoint: OpenCheckpoint,
     observers: Vec<Arc<dyn Observer>>,
 ) -> BoxFuture<'static, Result<Node>> {
-    Box::pin(launch(world, config, open_checkpoint, observers))
+    Box::pin(launch(world.with_problems(), config, open_checkpoint, observers))
 }
 
 async fn launch(
@@ -169,7 +174,6 @@ async fn launch(
 ) -> Result<Node> {
     // Reports mistakes in watches before anything is started.
     watches::read(&config.watches)?;
-    world = world.with_problems();
     if config.managed.as_deref().is_some_and(|managed| !is_in_place(managed)) {
         world.problems().note_join_tokens();
     }

@@ -1,8 +1,13 @@
 //! What only quorate's own crates need. This module promises nothing: any release can change or remove its items.
 
-pub use crate::world::problems::Cures;
+pub use crate::world::problems::{Cures, StartupWait};
 pub use crate::world::real::heap::reserve_heap;
 pub use crate::world::retry::Retry;
+
+/// What a service tells systemd.
+pub mod systemd {
+    pub use crate::world::real::systemd::{is_journal, is_service, notify_status};
+}
 
 /// TLS between hosts that know each other by their keys, and the replacement of their CA.
 pub mod enrollment {

@@ -1,11 +1,13 @@
 //! `quorate agent`: runs a node until a signal or an error ends it.
 //!
 //! The exit codes are Consul's: 0 if the node has left its cluster, and 1 if it stopped without leaving, or failed. By
-//! default a server does not leave, so that it can come back.
+//! default a server does not leave, so that it can come back. Under systemd, failures have their own codes (`service`).
 
 mod banner;
 pub mod flags;
 mod output;
+mod owner;
+mod service;
 
 use std::io;
 use std::path::Path;
@@ -15,6 +17,7 @@ use anyhow::Context as _;
 use clap::Args;
 use tracing::{error, info, warn};
 
+use self::service::{Misconfigured, StatusLine};
 use super::context::Context;
 use crate::error::Error;
 use crate::limits;
@@ -24,8 +27,11 @@ use crate::world::real::process::{
 use crate::world::real::{Signal, Signals};
 use crate::world::{ProblemKind, World};
 use quorate_agent::config::{Config, FlagValue, Flags};
+use quorate_agent::internal::load_config;
 use quorate_agent::telemetry::log::{self, Logs};
-use quorate_node::node::{self, Ask, Event, Node};
+use quorate_node::internal::{is_mistake, start_with_problems};
+use quorate_node::node::{Ask, Event, Node};
+use quorate_world::internal::systemd;
 
 /// Unlike other variables, it counts even if it is empty, so that the configuration can refuse it.
 pub(super) const JOIN_TOKEN: &str = "QUORATE_JOIN_TOKEN";
@@ -51,6 +57,16 @@ pub struct Agent {
 }
 
 pub async fn run(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
+    match Box::pin(configure_and_live(cx, agent)).await {
+        Err(error) if systemd::is_service() => {
+            super::report(cx, &error);
+            Ok(service::failure(&error))
+        }
+        ended => ended,
+    }
+}
+
+async fn configure_and_live(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
     let world = cx.world.clone();
     let mut flags = agent.flags.0;
     // In the lowest layer, so that files and flags override it.
@@ -60,15 +76,21 @@ pub async fn run(cx: &mut Context, agent: Agent) -> anyhow::Result<ExitCode> {
     discard_unused_signals().context("cannot listen for signals")?;
     reap_orphans().context("cannot listen for signals")?;
     let config = tokio::select! {
-        config = Config::load(&world, &flags) => config?,
+        loaded = load_config(&world, &flags) => match loaded {
+            Ok(config) => config,
+            Err(error) if error.may_pass() => return Err(error.into()),
+            Err(error) => return Err(Misconfigured(error).into()),
+        },
         _ = signals.next_stop() => return Ok(ExitCode::FAILURE),
     };
+    // Before the first file is created, which can be that of the log.
+    let owner_warning = owner::check(cx, &config).await?;
     let stdout = LogOutput::start(std::io::stdout()).context("cannot start the thread of the log")?;
     let (outputs, warnings) = output::Outputs::open(&world, stdout, &config.log_targets).await;
     let (subscriber, logs) =
         log::logger(log::level(config.log_level), config.log_json, world.clock.clone(), outputs.clone());
     tracing::subscriber::set_global_default(subscriber).context("a logger is running already")?;
-    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    warnings.iter().chain(&owner_warning).for_each(|warning| tracing::warn!("{warning}"));
     let ended = Box::pin(live(cx, flags, config, logs, signals)).await;
     outputs.flush(&world).await;
     // A last flush would wait for a reader that has stalled.
@@ -96,8 +118,14 @@ async fn live(
     // The node has this process for itself, so its backstop may compare the whole process with `limits.memory`.
     let limit = config.memory.into_iter().chain(world.spawn.memory_limit()).min();
     let process = limit.map_or_else(|| world.clone(), |limit| world.with_memory_limit(limit));
+    let (start, problems) = start_with_problems(&process, config.clone());
     let mut node = tokio::select! {
-        started = node::start(process, config.clone()) => started?,
+        started = start => match started {
+            Ok(node) => node,
+            Err(error) if is_mistake(&world, &config, &error).await => return Err(Misconfigured(error).into()),
+            Err(error) => return Err(error.into()),
+        },
+        never = service::follow_start(&world, &problems) => match never {},
         signal = signals.next_stop() => {
             info!(target: "quorate::agent", ?signal, "caught a signal while starting");
             return Ok(ExitCode::FAILURE);
@@ -112,25 +140,25 @@ async fn live(
     cx.out.write_all(banner::banner(&config, &node).as_bytes())?;
     cx.out.flush()?;
 
-    let code = match serve(&world, &flags, config.clone(), &logs, &mut signals, &mut node).await {
+    let ended = match serve(&world, &flags, config.clone(), &logs, &mut signals, &mut node).await {
         End::Failed(error) => {
             error!(target: "quorate::agent", %error, "the node has failed");
-            writeln!(cx.err, "Error! the node has failed: {error}")?;
-            ExitCode::FAILURE
+            Err(anyhow::Error::new(error).context("the node has failed"))
         }
         End::Left => {
             node.shutdown().await;
             info!(target: "quorate::agent", "has left and stopped");
-            ExitCode::SUCCESS
+            StatusLine::default().set("Has left the cluster".into());
+            Ok(ExitCode::SUCCESS)
         }
-        End::Signal(signal) => stop(&world, &config, signal, &mut signals, node).await,
+        End::Signal(signal) => Ok(stop(&world, &config, signal, &mut signals, node).await),
     };
     if let Some(path) = &config.pid_file
         && let Err(error) = world.disk.remove(path).await
     {
         warn!(target: "quorate::agent", %error, path = %path.display(), "cannot remove pid_file");
     }
-    Ok(code)
+    ended
 }
 
 /// Why a node has stopped.
@@ -150,6 +178,7 @@ async fn serve(
     node: &mut Node,
 ) -> End {
     let (mut ready, started) = (false, world.clock.now());
+    let mut status = StatusLine::default();
     loop {
         let is_enrolling = || node.is_enrolling() && world.clock.now().since(started) < limits::ENROLLMENT_READY;
         if !ready && !node.is_joining() && !is_enrolling() {
@@ -158,8 +187,12 @@ async fn serve(
                 warn!(target: "quorate::agent", %error, "cannot tell NOTIFY_SOCKET that this agent is ready");
             }
         }
+        if systemd::is_service() && (ready || world.clock.now().since(started) >= limits::SERVICE_STATUS) {
+            status.set(service::describe(node));
+        }
         tokio::select! {
             () = world.sleep(limits::FORWARD_RETRY), if !ready => {}
+            () = world.sleep(limits::SERVICE_STATUS), if systemd::is_service() => {}
             event = node.next() => match event {
                 Event::Failed(error) => return End::Failed(error),
                 Event::Asked(Ask::Reload(answer)) => {
@@ -224,6 +257,8 @@ async fn stop(world: &World, config: &Config, signal: Signal, signals: &mut Sign
     };
     let name = if signal == Signal::Interrupt { "interrupt" } else { "terminate" };
     info!(target: "quorate::agent", signal = name, leaves, "caught a signal, stopping");
+    let mut status = StatusLine::default();
+    status.set(if leaves { "Leaves the cluster" } else { "Stops, and stays a member" }.into());
     let left = tokio::select! {
         done = world.timeout(limits::LEAVE_WAIT, end(node, leaves)) => {
             let Some(left) = done else {
@@ -238,6 +273,7 @@ async fn stop(world: &World, config: &Config, signal: Signal, signals: &mut Sign
         }
     };
     info!(target: "quorate::agent", "stopped");
+    status.set(if left { "Has left the cluster" } else { "Has stopped, and stays a member" }.into());
     if left { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

@@ -6,15 +6,19 @@ use std::sync::Arc;
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
+use crate::cli::journal;
 use crate::limits;
 use crate::world::World;
 use crate::world::real::process::{LogOutput, Syslog};
 use quorate_agent::config::LogTargets;
 use quorate_agent::telemetry::file::{Kind, LogFile};
+use quorate_world::internal::systemd::is_journal;
 
 #[derive(Clone)]
 pub struct Outputs {
     stdout: LogOutput,
+    /// Whether standard output leads to the journal of systemd.
+    is_journal: bool,
     file: Option<LogFile>,
     syslog: Option<Arc<Syslog>>,
 }
@@ -22,7 +26,8 @@ pub struct Outputs {
 impl Outputs {
     /// Also returns warnings about the targets that cannot be used. They do not keep an agent from starting.
     pub async fn open(world: &World, stdout: LogOutput, targets: &LogTargets) -> (Outputs, Vec<String>) {
-        let (mut outputs, mut warnings) = (Outputs { stdout, file: None, syslog: None }, Vec::new());
+        let mut outputs = Outputs { stdout, is_journal: is_journal(io::stdout()), file: None, syslog: None };
+        let mut warnings = Vec::new();
         match targets.syslog.map(Syslog::open).transpose() {
             Ok(syslog) => outputs.syslog = syslog.map(Arc::new),
             Err(error) => warnings.push(format!("enable_syslog has no effect: {error}")),
@@ -62,10 +67,13 @@ impl<'a> MakeWriter<'a> for Outputs {
 
 impl Write for Line<'_> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let Line(Outputs { stdout, file, syslog }, level) = self;
+        let Line(Outputs { stdout, is_journal, file, syslog }, level) = self;
         file.iter().for_each(|file| _ = file.append(line.into()));
         syslog.iter().for_each(|syslog| syslog.send(*level, line));
-        stdout.append(line);
+        match is_journal {
+            true => stdout.append(&[journal::prefix(*level).as_bytes(), line].concat()),
+            false => stdout.append(line),
+        }
         Ok(line.len())
     }
 

@@ -47,6 +47,7 @@ class Service:
 
     def __init__(self, path):
         self.unit = unit = dict(re.findall(r"^(\w+)=(.*)$", path.read_text(), re.MULTILINE))
+        self.reloads = re.findall(r"^ExecReload=(.*)$", path.read_text(), re.MULTILINE)
         assert unit["Type"] == "notify"
         writable = [f"/var/lib/{unit['StateDirectory']}", unit["ReadWritePaths"].lstrip("-")]
         self.trace = FILES / "trace"
@@ -57,11 +58,14 @@ class Service:
             notify.settimeout(240)
             command = [*confined({place: place for place in writable}), *as_user(unit["User"]), *unit["ExecStart"].split()]
             self.strace = start("service", "strace", "-f", "-o", self.trace, *command, env={**os.environ, "NOTIFY_SOCKET": str(NOTIFY)})
-            assert b"READY=1" in notify.recv(100)
+            while b"READY=1" not in notify.recv(4096):
+                pass
         self.pid = child_of(self.strace)
 
     def reload(self):
-        run("sh", "-c", self.unit["ExecReload"], env={"MAINPID": str(self.pid)})
+        """Whether systemd would call it a success."""
+        codes = [run("sh", "-c", command, env={"MAINPID": str(self.pid)}, check=False).returncode for command in self.reloads]
+        return all(str(code) in ("0", self.unit["SuccessExitStatus"]) for code in codes)
 
     def stop(self):
         os.kill(self.pid, signal.SIGTERM)
@@ -144,8 +148,10 @@ def check_package(ending, install, remove, unit, stop):
     wait_until("a backup", lambda: list(BACKUPS.glob("*.snap")))
     check = 'check { args = ["/bin/true"], interval = "1s" }'
     extra = CONFIG.with_name("db.hcl")
+    extra.write_text("log_levle = 1")
+    assert not service.reload()
     extra.write_text(f'enable_local_script_checks = true\nservice {{\nname = "db"\naddress = "10.3.2.1"\n{check}\n}}')
-    service.reload()
+    assert service.reload()
     wait_until("the reloaded service to pass its check", lambda: dig("db.service.consul") == "10.3.2.1")
     extra.unlink()
 

@@ -136,8 +136,8 @@ pub(super) fn cache(read: &Read) -> Result<Option<DnsCache>> {
 pub(super) async fn recursors(read: &Read<'_>, world: &World) -> Result<Vec<SocketAddr>> {
     let mut all = Vec::new();
     for text in read.texts("recursors") {
-        for word in address::words(&text, read.net).map_err(|why| read.wrong("recursors", why))? {
-            all.extend(world.addresses(&word, DNS_PORT).await.map_err(|why| read.wrong("recursors", why))?);
+        for word in address::words(&text, read.net).map_err(|why| read.not_yet("recursors", why))? {
+            all.extend(world.addresses(&word, DNS_PORT).await.map_err(|why| read.not_yet("recursors", why))?);
         }
     }
     Ok(all)

@@ -23,6 +23,7 @@ mod files;
 mod gossip;
 pub mod keys;
 mod listeners;
+pub(crate) mod load;
 mod meant;
 mod memory;
 mod merge;
@@ -45,10 +46,10 @@ mod tests;
 
 use std::path::PathBuf;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::api::definition::ServiceDefinition;
-use crate::error::Result;
+use crate::error::{Error, Result};
 pub use crate::gossip::{Encrypt, Secret};
 use crate::world::World;
 pub use acl::Acl;
@@ -67,7 +68,7 @@ pub use meant::{
 };
 use merge::Merged;
 pub use mesh::Mesh;
-use raw::{Format, Layer};
+use raw::Format;
 pub use rules::log_level;
 pub use zookeeper::{ZooKeeper, ZooKeeperUser};
 pub use {listeners::Sockets, telemetry::LogTargets, telemetry::Telemetry, wan::Replication};
@@ -118,41 +119,9 @@ impl Config {
     /// # Errors
     /// `Operator` for the first error, with its source and key. Unknown keys of one source are reported together.
     pub async fn load(world: &World, flags: &Flags) -> Result<Config> {
-        let mut warnings = Vec::new();
-        let mut layers = Vec::new();
-        if flags.dev {
-            layers.push(dev_defaults());
-        }
-        layers.extend(flags.lists.iter().map(Layer::of_flag));
-        layers.extend(files::read(world, &flags.paths, flags.format, &mut warnings).await?);
-        layers.extend(flags.scalars.iter().map(Layer::of_flag));
-        for fragment in &flags.hcl {
-            layers.push(Layer::read("-hcl", fragment, Format::Hcl, &mut warnings)?);
-        }
-        let mut merged = Merged::default();
-        for layer in layers {
-            layer.check()?;
-            merged.add(layer);
-        }
-        warnings.extend(merged.warnings());
-        let managed = Box::pin(enrollment::expand(world, &mut merged, flags.dev, &mut warnings)).await?;
-        let read = rules::Read { merged: &merged, net: &*world.net };
-        warnings.extend(secrets::check(&read, secrets::standing(world, &read, managed.is_some() || flags.dev).await)?);
-        let mut config = rules::config(&merged, flags.dev, world.net.as_ref(), warnings)?;
-        config.managed = managed.map(Box::new);
-        config.dns.recursors = dns::recursors(&read, world).await?;
-        Ok(config)
+        load::load_config(world, flags).await.map_err(|error| match error {
+            Error::Retry(why) => Error::Operator(why),
+            error => error,
+        })
     }
-}
-
-/// The defaults of `-dev`.
-fn dev_defaults() -> Layer {
-    let tree = json!({
-        "bind_addr": "127.0.0.1",
-        "server": true,
-        "log_level": "DEBUG",
-        "enable_debug": true,
-        "ui_config": {"enabled": true},
-    });
-    Layer::new("-dev", tree)
 }

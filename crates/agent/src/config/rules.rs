@@ -523,6 +523,11 @@ impl Read<'_> {
         Error::Operator(format!("{}: {why}", self.place(key)))
     }
 
+    /// For a setting that can begin to work without a change, such as an address template before the network is up.
+    pub fn not_yet(&self, key: &str, why: impl Display) -> Error {
+        Error::Retry(format!("{}: {why}", self.place(key)))
+    }
+
     pub fn value(&self, key: &str) -> Option<&Value> {
         self.merged.get(key).map(|setting| &setting.value)
     }
@@ -548,7 +553,12 @@ impl Read<'_> {
     pub fn parsed<T>(&self, key: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<Option<T>> {
         // Generated configurations often have an empty text for a missing value.
         let text = self.text(key).filter(|text| !text.is_empty());
-        text.map(|text| parse(text).map_err(|why| self.wrong(key, why))).transpose()
+        let Some(text) = text else { return Ok(None) };
+        match parse(text) {
+            Ok(value) => Ok(Some(value)),
+            Err(why) if text.contains("{{") => Err(self.not_yet(key, why)),
+            Err(why) => Err(self.wrong(key, why)),
+        }
     }
 
     pub fn addrs(&self, key: &str) -> Result<Vec<IpAddr>> {
@@ -568,7 +578,7 @@ impl Read<'_> {
                     return Err(self.wrong(key, why));
                 }
                 template if template.contains("{{") => {
-                    all.extend(address::words(template, self.net).map_err(|why| self.wrong(key, why))?);
+                    all.extend(address::words(template, self.net).map_err(|why| self.not_yet(key, why))?);
                 }
                 _ => all.push(text),
             }

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use quorate_agent::internal::{AddressChoice, AddressFacts, choose_address};
+use quorate_world::internal::StartupWait;
 
 use super::Node;
 use crate::config::Config;
@@ -30,8 +31,12 @@ pub(super) async fn choose(world: &World, config: &Config) -> Result<IpAddr> {
     let mut has_warned = false;
     loop {
         match choice(world, config).await? {
-            AddressChoice::Use(address) => return Ok(address),
+            AddressChoice::Use(address) => {
+                world.problems().set_startup_wait(None);
+                return Ok(address);
+            }
             AddressChoice::Wait(why) if world.clock.now() < deadline => {
+                world.problems().set_startup_wait(Some(format!("a network: {why}")));
                 if !std::mem::replace(&mut has_warned, true) {
                     tracing::warn!("waits for a network: {why}");
                 }
@@ -47,6 +52,14 @@ pub(super) async fn check(world: &World, config: &Config) -> Result<()> {
     match choice(world, config).await? {
         AddressChoice::Use(_) | AddressChoice::Wait(_) => Ok(()),
         AddressChoice::Refuse(why) => Err(Error::Operator(why)),
+    }
+}
+
+/// Like [`check`], but a host that has had an address passes, because a late network can bring that address back.
+pub(super) async fn check_first_choice(world: &World, config: &Config) -> Result<()> {
+    match &config.data_dir {
+        Some(dir) if read(world, &dir.join(FILE)).await.is_ok_and(|stored| !stored.is_empty()) => Ok(()),
+        _ => check(world, config).await,
     }
 }
 

@@ -28,6 +28,20 @@ pub fn preflight<'a>(world: &'a World, config: &'a Config) -> BoxFuture<'a, Vec<
     })
 }
 
+/// Whether a start has failed with an error that only another configuration cures. A port, a disk, a file or a server can
+/// come back by itself, so their errors do not count.
+pub fn is_mistake<'a>(world: &'a World, config: &'a Config, error: &'a Error) -> BoxFuture<'a, bool> {
+    Box::pin(async move {
+        let checks = [
+            super::check(config),
+            require_gossip(config),
+            address::check_first_choice(world, config).await,
+            protection::check_exposure(world, config).await.unwrap_or(Ok(())),
+        ];
+        checks.iter().any(|check| check.as_ref().err() == Some(error))
+    })
+}
+
 async fn unusable_certificates(world: &World, config: &Config) -> Vec<Error> {
     let mut errors = Vec::from_iter(protection::check(world, config).await.err());
     let mut all = vec![config.tls.internal_rpc.files(), config.tls.https.files()];

@@ -249,12 +249,17 @@ fn serves_https(config: &Config) -> bool {
 
 /// The checks of [`Protection::begin`], without its effects.
 pub(super) async fn check(machine: &World, config: &Config) -> Result<()> {
+    check_exposure(machine, config).await?
+}
+
+/// The inner error is the refusal of `require_auth`. The outer one is about the certificates.
+pub(super) async fn check_exposure(machine: &World, config: &Config) -> Result<Result<()>> {
     let renewed = Renewed::read(machine, config, serves_https(config)).await?;
     let trial = Issued::new(machine, Guard::default(), renewed.configured)?;
     let stored = machine.disk.list(config.data_dir.as_deref().unwrap_or(Path::new(""))).await.unwrap_or_default();
     let has_key = config.encrypt.key.is_some() || stored.iter().any(|name| name == KEYRING_FILE);
     let needs_key = has_key && !config.encrypt.accepts_plain;
-    expose(config, needs_key || trial.guard.is_closed(), needs_key).map(drop)
+    Ok(expose(config, needs_key || trial.guard.is_closed(), needs_key).map(drop))
 }
 
 /// Describes the risk if strangers can use a port, or refuses to start.

@@ -198,7 +198,7 @@ async fn secret_file<T: FromStr<Err = &'static str>>(
     let Some(path) = read.text(key).filter(|path| !path.is_empty()) else { return Ok(None) };
     let bytes = match world.disk.read_all(Path::new(path), limits::MIB).await {
         Err(error) if is_optional && error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        bytes => bytes.map_err(|error| read.wrong(key, format!("cannot read {path}: {error}")))?,
+        bytes => bytes.map_err(|error| read.not_yet(key, format!("cannot read {path}: {error}")))?,
     };
     let parse = |text: String| match text.trim() {
         "" if is_optional => Ok(None),

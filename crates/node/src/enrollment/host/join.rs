@@ -8,6 +8,7 @@ use quorate_cluster::internal::KEYRING_FILE;
 use quorate_cluster::internal::enrollment::adopt_keys;
 use quorate_cluster::internal::fork::FormerCluster;
 use quorate_state::internal::enrollment::Revocations;
+use quorate_world::internal::StartupWait;
 use quorate_world::internal::enrollment::HostKey;
 
 use super::Host;
@@ -52,11 +53,13 @@ impl Host {
                 {
                     probe!("a joining host finds no server that can enroll it");
                     tracing::warn!("cannot join the cluster yet: {why}");
+                    world.problems().set_startup_wait(Some(format!("a server that enrolls this host: {why}")));
                 }
                 Err(error) => return Err(Error::Operator(format!("cannot join the cluster: {error}"))),
             }
             world.sleep(backoff.advance()).await;
         }
+        world.problems().set_startup_wait(None);
         tracing::info!(server = self.credentials.identity.server, "the cluster has enrolled this host");
         Ok(())
     }

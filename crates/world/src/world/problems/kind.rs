@@ -506,9 +506,8 @@ kinds! {
         "now follows a recovered or rebuilt cluster",
         "nothing after a recovery of yours; otherwise stop that cluster, and go back with quorate operator unfollow";
 
-    /// The agent has refused its configuration at the last reload, and the message says why. `systemctl reload` succeeds
-    /// all the same. The agent runs with its old configuration, but its next start can fail. The problem ends with the next
-    /// successful reload.
+    /// The agent has refused its configuration at the last reload, and the message says why. The agent runs with its old
+    /// configuration, but its next start can fail. The problem ends with the next successful reload.
     ReloadFailed, "reload_failed", Warning, CONDITION,
         "the last reload of the configuration has failed",
         "correct the configuration, and run quorate reload on that host";

@@ -45,6 +45,7 @@ struct Register {
     /// Each kind has its own bounds and lock, so what a stranger can cause displaces no other kind.
     sections: Vec<Mutex<Section>>,
     has_join_tokens: AtomicBool,
+    startup_wait: Mutex<Option<String>>,
 }
 
 /// The methods of [`Problems`] that fit the cures to the cluster, which only quorate's own crates call.
@@ -69,6 +70,24 @@ impl Cures for Problems {
 
     fn cure(&self, kind: ProblemKind) -> &'static str {
         if self.has_join_tokens() { kind.cure_with_join_tokens() } else { kind.cure() }
+    }
+}
+
+/// What holds up the start of a node. No port is open yet, so only the program around the node can show it.
+pub trait StartupWait {
+    /// `None` ends the wait.
+    fn set_startup_wait(&self, wait: Option<String>);
+
+    fn startup_wait(&self) -> Option<String>;
+}
+
+impl StartupWait for Problems {
+    fn set_startup_wait(&self, wait: Option<String>) {
+        *self.0.startup_wait.locked() = wait;
+    }
+
+    fn startup_wait(&self) -> Option<String> {
+        self.0.startup_wait.locked().clone()
     }
 }
 
@@ -107,7 +126,12 @@ struct LogQuota {
 impl Problems {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Problems {
         let sections = ProblemKind::ALL.iter().map(|_| Mutex::default()).collect();
-        Problems(Arc::new(Register { clock, sections, has_join_tokens: AtomicBool::new(false) }))
+        Problems(Arc::new(Register {
+            clock,
+            sections,
+            has_join_tokens: AtomicBool::new(false),
+            startup_wait: Mutex::default(),
+        }))
     }
 
     /// Enters a problem, or prolongs the one with this kind and subject. Neither text may contain a secret.

@@ -35,6 +35,7 @@ use super::{Abort, BoxTask, Entropy, Given, Machine, Program, Spawn, Usage, Worl
 pub use clock::RealClock;
 pub use disk::RealDisk;
 pub use net::RealNetwork;
+pub(crate) use platform::systemd;
 pub use platform::{Signals, is_file_name, sync_dir};
 
 pub fn world() -> World {

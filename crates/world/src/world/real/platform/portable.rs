@@ -111,12 +111,29 @@ pub fn tick(next: Option<Instant>) -> Duration {
 /// All threads keep the priority of the process.
 pub fn lower_thread_priority() {}
 
-/// Does nothing: only systemd waits for this.
-///
-/// # Errors
-/// None on this platform.
-pub fn notify_ready() -> io::Result<()> {
-    Ok(())
+/// These systems have no systemd.
+pub mod systemd {
+    use std::io;
+
+    pub fn is_service() -> bool {
+        false
+    }
+
+    /// # Errors
+    /// None on this platform.
+    pub fn notify_ready() -> io::Result<()> {
+        Ok(())
+    }
+
+    /// # Errors
+    /// None on this platform.
+    pub fn notify_status(_status: &str) -> io::Result<()> {
+        Ok(())
+    }
+
+    pub fn is_journal<S>(_stream: S) -> bool {
+        false
+    }
 }
 
 /// Does nothing: the agent inherits no orphans on this platform.

@@ -2,8 +2,6 @@
 
 use std::fs;
 use std::io;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;
 
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -28,21 +26,6 @@ pub fn cpu_of(pid: u32) -> io::Result<Duration> {
 
 /// Linux always reports a hundred ticks per second.
 const TICK_MILLIS: u64 = 10;
-
-/// Tells the service manager that the agent is ready, if `NOTIFY_SOCKET` names one.
-///
-/// # Errors
-/// Its socket cannot be reached.
-pub fn notify_ready() -> io::Result<()> {
-    let socket = std::env::var_os("NOTIFY_SOCKET").unwrap_or_default();
-    match socket.as_encoded_bytes().strip_prefix(b"@") {
-        // The library takes a name in the abstract namespace for a path.
-        Some(name) => {
-            UnixDatagram::unbound()?.send_to_addr(b"READY=1\n", &SocketAddr::from_abstract_name(name)?).map(drop)
-        }
-        None => sd_notify::notify(&[sd_notify::NotifyState::Ready]),
-    }
-}
 
 /// Lets the other threads go first. On Linux, each thread has its own priority.
 pub fn lower_thread_priority() {
