@@ -1,4 +1,5 @@
-# Three servers on one machine. The API and the web page are at localhost:8500, and DNS at localhost:8600.
+# Three servers on one machine, without TLS for clients and without access control. compose.secure.yaml has both. The API
+# and the web page are at localhost:8500, and DNS at localhost:8600.
 #
 #   echo "QUORATE_KEY=$(head -c 32 /dev/urandom | base64)" > deploy/.env
 #   docker compose -f deploy/compose.yaml up --detach --wait
