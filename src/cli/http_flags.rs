@@ -162,7 +162,8 @@ impl HttpFlags {
         );
         ensure!(
             (cx.var)(BASIC_AUTH_VARIABLE).is_none(),
-            "{BASIC_AUTH_VARIABLE} is not saved in a context: unset it now, and set it for the later commands"
+            "{BASIC_AUTH_VARIABLE} is not saved in a context: unset it now. Later commands take it if the \
+             context is the current one, and ignore it with -context"
         );
         let address = self.given_address(cx)?.map(|(_, address)| with_scheme(cx, address)).transpose()?;
         let Files { ca_file, ca_path, cert_file, key_file } = self.files(cx);

@@ -112,5 +112,7 @@ pub(crate) const PROBLEM_LOG_LINES: usize = 10;
 pub(crate) const PROBLEM_LOG_WINDOW: Duration = Duration::from_secs(60);
 /// The least time between two lines about one subject whose cause changes, such as a client that lacks permissions.
 pub(crate) const PROBLEM_UPDATE: Duration = Duration::from_secs(15);
+/// The different causes that are kept of such a subject.
+pub(crate) const PROBLEM_CAUSES: usize = 4;
 /// How often a persistent problem is logged again, so that it also appears after a log rotation.
 pub(crate) const PROBLEM_REMINDER: Duration = Duration::from_secs(3600);

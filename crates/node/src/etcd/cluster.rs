@@ -3,7 +3,7 @@
 //! As with `/v1/status`, everybody may ask for the members. Clients do so before they log in.
 
 use super::messages::{Member, MemberListRequest, MemberListResponse};
-use super::status::Status;
+use super::status::{NO_LEADER, Status};
 use super::{Call, short_id};
 use crate::store::{ReadOptions, Server};
 
@@ -25,6 +25,10 @@ pub(super) async fn members(call: &Call, request: MemberListRequest) -> Result<M
         client_urls: url(id).into_iter().collect(),
         is_learner: !voter,
     };
-    let members = store.servers(true).await?.into_iter().map(member).collect();
+    let members = Vec::from_iter(store.servers(true).await?.into_iter().map(member));
+    // A server that has not joined yet does not know them.
+    if members.is_empty() {
+        return Err(NO_LEADER);
+    }
     Ok(MemberListResponse { header: call.service.current_header(), members })
 }

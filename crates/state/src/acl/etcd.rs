@@ -118,4 +118,20 @@ mod tests {
         assert!(rights(r#"acl = "read""#).demand_any(Resource::EtcdKey, Read).is_err());
         assert!(rights(r#"acl = "write" etcd_key "a" { policy = "deny" }"#).demand_range(&all, Read).is_err());
     }
+
+    #[test]
+    fn the_operator_learns_whether_one_key_a_range_or_any_key_is_needed() {
+        let none = Rights::new(Bearer::Anonymous, Rules::default(), Access::Deny);
+        let refusals = [
+            none.demand_range(&KeyRange::new(b"/a", b""), Read),
+            none.demand_range(&KeyRange::prefix(b"/a"), Read),
+            permit_empty_lease(&none, Write),
+        ];
+        let expected = [
+            r#"etcd_key:read on "/a""#,
+            r#"etcd_key:read on "/a" and the rest of the requested range (etcd_key_prefix)"#,
+            "etcd_key:write on at least one name",
+        ];
+        assert_eq!(refusals.map(|refusal| crate::internal::DeniedExt::missing(&refusal.unwrap_err())), expected);
+    }
 }

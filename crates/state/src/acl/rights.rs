@@ -258,7 +258,11 @@ impl Rights {
     /// The right is missing.
     pub fn demand_all(&self, resource: Resource, beginning: impl AsRef<[u8]>, wanted: Access) -> Result<(), Denied> {
         let allowed = self.allows_all(resource, beginning.as_ref(), wanted);
-        if allowed { Ok(()) } else { Err(self.denied(resource, beginning, wanted)) }
+        if allowed {
+            Ok(())
+        } else {
+            Err(Denied { extent: Extent::Prefix, ..self.denied(resource, beginning, wanted) })
+        }
     }
 
     /// Checks the right to all possible keys of a range of etcd's API.
@@ -266,10 +270,17 @@ impl Rights {
     /// # Errors
     /// The right is missing for one of them.
     pub fn demand_range(&self, range: &KeyRange, wanted: Access) -> Result<(), Denied> {
-        self.demand(Resource::EtcdKey, range.from.as_bytes(), wanted)?;
+        let first = self.demand(Resource::EtcdKey, range.from.as_bytes(), wanted);
         if range.end == End::Single {
-            return Ok(());
+            return first;
         }
+        first
+            .and_then(|()| self.demand_rest(range, wanted))
+            .map_err(|denied| Denied { extent: Extent::Range, ..denied })
+    }
+
+    /// Checks the keys of a range after its first.
+    fn demand_rest(&self, range: &KeyRange, wanted: Access) -> Result<(), Denied> {
         if let Some(ranges) = &self.0.ranges {
             let denied = || self.denied(Resource::EtcdKey, range.from.as_bytes(), wanted);
             return ranges.cover(range, wanted).then_some(()).ok_or_else(denied);
@@ -284,7 +295,10 @@ impl Rights {
     /// There is no such name.
     pub fn demand_any(&self, resource: Resource, wanted: Access) -> Result<(), Denied> {
         let is_allowed = self.boundaries(resource).any(|name| self.allows(resource, name, wanted));
-        if is_allowed { Ok(()) } else { self.demand(resource, "", wanted) }
+        if is_allowed {
+            return Ok(());
+        }
+        self.demand(resource, "", wanted).map_err(|denied| Denied { extent: Extent::Any, ..denied })
     }
 
     /// See [`Layers::readable`].
@@ -299,7 +313,7 @@ impl Rights {
 
     fn denied(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Denied {
         let name = resource.has_names().then(|| String::from_utf8_lossy(name.as_ref()).into_owned());
-        Denied { bearer: self.0.bearer.clone(), resource, name, wanted }
+        Denied { bearer: self.0.bearer.clone(), resource, name, wanted, extent: Extent::Name }
     }
 
     /// The default never allows access to tokens and policies, because whoever can change them can do everything.
@@ -339,9 +353,27 @@ pub struct Denied {
     resource: Resource,
     name: Option<String>,
     wanted: Access,
+    extent: Extent,
+}
+
+/// The names for which a request needs a right.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Extent {
+    Name,
+    Prefix,
+    /// All of a range that has the name.
+    Range,
+    /// Whichever one.
+    Any,
 }
 
 impl Denied {
+    /// The right, such as `key:write on "a"`.
+    fn right(&self) -> String {
+        let name = self.name.as_ref().map(|name| format!(" on {name:?}")).unwrap_or_default();
+        format!("{}:{}{name}", self.resource.name(), self.wanted.name())
+    }
+
     /// Whether the request had no token.
     pub fn is_anonymous(&self) -> bool {
         self.bearer == Bearer::Anonymous
@@ -352,7 +384,7 @@ impl Denied {
 pub trait DeniedExt {
     fn bearer(&self) -> &Bearer;
 
-    /// The right, such as `key:write on "a"`.
+    /// The right, and the kind of rule that gives it if that is not obvious.
     fn missing(&self) -> String;
 }
 
@@ -362,8 +394,13 @@ impl DeniedExt for Denied {
     }
 
     fn missing(&self) -> String {
-        let name = self.name.as_ref().map(|name| format!(" on {name:?}")).unwrap_or_default();
-        format!("{}:{}{name}", self.resource.name(), self.wanted.name())
+        let (right, word) = (self.right(), self.resource.name());
+        match self.extent {
+            Extent::Prefix if self.name.is_some() => format!("{right} and all below it ({word}_prefix)"),
+            Extent::Range => format!("{right} and the rest of the requested range ({word}_prefix)"),
+            Extent::Any if self.name.is_some() => format!("{word}:{} on at least one name", self.wanted.name()),
+            _ => right,
+        }
     }
 }
 
@@ -380,7 +417,7 @@ impl fmt::Display for Denied {
             Bearer::Recovery(agent) => write!(f, "the recovery token of agent {agent:?}")?,
             Bearer::Agent(agent) => write!(f, "the agent {agent:?} itself")?,
         }
-        write!(f, " lacks the right {}", self.missing())
+        write!(f, " lacks the right {}", self.right())
     }
 }
 

@@ -32,10 +32,10 @@ that describes an event, such as `unknown_token`, ends at most a minute after th
 One mistyped password or a port scan does not change the exit code of `quorate doctor`. When a client's token, password or TLS
 handshake is first refused, the command shows only a `NOTE` (`Transient` in JSON). If the same client fails again between 10 s
 and a minute later, the command reports a problem. A missing permission always stays a `NOTE`. If the same client is then refused
-something else, the log has another line for it, at most every 15 s.
+something else, the log has another line for it with its last four different refusals, at most every 15 s.
 
 A node lists up to 32 problems of each kind separately, such as 32 clients with a wrong password, and combines the rest as
-`others`. It logs up to ten new problems of each kind per minute.
+`others`. Of missing permissions it lists the newest 32 clients. It logs up to ten new problems of each kind per minute.
 
 Nodes fetch each other's problems over the gossip port. Without a gossip key, anybody who can join the cluster can read the
 reports.

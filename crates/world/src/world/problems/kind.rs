@@ -34,7 +34,7 @@ pub(super) struct Timing {
     pub ttl: Option<Duration>,
     /// It is transient until its reports span this time.
     pub grace: Duration,
-    /// Whether a new cause is logged too, and not only the first.
+    /// Whether a new cause is logged too, and not only the first. Such a kind keeps its newest subjects.
     pub logs_updates: bool,
 }
 

@@ -7,7 +7,7 @@ mod kind;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Display;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -27,7 +27,7 @@ pub struct Problem {
     pub kind: ProblemKind,
     /// The other side or the thing at fault, such as an address, a file or a limit.
     pub subject: String,
-    /// That of the last report.
+    /// That of the last report, or the last few different ones for a refused client.
     pub cause: String,
     /// The time since the first report.
     pub age: Duration,
@@ -100,6 +100,8 @@ struct Section {
 #[derive(Default)]
 struct Entry {
     cause: String,
+    /// If updates are logged: the last different causes, the oldest first. `cause` has all of them.
+    recent: VecDeque<String>,
     first: Instant,
     expires: Option<Instant>,
     reports: u64,
@@ -212,14 +214,19 @@ impl Section {
     fn report(&mut self, kind: ProblemKind, mut subject: String, mut cause: String, cure: &str, now: Instant) {
         self.retain(kind, now, |_, entry| !entry.has_expired(now));
         let mut timing = kind.timing();
-        if self.entries.len() >= limits::PROBLEM_SUBJECTS && !self.entries.contains_key(&subject) {
+        let is_full = self.entries.len() >= limits::PROBLEM_SUBJECTS && !self.entries.contains_key(&subject);
+        if is_full && timing.logs_updates {
+            // An operator looks for the client that has just failed.
+            let oldest = self.entries.iter().min_by_key(|(_, entry)| entry.expires).map(|(oldest, _)| oldest.clone());
+            self.retain(kind, now, |subject, _| Some(subject) != oldest.as_deref());
+        } else if is_full {
             cause = format!("the latest is {subject}: {cause}");
             subject = OVERFLOW.into();
             // Nobody resolves this subject.
             timing.ttl = Some(limits::PROBLEM_TTL);
         }
         let entry = self.entries.entry(subject.clone()).or_insert_with(|| Entry { first: now, ..Entry::default() });
-        entry.cause = cause;
+        entry.set_cause(cause, if timing.logs_updates { limits::PROBLEM_CAUSES } else { 1 });
         entry.expires = timing.ttl.map(|ttl| now + ttl);
         entry.reports += 1;
         entry.has_begun = now.since(entry.first) >= timing.delay;
@@ -239,6 +246,17 @@ impl Section {
 }
 
 impl Entry {
+    /// Keeps so many different causes, because a client can try what it does not need right after what it needs.
+    fn set_cause(&mut self, cause: String, kept: usize) {
+        if kept == 1 {
+            self.cause = cause;
+        } else if !self.recent.contains(&cause) {
+            self.recent.push_back(cause);
+            self.recent.drain(..self.recent.len().saturating_sub(kept));
+            self.cause = self.recent.make_contiguous().join("; ");
+        }
+    }
+
     fn has_expired(&self, now: Instant) -> bool {
         self.expires.is_some_and(|at| at <= now)
     }

@@ -86,12 +86,32 @@ fn a_client_with_many_refusals_is_logged_again_but_hides_no_other_client() {
         for key in 0..100 {
             noisy.iter().for_each(|client| problems.report(PermissionDenied, client, format!("{round}/{key}")));
         }
-        assert_eq!(logged("a"), format!("{round}/0"));
+        assert!(logged("a").ends_with(&format!("{round}/0")));
         pass(limits::PROBLEM_UPDATE);
     }
     problems.sweep();
-    assert_eq!([logged("a"), logged("d")], ["2/99", "2/0"], "the updates have used up their quota");
+    assert_eq!(
+        [logged("a"), logged("d")],
+        ["2/96; 2/97; 2/98; 2/99", "1/97; 1/98; 1/99; 2/0"],
+        "the updates have used up their quota"
+    );
     problems.report(PermissionDenied, "quiet", "its key");
     assert_eq!(logged("quiet"), "its key");
     assert!(problems.list().iter().all(|problem| problem.is_transient));
+}
+
+#[test]
+fn a_needless_refusal_hides_no_needed_one_and_old_clients_hide_no_new_one() {
+    let (problems, pass) = register();
+    for client in 0..2 * limits::PROBLEM_SUBJECTS {
+        problems.report(PermissionDenied, client, "some key");
+        pass(Duration::from_millis(1));
+    }
+    ["probe", "needed", "probe"].iter().for_each(|key| problems.report(PermissionDenied, "new", key));
+    let listed = problems.list();
+    assert_eq!(listed.len(), limits::PROBLEM_SUBJECTS);
+    assert!(
+        listed.iter().any(|problem| (&*problem.subject, &*problem.cause) == ("new", "probe; needed")),
+        "{listed:?}"
+    );
 }
