@@ -217,6 +217,8 @@ pub(crate) const PROBE_HEAD: usize = MIB;
 pub(crate) const REGISTRATION_MEMORY_DIVISORS: [u64; 2] = [16, 4];
 /// A registration takes about this many times the length of its JSON in memory.
 pub(crate) const REGISTRATION_COPIES: usize = 3;
+/// An agent syncs registrations with about this much memory at once.
+pub(crate) const TOLD_BYTES: usize = 4 * MIB;
 /// The file of registrations is written in pieces of about this size.
 pub(crate) const REGISTRATIONS_PIECE: usize = 256 * KIB;
 /// The outputs of all checks that an agent stores for its next start. Further checks begin without an output.

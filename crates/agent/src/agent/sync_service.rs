@@ -16,6 +16,7 @@ use futures_util::future::select;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_base::internal::probe;
 use quorate_cluster::internal::{AuthorizedStoreExt, TypedCall};
+use quorate_state::internal::CatalogExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::calls::{Cursor, NodePage, ReadNode, ReadNodeRequest, Response, Sender};
@@ -273,9 +274,20 @@ impl SyncService {
         Some(Distant::new(self.context.diversion()?.clone(), &self.context.identity.datacenter))
     }
 
-    async fn read_whole(&self, node: &str, stale: bool, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
-        let request = ReadNodeRequest { sender: self.own(token), node: node.into(), stale, index, after: None };
+    async fn read_whole(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError> {
+        let request =
+            ReadNodeRequest { sender: self.own(token), node: node.into(), stale: true, index: 0, after: None };
         Ok(self.read(request, None).await?.into_view())
+    }
+
+    /// Shares the rows with the state if the token may read all, because one node can have most of a server's data.
+    async fn watch_here(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
+        let (seen, authorizer, caller) = self.read_catalog(self.own(token), node, false, index).await?;
+        if reads_all(&seen.catalog, &authorizer, node) {
+            return Ok(NodeView { seen: Seen { catalog: seen.catalog.rows_on(node), ..seen }, filtered: false });
+        }
+        let rows = page(&seen.catalog, &authorizer, node, None, None);
+        Ok(NodePage { index: seen.index, epoch: seen.epoch, filtered: caller.filtered().get(), ..rows }.into_view())
     }
 
     /// Runs a blocking read here. While this server lags, the other servers answer it.
@@ -317,15 +329,19 @@ impl Servers for SyncService {
 
     async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
         let remote = |servers: Distant| async move { servers.watch_node(node, index, token).await };
-        self.here_or_remote(|| self.read_whole(node, false, index, token), remote).await
+        self.here_or_remote(|| self.watch_here(node, index, token), remote).await
     }
 
     async fn refresh_node(&self, node: &str, copy: &Seen, stale: bool, token: &Secret) -> Result<NodeView, SyncError> {
+        // What `watch_here` has shared takes no delta.
+        if !stale {
+            return self.watch_node(node, copy.index, token).await;
+        }
         let here = || async move {
             let response = self.read_delta(ReadNodeDeltaRequest::new(self.own(token), node, copy, stale)).await?;
             match response.apply(node, copy) {
                 Some(view) => Ok(view),
-                None => self.read_whole(node, stale, 0, token).await,
+                None => self.read_whole(node, token).await,
             }
         };
         let remote = |servers: Distant| async move { servers.refresh_node(node, copy, stale, token).await };
@@ -335,7 +351,7 @@ impl Servers for SyncService {
     async fn read_node(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError> {
         match self.remote() {
             Some(remote) => remote.read_node(node, token).await,
-            None => self.read_whole(node, true, 0, token).await,
+            None => self.read_whole(node, token).await,
         }
     }
 
@@ -375,9 +391,12 @@ fn encoded_size(value: &impl Stored) -> usize {
 
 /// A delta counts all rows of the node and names the removed ones, so it needs the right to read every service.
 fn delta(catalog: &Catalog, sees: &Authorizer, node: &str, since: u64) -> Option<NodeDelta> {
-    let reads_all =
-        sees.node(&catalog.node(node)?.node.name) && sees.rights().allows_all(Resource::Service, "", Access::Read);
-    reads_all.then(|| catalog.node_delta(node, since, limits::NODE_PAGE))?
+    reads_all(catalog, sees, node).then(|| catalog.node_delta(node, since, limits::NODE_PAGE))?
+}
+
+fn reads_all(catalog: &Catalog, sees: &Authorizer, node: &str) -> bool {
+    catalog.node(node).is_some_and(|row| sees.node(&row.node.name))
+        && sees.rights().allows_all(Resource::Service, "", Access::Read)
 }
 
 /// The rows of a node after a cursor. With a size, the page ends with the row that fills it.

@@ -278,6 +278,11 @@ impl<R: Row> Table<R> {
         }
     }
 
+    /// Shares the rows with a prefix. The result has no digest and no size, so it must never be changed.
+    pub fn part(&self, prefix: &[u8]) -> Table<R> {
+        Table { rows: self.rows.part(prefix), ..Table::default() }
+    }
+
     /// Replaces some rows, their keys and their paths by equal copies. A row without a `copy` stays.
     pub fn relocate(&mut self, Portion { after, bytes, moved }: Portion<'_>, copy: &dyn Fn(&R) -> Option<R>) {
         let (old, mut visited) = (self.rows.clone(), 0);

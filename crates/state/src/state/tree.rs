@@ -272,6 +272,11 @@ impl<V: Dated> Tree<V> {
         Some(old)
     }
 
+    /// The values with a prefix. It shares them with this tree, so the cost does not depend on their number.
+    pub fn part(&self, prefix: &[u8]) -> Tree<V> {
+        Tree { root: self.under(prefix).cloned() }
+    }
+
     /// Removes the values with a prefix, and returns them. The cost does not depend on their number.
     pub fn split_off(&mut self, prefix: &[u8]) -> Tree<V> {
         let Some(removed) = self.under(prefix).cloned() else { return Tree::default() };

@@ -27,6 +27,11 @@ impl Room {
         }
     }
 
+    /// 0 for an item of the configuration.
+    pub fn size(&self, item: &Item) -> usize {
+        self.sizes.get(item).copied().unwrap_or(0)
+    }
+
     pub fn free(&mut self, item: &Item) {
         self.used -= self.sizes.remove(item).unwrap_or(0);
     }
@@ -57,7 +62,7 @@ impl Local {
             let text = format!("an agent has at most {} services and checks", limits::AGENT_ITEMS);
             return Err(Refused::Denied(text));
         }
-        let old: usize = sizes.iter().filter_map(|(item, _)| self.room.sizes.get(item)).sum();
+        let old: usize = sizes.iter().map(|(item, _)| self.room.size(item)).sum();
         let growth = sizes.iter().map(|(_, size)| size).sum::<usize>().saturating_sub(old);
         let is_limited = growth > 0 && matches!(origin, Origin::New(Source::Program));
         match self.room.most.filter(|most| is_limited && self.room.used + growth > *most) {
@@ -94,5 +99,16 @@ mod tests {
         local.maintain(Some("s1"), Some("upgrade"), now).unwrap();
         (0..4).for_each(|number| local.deregister(&format!("s{number}"), now).unwrap());
         assert_eq!((local.room.used, local.room.sizes.len()), (0, 0));
+    }
+
+    #[test]
+    fn large_services_are_synced_a_few_at_a_time() {
+        let (mut local, now) = (Local::new("n".into(), Default::default()), Instant(0));
+        for number in 0..40 {
+            let service = json!({"Name": format!("s{number}"), "Tags": ["t".repeat(limits::TOLD_BYTES / 50)]});
+            local.register(from_value(service).unwrap(), Source::Program, false, now).unwrap();
+        }
+        let services = |items: Vec<Item>| items.iter().filter(|item| matches!(item, Item::Service(_))).count();
+        assert_eq!([(); 3].map(|()| services(local.unsent(now, 100))), [17, 17, 6]);
     }
 }

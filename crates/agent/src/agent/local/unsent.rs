@@ -106,10 +106,15 @@ impl Local {
     /// Takes the items that are due, about `most` of them. A service comes with its checks, so that nobody sees it
     /// without them. If sending fails, call [`tell`](Local::tell) again.
     pub fn unsent(&mut self, now: Instant, most: usize) -> Vec<Item> {
-        let mut taken = Vec::new();
-        while taken.len() < most && self.next_unsent().is_some_and(|when| when <= now) {
+        // Each item is copied several times on its way, so many large ones would double the memory of an agent.
+        let (mut taken, mut bytes) = (Vec::new(), 0);
+        while taken.len() < most
+            && bytes < crate::limits::TOLD_BYTES
+            && self.next_unsent().is_some_and(|when| when <= now)
+        {
             let Some((_, item)) = self.unsent.order.remove_min() else { break };
             self.unsent.times.remove(&item);
+            bytes += self.room.size(&item);
             let service = if let Item::Service(id) = &item { Some(id.clone()) } else { None };
             taken.push(item);
             let checks = service.map(|service| self.ids_under(&service)).unwrap_or_default();
