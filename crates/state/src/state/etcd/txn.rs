@@ -1,6 +1,6 @@
 //! Transactions, and the rules that they must keep whatever the state is.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -106,13 +106,17 @@ pub enum Invalid {
 /// What a list of operations can write.
 #[derive(Default)]
 struct Writes<'a> {
-    puts: BTreeSet<&'a Key>,
+    /// Each key, and whether a put keeps its old value or lease.
+    puts: BTreeMap<&'a Key, bool>,
     deletions: Vec<&'a KeyRange>,
 }
 
 impl Writes<'_> {
-    fn covers(&self, key: &Key) -> bool {
-        self.puts.contains(key) || self.deletions.iter().any(|range| range.contains(key.as_bytes()))
+    /// etcd overlooks a deletion without an end. That counts here only if it could take what the put keeps, where etcd
+    /// panics.
+    fn collides_with(&self, key: &Key, keeps_old: bool) -> bool {
+        let deletes = |range: &&KeyRange| range.contains(key.as_bytes()) && (keeps_old || range.end != End::Open);
+        self.puts.contains_key(key) || self.deletions.iter().any(deletes)
     }
 }
 
@@ -185,8 +189,8 @@ impl Txn {
         Ok(next)
     }
 
-    /// Refuses exactly what etcd refuses, because clients such as Dapr depend on the gaps in its rule. etcd compares each
-    /// put with the writes that it has collected so far, and overlooks a deletion without an end.
+    /// Follows etcd's rule with its gaps, because clients such as Dapr depend on them. etcd compares each put only with
+    /// the writes that it has collected so far.
     fn writes<'a>(&'a self, branch: &'a [Op]) -> Result<Writes<'a>, Invalid> {
         let mut in_etcds_order = Vec::from_iter(branch);
         in_etcds_order.sort_by_key(|operation| match operation {
@@ -198,19 +202,21 @@ impl Txn {
         for operation in in_etcds_order {
             let mut own = Writes::default();
             match operation {
-                Op::Put(put) => drop(own.puts.insert(&put.key)),
-                Op::Delete { range, .. } if range.end != End::Open => own.deletions.push(range),
-                Op::Range(_) | Op::Delete { .. } => {}
+                Op::Range(_) => {}
+                Op::Put(put) => drop(own.puts.insert(&put.key, put.value.is_none() || put.lease.is_none())),
+                Op::Delete { range, .. } => own.deletions.push(range),
                 // Only one of its branches is taken, so they cannot collide with each other.
                 Op::Txn(nested) => {
                     let Block { success, failure, .. } = &self.0[*nested as usize];
                     let failure = self.writes(failure)?;
                     own = self.writes(success)?;
-                    own.puts.extend(failure.puts);
+                    for (key, keeps_old) in failure.puts {
+                        *own.puts.entry(key).or_default() |= keeps_old;
+                    }
                     own.deletions.extend(failure.deletions);
                 }
             }
-            if own.puts.iter().any(|key| all.covers(key)) {
+            if own.puts.iter().any(|(key, keeps_old)| all.collides_with(key, *keeps_old)) {
                 return Err(Invalid::DuplicateKey);
             }
             all.puts.extend(own.puts);
