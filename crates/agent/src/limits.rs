@@ -109,6 +109,9 @@ pub(crate) const MIN_BACKUP_INTERVAL: Duration = Duration::from_secs(1);
 /// The default of `backup.retain`, as in Consul's snapshot agent, and its largest value.
 pub(crate) const BACKUPS_RETAINED: i64 = 30;
 pub(crate) const MAX_BACKUPS_RETAINED: i64 = 100_000;
+/// The free space that backups leave on the disk of the data, beyond what the server needs. The data can grow into it until
+/// the next backup.
+pub(crate) const BACKUP_MARGIN: u64 = 64 << 20;
 /// The pause after a failed scheduled backup doubles from the first value to the second.
 pub(crate) const BACKUP_RETRY: Duration = Duration::from_secs(1);
 pub(crate) const MAX_BACKUP_RETRY: Duration = Duration::from_secs(10 * 60);

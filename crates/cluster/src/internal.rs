@@ -10,6 +10,7 @@ pub use crate::budget::eviction::{KeptView, evicted, on_pressure};
 pub use crate::budget::ext::{AccountExt, client_connections, is_free};
 pub use crate::gossip::keyring::KEYRING_FILE;
 pub use crate::raft::membership::cluster::NODE_ID_FILE;
+pub use crate::raft::room::DiskNeeds;
 pub use crate::rpc::call::TypedCall;
 pub use crate::rpc::table::{CallType, StreamType};
 pub use crate::store::authorized::{AuthorizedStoreExt, AuthorizedStreamExt, DenialReporter, Writer};

@@ -301,6 +301,8 @@ pub(crate) const COMPACTION_RETRY: Duration = Duration::from_secs(60);
 /// How often a server reads the free space of its disk, besides after each checkpoint. While it refuses growth for lack of
 /// space, it also writes checkpoints this often, so that deletions make room.
 pub(crate) const DISK_POLL: Duration = Duration::from_secs(1);
+/// Free disk space in bytes that a server needs for its Raft log, in addition to the space for another checkpoint.
+pub(crate) const DISK_HEADROOM: u64 = 256 * MIB as u64;
 /// Free space that growth leaves for deletions, besides a log segment and the old values that deletions add to the histories.
 pub(crate) const DELETION_RESERVE: u64 = 16 * MIB as u64;
 /// Free space that a byte of log can take until it is compacted: itself, its row and the row's old value in the checkpoint, and

@@ -497,8 +497,6 @@ pub(crate) const MEMORY_INTERVAL: Duration = Duration::from_secs(20);
 pub(crate) const IMPORTER_SILENCE: Duration = Duration::from_secs(45);
 /// Usage of this percentage of a limit is reported as a problem.
 pub(crate) const NEAR_LIMIT_PERCENT: u64 = 80;
-/// Free disk space in bytes that a server needs for its Raft log, in addition to the space for another checkpoint.
-pub(crate) const DISK_HEADROOM: u64 = 256 << 20;
 
 // --- Sessions and locks ----------------------------------------------------------------------------------------------
 

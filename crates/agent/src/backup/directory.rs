@@ -6,15 +6,18 @@
 //!
 //! A server cannot read the cluster's id in an encrypted backup. So its name has the whole id, and ends in `.snap.age`.
 
+use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_cluster::internal::DiskNeeds;
 use quorate_cluster::internal::details::DETAIL_BACKUPS;
 use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
 use uuid::Uuid;
 
+use super::space::Allowance;
 use super::writing::Encryption;
 use super::{Decoder, Encoder, Reader};
 use crate::api::problem::BackupFile;
@@ -41,6 +44,8 @@ pub(super) struct Directory {
     cluster: Uuid,
     /// Those of new backups. Retention counts both kinds, so the plain ones go away after a change.
     recipients: Option<Recipients>,
+    /// The data directory, and what the server needs on its disk.
+    data: Option<(PathBuf, DiskNeeds)>,
 }
 
 /// One backup. The revision orders them, because the clock can go back.
@@ -64,11 +69,16 @@ pub(super) struct Listing {
 impl Directory {
     pub fn new(world: &World, dir: &Path, datacenter: &str, node: &str, cluster: Uuid) -> Directory {
         let owner = format!("{datacenter}-{}-{:08x}", utf8_percent_encode(node, ESCAPED), cluster.as_fields().0);
-        Directory { world: world.clone(), dir: dir.into(), owner, cluster, recipients: None }
+        Directory { world: world.clone(), dir: dir.into(), owner, cluster, recipients: None, data: None }
     }
 
     pub fn with_recipients(self, recipients: Option<Recipients>) -> Directory {
         Directory { recipients, ..self }
+    }
+
+    /// New backups leave the server what it needs, if they are on the disk of its data.
+    pub fn beside(self, data_dir: &Path, needs: DiskNeeds) -> Directory {
+        Directory { data: Some((data_dir.into(), needs)), ..self }
     }
 
     pub fn path(&self, entry: Entry) -> PathBuf {
@@ -122,13 +132,36 @@ impl Directory {
     pub async fn newest(&self, entries: &[Entry]) -> Vec<(Entry, BackupFile)> {
         let mut files = Vec::new();
         for entry in entries.iter().rev().take(DETAIL_BACKUPS) {
-            let Ok(opened) = self.world.disk.open(&self.path(*entry), OpenMode::Read).await else { continue };
-            let Ok(size) = opened.size().await else { continue };
+            let Ok(size) = self.size(*entry).await else { continue };
             let mut file = BackupFile::default();
             (file.name, file.time, file.size) = (self.name(*entry), date(entry.time.0 / 1000), size);
             files.push((*entry, file));
         }
         files
+    }
+
+    async fn size(&self, entry: Entry) -> io::Result<u64> {
+        self.world.disk.open(&self.path(entry), OpenMode::Read).await?.size().await
+    }
+
+    /// `None` unless the backups are on the disk of the data.
+    async fn allowance(&self) -> Option<Allowance> {
+        let (data_dir, needs) = self.data.as_ref()?;
+        Allowance::measure(&self.world, &self.dir, data_dir, *needs).await
+    }
+
+    /// Whether another backup of this size would replace older ones for lack of room.
+    pub async fn is_crowded(&self, bytes: u64) -> bool {
+        self.allowance().await.is_some_and(|allowance| !allowance.has_room_for(bytes))
+    }
+
+    /// The backups with their sizes, the oldest first. It leaves out those that cannot be opened.
+    async fn sizes(&self) -> Result<VecDeque<(Entry, u64)>> {
+        let mut sizes = VecDeque::new();
+        for entry in self.list().await?.entries {
+            sizes.extend(self.size(entry).await.ok().map(|size| (entry, size)));
+        }
+        Ok(sizes)
     }
 
     /// A recovery keeps the part of the id that is in the name, so the content decides. A damaged file goes by its name.
@@ -161,6 +194,12 @@ impl Directory {
 
     async fn write_verified(&self, path: &Path, backup: Box<Backup>, progress: Progress<'_>) -> Result<u64> {
         let unwritten = |error: io::Error| self.failed("write", path, &error);
+        let mut allowance = self.allowance().await;
+        if let Some(allowance) = &mut allowance {
+            allowance.offer(self.sizes().await?);
+        }
+        // Even an empty file can need room.
+        self.make_room(&mut allowance, 0).await?;
         // The file comes first, so that the next process finds it if the work ends this one.
         let file = self.world.disk.open(path, OpenMode::Create).await.map_err(unwritten)?;
         let (mut encoder, mut size) = (Encoder::new(&self.world, backup, progress).await?, 0);
@@ -170,6 +209,7 @@ impl Directory {
                 piece = encryption.encrypt(piece.into()).await?;
             }
             let len = piece.len() as u64;
+            self.make_room(&mut allowance, len).await?;
             file.write_at(size, piece).await.map_err(unwritten)?;
             size += len;
             progress();
@@ -179,6 +219,7 @@ impl Directory {
         if let Some(encryption) = encryption {
             let (last, of_file) = encryption.finish().await?;
             let len = last.len() as u64;
+            self.make_room(&mut allowance, len).await?;
             file.write_at(size, last).await.map_err(unwritten)?;
             (size, receipt) = (size + len, Some(of_file));
         }
@@ -188,6 +229,17 @@ impl Directory {
         let matches = receipt.matches(&self.world, path, progress).await;
         let matches = matches.map_err(|error| self.failed("read", path, &error))?;
         if matches { Ok(size) } else { Err(damaged(path, "it differs from what was written")) }
+    }
+
+    /// Removes old backups until so many more bytes fit, or fails if they would take the server's reserve.
+    async fn make_room(&self, allowance: &mut Option<Allowance>, bytes: u64) -> Result<()> {
+        let Some(allowance) = allowance else { return Ok(()) };
+        while let Some(oldest) = allowance.next_to_remove(bytes) {
+            let path = self.path(oldest);
+            self.remove(&path).await?;
+            tracing::warn!(file = %path.display(), "removed the oldest backup, to leave room for the server's data");
+        }
+        allowance.spend(bytes).await
     }
 
     async fn verify(&self, path: &Path, progress: Progress<'_>) -> Result<()> {

@@ -5,14 +5,15 @@
 //! server that is cut off cannot replace good backups with stale ones. A failure never stops the server. A
 //! rotation makes the next backup due at once (`secrets.rs`).
 //!
-//! Start with [`start`]. `directory.rs` has the files. `steps.rs` also serves the API and the command line, and so
-//! do `writing.rs`, which encrypts, and `reading.rs`, which decrypts.
+//! Start with [`start`]. `directory.rs` has the files, and `space.rs` leaves the server's data its room. `steps.rs` also
+//! serves the API and the command line, and so do `writing.rs`, which encrypts, and `reading.rs`, which decrypts.
 
 mod buffer;
 pub(crate) mod details;
 mod directory;
 pub(crate) mod reading;
 mod secrets;
+mod space;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -24,6 +25,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use quorate_cluster::internal::StoreExt;
 use tracing::{error, info, warn};
 use uuid::Uuid;
 
@@ -217,8 +219,24 @@ impl Backups {
             error!(%error, "cannot remove an old backup");
         }
         // If the directory cannot be listed, the removal has reported that.
-        let _ = self.survey(&directory).await;
+        if let Ok(listing) = self.survey(&directory).await {
+            self.report_room(&directory, listing.entries.len(), bytes).await;
+        }
         Ok(())
+    }
+
+    /// Reports it if the disk of the data has room for fewer backups of this size than the setting asks for.
+    async fn report_room(&self, directory: &Directory, count: usize, bytes: u64) {
+        let BackupSchedule { dir, retain, .. } = &self.schedule;
+        if count < *retain && directory.is_crowded(bytes).await {
+            let cause = format!(
+                "beside the data, the disk has room for only {count} of the {retain} backups of backup.retain, so the oldest \
+                 are removed early. You can also lower that setting, or set backup.dir to another disk"
+            );
+            self.world.problems().report(ProblemKind::DiskLow, dir.display(), cause);
+        } else {
+            self.world.problems().resolve(ProblemKind::DiskLow, dir.display());
+        }
     }
 
     async fn note_secrets(&self, new: SavedSecrets) {
@@ -245,6 +263,7 @@ impl Backups {
         let identity = self.store.identity();
         Directory::new(&self.world, &self.schedule.dir, &identity.datacenter, &identity.name, cluster)
             .with_recipients(self.schedule.recipients.clone())
+            .beside(self.schedule.data_dir(), self.store.disk_needs())
     }
 
     fn status(&self) -> MutexGuard<'_, Status> {

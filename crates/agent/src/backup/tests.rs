@@ -10,6 +10,7 @@ use std::time::Duration;
 use age::secrecy::ExposeSecret;
 use async_trait::async_trait;
 use bytes::Bytes;
+use quorate_cluster::internal::DiskNeeds;
 use uuid::Uuid;
 
 use super::directory::{Directory, Entry, Listing};
@@ -45,11 +46,23 @@ async fn names(disk: &MemoryDisk) -> Vec<String> {
     disk.list(Path::new("/b")).await.unwrap()
 }
 
+async fn used(disk: &MemoryDisk) -> u64 {
+    let mut bytes = 0;
+    for name in names(disk).await {
+        bytes += disk.open(&Path::new("/b").join(name), OpenMode::Read).await.unwrap().size().await.unwrap();
+    }
+    bytes
+}
+
 #[derive(Clone, Copy, PartialEq)]
 enum Fault {
     Full,
     FailedSync,
     FlippedBit,
+    /// Writes succeed, and the disk of `/b` and `/data` has so many bytes for the files of `/b`.
+    Capacity(u64),
+    /// Writes succeed, and so many bytes are free whatever is removed.
+    KeepsRemoved(u64),
 }
 
 /// A disk or a file that fails when it is written.
@@ -69,7 +82,7 @@ impl File for Faulty<Arc<dyn File>> {
             Fault::Full => bytes.truncate(half),
             Fault::FlippedBit if bytes.is_empty() => {}
             Fault::FlippedBit => bytes[half] ^= 1,
-            Fault::FailedSync => {}
+            Fault::FailedSync | Fault::Capacity(_) | Fault::KeepsRemoved(_) => {}
         }
         self.0.write_at(offset, bytes).await?;
         if self.1 == Fault::Full { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
@@ -104,6 +117,14 @@ impl Disk for Faulty<MemoryDisk> {
     }
     async fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
         self.0.lock(path).await
+    }
+    async fn available_bytes(&self, dir: &Path) -> io::Result<Option<u64>> {
+        Ok(match self.1 {
+            _ if dir == Path::new("/another-disk") => Some(1),
+            Fault::Capacity(bytes) => Some(bytes - used(&self.0).await),
+            Fault::KeepsRemoved(free) => Some(free),
+            _ => None,
+        })
     }
 }
 
@@ -209,6 +230,44 @@ fn retention_keeps_the_backups_from_before_a_recovery_and_those_that_it_cannot_r
             assert_eq!(directory.list().await.unwrap().entries, [entry]);
         }
         assert_eq!(of(CLUSTER).list().await.unwrap().entries, [before]);
+    });
+    run.unwrap();
+}
+
+#[test]
+fn a_backup_on_the_disk_of_the_data_replaces_the_oldest_and_never_takes_the_reserve() {
+    const NEEDS: DiskNeeds = DiskNeeds { reserve: 1 << 20, recommended: 2 << 20 };
+    const WANTED: u64 = NEEDS.recommended + crate::limits::BACKUP_MARGIN;
+    const OLD: u64 = 100_000;
+    let capacity = |free| Fault::Capacity(4 * OLD + free);
+    // The disk, the data directory, the old backups that stay, and whether the new one is written.
+    let cases: [(Fault, &str, &[u64], bool); 9] = [
+        (capacity(WANTED + OLD), "/data", &[1, 2, 3, 4], true),
+        (capacity(WANTED), "/data", &[2, 3, 4], true),
+        (capacity(WANTED - OLD), "/data", &[3, 4], true),
+        (Fault::KeepsRemoved(WANTED), "/data", &[2, 3, 4], true),
+        (capacity(NEEDS.reserve - OLD), "/data", &[4], true),
+        (capacity(NEEDS.reserve - 3 * OLD + 10), "/data", &[4], false),
+        (Fault::KeepsRemoved(NEEDS.reserve + 10), "/data", &[4], false),
+        (capacity(0), "/data", &[1, 2, 3, 4], false),
+        (capacity(OLD), "/another-disk", &[1, 2, 3, 4], true),
+    ];
+    let run = real::block_on(async |world| {
+        for (number, (fault, data_dir, kept, is_written)) in cases.into_iter().enumerate() {
+            let disk = MemoryDisk::default();
+            let directory = directory(&world, Faulty(disk.clone(), fault)).beside(Path::new(data_dir), NEEDS);
+            for revision in 1..=4 {
+                let path = directory.path(Entry { revision, time: WallTime(1000), is_encrypted: false });
+                disk.open(&path, OpenMode::Create).await.unwrap().write_at(0, vec![0; OLD as usize]).await.unwrap();
+            }
+            let written = directory.write(backup(9), WallTime(MORNING), &|| {}).await;
+            assert_eq!(written.is_ok(), is_written, "case {number}: {written:?}");
+            assert!(written.err().is_none_or(|error| error.to_string().contains("keeps the last 1 MiB")));
+            let Listing { mut entries, interrupted, .. } = directory.list().await.unwrap();
+            entries.retain(|entry| entry.time != WallTime(MORNING));
+            assert_eq!(Vec::from_iter(entries.iter().map(|entry| entry.revision)), kept, "case {number}");
+            assert!(!interrupted, "case {number}");
+        }
     });
     run.unwrap();
 }

@@ -26,6 +26,12 @@ pub struct BackupSchedule {
     pub(crate) secrets_file: PathBuf,
 }
 
+impl BackupSchedule {
+    pub(crate) fn data_dir(&self) -> &Path {
+        self.secrets_file.parent().unwrap_or(&self.secrets_file)
+    }
+}
+
 /// Reads the settings. `None` if this node writes no backups.
 pub(super) fn read(read: &Read, server: bool, data_dir: Option<&Path>) -> Result<Option<BackupSchedule>> {
     let Some(dir) = read.text(DIR).filter(|dir| !dir.is_empty()).map(PathBuf::from) else {

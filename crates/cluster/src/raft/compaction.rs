@@ -129,9 +129,14 @@ async fn measure(server: &Inner, checkpointer: &Checkpointer) -> Option<Sizes> {
     let Some((free, compaction)) = checkpointer.store.space().await else { return Some(sizes) };
     // The log counts as spare, because its bounds come from that.
     let log = server.wal.disk_bytes_from(0).saturating_sub(server.links.retention.limits.keep);
-    let reserve = server.wal.segment_bytes() as u64 + deletion_bytes(&server.published.view().state);
+    let reserve = deletion_reserve(server);
     let deficit = (compaction + reserve).saturating_sub(free + log);
     Some(Sizes { compaction, free, deficit, spare: Some((free + log).saturating_sub(compaction + reserve)), ..sizes })
+}
+
+/// The free space that is kept for deletions: for their log, and for their checkpoint.
+pub(super) fn deletion_reserve(server: &Inner) -> u64 {
+    server.wal.segment_bytes() as u64 + deletion_bytes(&server.published.view().state)
 }
 
 /// What deletions can add to a checkpoint before a compaction removes their rows.
@@ -166,6 +171,7 @@ fn disk_room(server: &Inner, sizes: Sizes, checkpoint: Option<LogId>) -> DiskRoo
         retainable,
         missing,
         reclaimable: 0,
+        compaction: sizes.compaction,
         fault,
     }
 }

@@ -56,7 +56,7 @@ mod reads;
 pub mod recovery;
 mod relocation;
 mod retention;
-mod room;
+pub(crate) mod room;
 mod runtime;
 mod service;
 mod snapshot;

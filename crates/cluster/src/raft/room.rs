@@ -13,6 +13,7 @@ use std::time::Duration;
 use quorate_base::internal::probe;
 use quorate_state::internal::StateExt;
 
+use super::compaction::deletion_reserve;
 use super::types::to_position;
 use super::{Inner, Raft};
 use crate::busy;
@@ -60,7 +61,18 @@ pub(super) struct DiskRoom {
     pub missing: u64,
     /// What a compaction would free.
     pub reclaimable: u64,
+    /// The free space that it would need.
+    pub compaction: u64,
     pub fault: Option<Error>,
+}
+
+/// How many bytes a server needs free on the disk of its data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DiskNeeds {
+    /// With less, it may refuse growth.
+    pub reserve: u64,
+    /// With less, a snapshot from the leader may not fit, and the server reports that.
+    pub recommended: u64,
 }
 
 #[derive(Default)]
@@ -227,10 +239,14 @@ impl Raft {
         self.inner.room.wake.notify_one();
     }
 
-    /// The room on the disk that this server frees by itself when it needs it.
-    pub(crate) fn reclaimable_disk_bytes(&self) -> u64 {
-        let checkpoint = self.inner.room.disk.locked().reclaimable;
-        checkpoint + self.inner.wal.disk_bytes_from(0)
+    pub(crate) fn disk_needs(&self) -> DiskNeeds {
+        let DiskRoom { reclaimable, compaction, .. } = *self.inner.room.disk.locked();
+        // A snapshot is written beside the old checkpoint. The server frees replaced rows and old log by itself.
+        let for_snapshot = self.view().state.total_bytes() + limits::DISK_HEADROOM;
+        DiskNeeds {
+            reserve: compaction + deletion_reserve(&self.inner) + limits::LOG_DISK_FACTOR * limits::MIN_LOG_ROOM,
+            recommended: for_snapshot.saturating_sub(reclaimable + self.inner.wal.disk_bytes_from(0)),
+        }
     }
 
     /// Lets a writer that must not be refused wait for checkpoints a little longer than others.

@@ -4,6 +4,7 @@ use std::borrow::Borrow;
 
 use super::Store;
 use crate::error::Result;
+use crate::raft::room::DiskNeeds;
 use crate::state::refusal::TypedResponse;
 use crate::state::{Command, GuardedOrigin, LogTime};
 
@@ -19,8 +20,7 @@ pub trait StoreExt {
         command: impl Borrow<Command>,
     ) -> impl Future<Output = Result<TypedResponse>>;
 
-    /// The room on the disk that this server frees by itself when it needs it.
-    fn reclaimable_disk_bytes(&self) -> u64;
+    fn disk_needs(&self) -> DiskNeeds;
 
     /// The log time of this moment, if this server leads.
     fn log_now(&self) -> Option<LogTime>;
@@ -33,8 +33,8 @@ pub trait StoreExt {
 }
 
 impl StoreExt for Store {
-    fn reclaimable_disk_bytes(&self) -> u64 {
-        self.inner.raft.reclaimable_disk_bytes()
+    fn disk_needs(&self) -> DiskNeeds {
+        self.inner.raft.disk_needs()
     }
 
     fn log_now(&self) -> Option<LogTime> {

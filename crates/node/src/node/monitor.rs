@@ -205,14 +205,14 @@ impl Monitor {
         let Some((store, dir)) = self.context.backend.store().zip(self.data_dir.as_ref()) else { return };
         let world = &self.context.world;
         loop {
-            // A snapshot from the leader is written beside the old checkpoint.
-            let needed = store.here(State::total_bytes) + limits::DISK_HEADROOM;
-            let needed = needed.saturating_sub(store.reclaimable_disk_bytes());
-            let low = world.disk.available_bytes(dir).await.ok().flatten().filter(|free| *free < needed);
-            let cause = |free| format!("{} MiB are free, and this server should have {}", free / MIB, needed / MIB);
-            world
-                .problems()
-                .replace(ProblemKind::DiskLow, low.map(|free: u64| (dir.display().to_string(), cause(free))));
+            let needed = store.disk_needs().recommended;
+            match world.disk.available_bytes(dir).await {
+                Ok(Some(free)) if free < needed => {
+                    let cause = format!("{} MiB are free, and this server should have {}", free / MIB, needed / MIB);
+                    world.problems().report(ProblemKind::DiskLow, dir.display(), cause);
+                }
+                _ => world.problems().resolve(ProblemKind::DiskLow, dir.display()),
+            }
             world.sleep(limits::MONITOR_INTERVAL).await;
         }
     }

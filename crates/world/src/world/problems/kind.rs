@@ -292,6 +292,9 @@ kinds! {
 
     /// A server's data directory has less free space than the size of the data and its history plus 256 MiB, even after
     /// a compaction. Free some space before checkpoints and writes fail.
+    ///
+    /// If `disk_low` names the directory of the backups, the disk of the data has [room for fewer
+    /// backups](docs/reference/backups.md#the-backup-schedule) than `backup.retain`.
     DiskLow, "disk_low", Warning, CONDITION,
         "the disk is nearly full",
         "free space on it, or make it larger";
