@@ -89,6 +89,7 @@ fn number(error: &io::Error) -> Errno {
         ErrorKind::NotFound => Errno::ENOENT,
         ErrorKind::AlreadyExists => Errno::EEXIST,
         ErrorKind::StorageFull => Errno::ENOSPC,
+        ErrorKind::QuotaExceeded => Errno::EDQUOT,
         ErrorKind::IsADirectory => Errno::EISDIR,
         ErrorKind::NotADirectory => Errno::ENOTDIR,
         ErrorKind::DirectoryNotEmpty => Errno::ENOTEMPTY,

@@ -70,6 +70,7 @@ pub struct Node {
     leaves: AtomicBool,
     /// Whether it has come to serve since this was last asked.
     ready: AtomicBool,
+    started: AtomicBool,
     /// The node id of its last process.
     id: Mutex<Option<Uuid>>,
     exit: Mutex<Option<Exit>>,
@@ -163,6 +164,7 @@ impl Node {
                 stop: Notify::new(),
                 leaves: AtomicBool::new(false),
                 ready: AtomicBool::new(false),
+                started: AtomicBool::new(false),
                 id: Mutex::default(),
                 exit: Mutex::default(),
                 preparation: Mutex::default(),
@@ -316,8 +318,19 @@ impl Node {
         told.then(|| self.leaves.load(Ordering::Relaxed))
     }
 
+    /// Whether its latest process has come to serve.
+    pub fn has_started(&self) -> bool {
+        self.started.load(Ordering::Relaxed)
+    }
+
+    /// A new process of it begins.
+    pub fn starts(&self) {
+        self.started.store(false, Ordering::Relaxed);
+    }
+
     /// Its process has started.
     pub fn serves(&self) {
+        self.started.store(true, Ordering::Relaxed);
         self.ready.store(true, Ordering::Relaxed);
     }
 

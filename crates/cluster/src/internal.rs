@@ -13,6 +13,7 @@ pub use crate::raft::membership::cluster::NODE_ID_FILE;
 pub use crate::raft::room::DiskNeeds;
 pub use crate::rpc::call::TypedCall;
 pub use crate::rpc::table::{CallType, StreamType};
+pub use crate::storage::wal::recover::open_server_log;
 pub use crate::store::authorized::{AuthorizedStoreExt, AuthorizedStreamExt, DenialReporter, Writer};
 pub use crate::store::etcd::ext::EtcdStoreExt;
 pub use crate::store::etcd::lease::LeaseLeft;

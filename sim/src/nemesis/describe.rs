@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use quorate_testkit::disk::Overwrite;
+
 use super::{Fault, Host, Kind, Revoked};
 
 impl Kind {
@@ -63,7 +65,11 @@ impl fmt::Display for Fault {
             Kind::Fsync => format!("the next fsync on {node} fails and loses data"),
             Kind::Eio => format!("{percent} % of the disk operations of {node} fail"),
             Kind::Memory => format!("the memory of {node} is {} % full", self.size),
-            Kind::Full => format!("the disk of {node} is full"),
+            Kind::Full => match self.overwrite() {
+                Overwrite::InPlace => format!("the disk of {node} is full"),
+                Overwrite::FailsAtWrite => format!("the disk of {node} is full, and overwriting fails too"),
+                Overwrite::FailsAtSync => format!("the disk of {node} is full, and fsync fails and loses data"),
+            },
             Kind::Checkpoint => format!("{percent} % of the checkpoints of {node} fail"),
             Kind::Rot => format!("a bit flips on the disk of {node}, which restarts"),
             Kind::Misdirect => format!("a sector of {node} is written to the wrong place, and it restarts"),

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use quorate::world::FaultPoint;
+use quorate_testkit::disk::Overwrite;
 
 pub use self::trap::Trap;
 use crate::rng::Rng;
@@ -63,7 +64,7 @@ pub enum Kind {
     Fsync,
     /// Calls to the disk fail
     Eio,
-    /// Nothing on the disk can grow
+    /// Nothing on the disk can grow. In two thirds of the cases overwriting fails too, at the write or at the sync
     Full,
     /// Writes of the checkpoint fail, kept or not
     Checkpoint,
@@ -164,7 +165,9 @@ impl Kind {
             // Of one node, or of whoever leads; of connections all, or those with servers; how far apart they go on.
             Kind::Pause => spec(Node, 8_000, (0, 1)),
             Kind::Hold => spec(Node, 8_000, (0, 15)),
-            Kind::Stuck | Kind::Full => spec(Node, 8_000, (0, 0)),
+            Kind::Stuck => spec(Node, 8_000, (0, 0)),
+            // See `Fault::overwrite`.
+            Kind::Full => spec(Node, 8_000, (0, 2)),
             Kind::Slow => spec(Node, 8_000, (2, 40)),
             Kind::Late => spec(Node, 8_000, (10, 400)),
             // Of a thousand calls, so many fail.
@@ -327,6 +330,15 @@ impl Fault {
     /// Whether clients are spared by connections that stand still.
     pub fn is_among_servers(&self) -> bool {
         self.kind == Kind::Hold && self.size & 2 == 2
+    }
+
+    /// What a full disk does with blocks that a file has already.
+    pub fn overwrite(&self) -> Overwrite {
+        match self.size {
+            1 => Overwrite::FailsAtWrite,
+            2 => Overwrite::FailsAtSync,
+            _ => Overwrite::InPlace,
+        }
     }
 
     /// How far apart connections go on that stood still.

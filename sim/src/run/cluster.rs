@@ -235,10 +235,12 @@ impl Cluster {
         }
     }
 
-    /// A disk that fails is reason enough for a node to end, until its next start.
+    /// A disk that fails is reason enough for a node to end, until its next start. A full one can only keep it from
+    /// starting.
     fn excuse(&mut self, place: usize) {
         let faults = self.nodes[place].machine.disk.faults();
-        self.excused[place] |= faults.errors_per_mille > 0 || faults.full || faults.sync_failed;
+        let cannot_start = faults.full && !self.nodes[place].has_started();
+        self.excused[place] |= faults.errors_per_mille > 0 || faults.sync_failed || cannot_start;
     }
 
     /// Does to a machine what an audit has asked for.
@@ -326,6 +328,7 @@ impl Cluster {
         {
             self.status[place] = Status::Up;
             self.excused[place] = false;
+            node.starts();
             node.machine.disk.set_faults(|faults| faults.sync_failed = false);
             self.shared.machines.starts(node.ip);
             hosts.start(node.ip);
@@ -416,7 +419,7 @@ impl Cluster {
             Kind::Sync => disk(&|faults| faults.slow_sync = time.unwrap_or_default()),
             Kind::Stuck | Kind::Brownout => disk(&|faults| faults.stuck = on),
             Kind::Eio => disk(&|faults| faults.errors_per_mille = size.unsigned_abs()),
-            Kind::Full => disk(&|faults| faults.full = on),
+            Kind::Full => disk(&|faults| (faults.full, faults.overwrite) = (on, fault.overwrite())),
             Kind::Checkpoint => node().machine.checkpoint.set_errors(size.unsigned_abs()),
             Kind::Clock => node().machine.drift.set_wall(size),
             Kind::Loss => self.wires.lose(on.then_some(fault.size.unsigned_abs())),

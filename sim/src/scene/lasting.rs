@@ -135,7 +135,7 @@ impl Lasting {
         for choice in [first].into_iter().chain(second) {
             let sized = |kind, size: u64| Fault { size: size.cast_signed(), ..Fault::of(kind, place) };
             let fault = match choice {
-                0..3 => Fault::of(Kind::Full, place),
+                0..3 => sized(Kind::Full, choice),
                 3 => Fault::of(Kind::Stuck, place),
                 4 => sized(Kind::Sync, self.rng.between(300, 6_000)),
                 5 => sized(Kind::Checkpoint, 1_000),

@@ -76,10 +76,31 @@ pub struct DiskFaults {
     pub errors_per_mille: u64,
     /// Nothing grows.
     pub full: bool,
+    /// What else fails while it is `full`.
+    pub overwrite: Overwrite,
     /// A write fails if it would grow all files together beyond this many bytes.
     pub capacity: Option<u64>,
     /// Whether a sync has failed. The disk sets it; a process that ends has had its reason.
     pub sync_failed: bool,
+}
+
+/// What a full disk does with a write into blocks that a file has already.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Overwrite {
+    /// It succeeds, as on ext4.
+    #[default]
+    InPlace,
+    /// It needs new blocks, as on btrfs. A part of it may be written, and then it fails with ENOSPC.
+    FailsAtWrite,
+    /// It needs new blocks, and that shows late, as on NFS. Its sync loses sectors and fails with EDQUOT. The sync of a
+    /// changed directory fails too.
+    FailsAtSync,
+}
+
+impl DiskFaults {
+    fn refuses(&self, overwrite: Overwrite) -> bool {
+        self.full && self.overwrite == overwrite
+    }
 }
 
 type Names = BTreeMap<PathBuf, Inode>;
@@ -409,6 +430,10 @@ impl Platter {
             contents.carry(&mut self.rng, |rng| rng.chance(500));
             return Err(input_output());
         }
+        if self.faults.refuses(Overwrite::FailsAtSync) && !contents.dirty.is_empty() {
+            contents.carry(&mut self.rng, |rng| rng.chance(500));
+            return Err(io::ErrorKind::QuotaExceeded.into());
+        }
         if !contents.dirty.is_empty() {
             contents.newest = contents.dirty.clone();
         }
@@ -507,6 +532,10 @@ impl Disk for Mounted {
         let (delay, _) = latency(&self.disk);
         self.time.sleep(delay).await;
         let platter = &mut *self.call()?;
+        if platter.faults.refuses(Overwrite::FailsAtSync) && platter.changes.iter().any(|c| c.directory() == Some(dir))
+        {
+            return Err(io::ErrorKind::QuotaExceeded.into());
+        }
         let (lasting, rest) =
             std::mem::take(&mut platter.changes).into_iter().partition(|c| c.directory() == Some(dir));
         platter.changes = rest;
@@ -596,13 +625,15 @@ impl OpenFile {
         if growth > 0 && !platter.can_grow(growth) {
             return Err(io::ErrorKind::StorageFull.into());
         }
+        let is_cut_short = platter.faults.refuses(Overwrite::FailsAtWrite) && !bytes.is_empty();
+        let len = if is_cut_short { platter.rng.below(bytes.len() as u64) } else { bytes.len() as u64 };
         let contents = &mut platter.contents[self.id];
-        let changed = contents.seen.write(offset, bytes);
-        let written = if platter.faults.tear_zeros { vec![(offset, end)] } else { changed };
+        let changed = contents.seen.write(offset, &bytes[..len as usize]);
+        let written = if platter.faults.tear_zeros { vec![(offset, offset + len)] } else { changed };
         for (first, last) in written {
             contents.dirty.extend(first / SECTOR..last.div_ceil(SECTOR));
         }
-        Ok(())
+        if is_cut_short { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
     }
 }
 

@@ -20,3 +20,8 @@ pub const CURE: &str = "This server's data cannot be trusted: remove the server 
                         remove-peer), move its data directory away and start it again without -init, so that it joins as a new \
                         server and gets the data from the others; if it is the only server, restore a backup; if most \
                         servers are lost, see quorate operator raft recover";
+
+/// Whether the disk, or the user's quota on it, has no room. Unlike other errors of a disk, this one passes.
+fn is_out_of_space(error: &std::io::Error) -> bool {
+    matches!(error.kind(), std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded)
+}

@@ -4,12 +4,11 @@
 //! so in a copy the two times differ. Each start writes a new file. So this module also notices if older files were put
 //! back into the same directory. It cannot notice if the whole disk was reset to an older state. The other servers can.
 
-use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::small;
+use super::{is_out_of_space, small};
 use crate::codec::{self, stored};
 use crate::error::{Error, Result};
 use crate::world::{WallTime, World};
@@ -53,7 +52,7 @@ pub async fn mark(world: &World, log: &Path) -> Result<()> {
     let content = |created: Option<WallTime>| codec::seal(&Created(created.map(|WallTime(millis)| millis)));
     // A number can always be encoded.
     match small::replace(world, &path, |created| content(created).unwrap_or_default()).await {
-        Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
+        Err(error) if is_out_of_space(&error) => {
             tracing::warn!(%error, path = %path.display(), "cannot write the file that shows whether this directory is a copy");
             Ok(())
         }

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use quorate_cluster::internal::fork::FormerCluster;
-use quorate_cluster::internal::{KEYRING_FILE, NODE_ID_FILE};
+use quorate_cluster::internal::{KEYRING_FILE, NODE_ID_FILE, open_server_log};
 use uuid::Uuid;
 
 use super::consul;
@@ -191,7 +191,7 @@ async fn identity(world: &World, dir: &Path, config: &Config, copied: bool, is_c
     {
         return Err(Error::Operator(format!("the log of node {kept} is gone: {} holds none. {CURE}", log.display())));
     }
-    let wal = Wal::open(world, &log, config.log_segment_bytes).await?;
+    let wal = open_server_log(world, &log, config.log_segment_bytes).await?;
     let empty = is_empty(&wal) && !world.disk.list(&checkpoint(dir)).await.is_ok_and(|names| !names.is_empty());
     let id = match kept {
         // The copy was made before the node had any data. The original may have some now, under this id.

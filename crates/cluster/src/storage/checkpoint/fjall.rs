@@ -51,7 +51,7 @@ use super::{CheckpointRow, CheckpointStore, Rows};
 use crate::codec::{self, CodecError, stored};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::storage::CURE;
+use crate::storage::{CURE, is_out_of_space};
 use crate::sync::MutexExt;
 use crate::world::World;
 use crate::world::real::sync_dir;
@@ -601,7 +601,7 @@ fn damaged(cause: impl Display) -> String {
 
 fn explain_io(error: &io::Error) -> String {
     let cure = match error.kind() {
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "free some space: it is tried again",
+        _ if is_out_of_space(error) => "free some space: it is tried again",
         io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => {
             "let the user that runs quorate write there"
         }

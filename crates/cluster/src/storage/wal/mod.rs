@@ -4,7 +4,7 @@
 //! The log is in memory and on disk, and only evicted and unloaded entries are read from the disk. A change is visible at once. Its
 //! callback is called when the change is on disk, in the order of the calls.
 //!
-//! The log never interprets an entry, never retries a failed sync, and never guesses: if recovery cannot prove that the
+//! The log never interprets an entry, never believes a sync that follows a failed one, and never guesses: if recovery cannot prove that the
 //! files contain the synced log, it refuses to start and says why.
 //!
 //! Start with [`Wal`]. Then read `writer` (writes one frame after the other), `recover` (reads the log at the start)
@@ -43,7 +43,7 @@
 //!    position (`frame`).
 //! 2. *Frame N on disk proves that all frames before N were synced.* The writer writes frame N after the sync of frame
 //!    N-1 has returned. Recovery syncs the last frame again before the writer continues. After a failed sync the log
-//!    stops.
+//!    stops, or writes the whole frame again if the disk was only full.
 //! 3. *So only the last frame can be incomplete.* If a frame is invalid, recovery looks for signs of a later frame: a
 //!    frame header after it, a skipped number, a missing segment. If there is one, synced data is damaged, and
 //!    recovery refuses to start. Otherwise the invalid frame was the last. Its sync had not returned, so nobody was
@@ -72,13 +72,16 @@
 //! The next segment is ready before the current one is full. If the disk has no room for the next segment,
 //! [`Wal::writable`] returns an error, and the server refuses growth. Accepted writes still have room, and deletions get
 //! the rest of the segment. A batch that has no room waits until there is some.
+//!
+//! btrfs and ZFS write each change to a new block, and XFS does so for blocks that a copy shares. There even a write into a
+//! prepared segment can fail, or its sync. The batch waits then too, and the server refuses deletions as well.
 
 mod extents;
 mod frame;
 mod latency;
 mod ledger;
 mod record;
-mod recover;
+pub(crate) mod recover;
 mod segment;
 mod shared;
 mod tail;
@@ -99,6 +102,7 @@ use self::extents::Extents;
 use self::latency::Latency;
 use self::ledger::Ledger;
 use self::record::Record;
+use self::recover::OnFullDisk;
 use self::segment::{Keeper, MIN_CAPACITY, Order};
 use self::shared::Shared;
 use self::tail::Tail;
@@ -223,17 +227,17 @@ impl Wal {
     /// # Errors
     /// [`Error::Operator`] if the directory cannot be read or written, or if its content is damaged.
     pub fn open<'a>(world: &'a World, dir: &'a Path, segment_bytes: usize) -> BoxFuture<'a, Result<Wal>> {
-        Box::pin(Self::recover_and_start(world, dir, segment_bytes))
+        Box::pin(Self::recover_and_start(world, dir, segment_bytes, OnFullDisk::Fail))
     }
 
-    async fn recover_and_start(world: &World, dir: &Path, segment_bytes: usize) -> Result<Wal> {
+    async fn recover_and_start(world: &World, dir: &Path, segment_bytes: usize, on_full: OnFullDisk) -> Result<Wal> {
         let capacity = segment_bytes.clamp(MIN_CAPACITY as usize, limits::MAX_SEGMENT_BYTES) as u64;
         let doing = |error| Error::io(format!("the log's directory {}", dir.display()), &error);
         world.disk.create_dir_all(dir).await.map_err(doing)?;
         if let Some(parent) = dir.parent().filter(|parent| *parent != Path::new("")) {
             world.disk.sync_dir(parent).await.map_err(doing)?;
         }
-        let found = recover::recover(world, dir).await?;
+        let found = recover::recover(world, dir, on_full).await?;
         let mut keeper = Keeper::new(world.clone(), dir.into(), capacity, found.spares);
         probe!(found.log.is_some() && found.unneeded.len() > 1, "a start finds a segment that was about to be removed");
         for sequence in found.unneeded {
@@ -512,18 +516,19 @@ impl Wal {
     /// An error with the message for clients, if new writes must be refused: the disk is full, or the log has failed.
     pub fn writable(&self) -> Result<()> {
         let state = self.shared().lock();
-        state.failure.clone().or_else(|| state.full.clone()).map_or(Ok(()), Err)
+        state.failure.as_ref().or(state.blocked.as_ref()).or(state.full.as_ref()).cloned().map_or(Ok(()), Err)
     }
 
     /// [`Wal::writable`] for a deletion of this size, which can use what is left of the last segment. A part of that stays
     /// for votes, purges and the entries of new leaders.
     pub(crate) fn writable_by_deletion(&self, size: u64) -> Result<()> {
         let state = self.shared().lock();
-        let is_exhausted = |_: &Error| {
+        let is_exhausted = |_: &&Error| {
             let queued = state.tail.bytes_after(state.durable.last.unwrap_or(0));
             state.segment_room < queued + size + self.handle.segment_bytes as u64 / 8
         };
-        state.failure.clone().or_else(|| state.full.clone().filter(is_exhausted)).map_or(Ok(()), Err)
+        let full = state.full.as_ref().filter(is_exhausted);
+        state.failure.as_ref().or(state.blocked.as_ref()).or(full).cloned().map_or(Ok(()), Err)
     }
 
     /// Waits until the log has failed.

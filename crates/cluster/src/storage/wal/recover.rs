@@ -7,8 +7,10 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use futures_util::future::BoxFuture;
 use quorate_base::internal::probe;
 
+use super::Wal;
 use super::extents::Extents;
 use super::frame::{self, ALIGN, FIRST_FRAME, FrameHeader, HeaderFault, SegmentHeader};
 use super::ledger::Ledger;
@@ -17,8 +19,23 @@ use super::segment::{Name, Segment};
 use super::tail::Tail;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::storage::CURE;
+use crate::storage::{CURE, is_out_of_space};
 use crate::world::{OpenMode, World};
+
+/// What recovery does if the disk has no room to write the last batch again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OnFullDisk {
+    Fail,
+    Wait,
+}
+
+/// Like [`Wal::open`], but if the disk has no room to make the last batch durable, it logs that and waits for room.
+///
+/// # Errors
+/// The others of [`Wal::open`].
+pub fn open_server_log<'a>(world: &'a World, dir: &'a Path, segment_bytes: usize) -> BoxFuture<'a, Result<Wal>> {
+    Box::pin(Wal::recover_and_start(world, dir, segment_bytes, OnFullDisk::Wait))
+}
 
 /// The content of a directory.
 pub(super) struct Found {
@@ -44,7 +61,7 @@ pub(super) struct Log {
 ///
 /// # Errors
 /// [`Error::Operator`] if the disk cannot be read, or if its data is damaged.
-pub(super) async fn recover(world: &World, dir: &Path) -> Result<Found> {
+pub(super) async fn recover(world: &World, dir: &Path, on_full: OnFullDisk) -> Result<Found> {
     let names = world.disk.list(dir).await.map_err(|error| Error::io(dir.display(), &error))?;
     let (mut segments, mut spares) = (Vec::new(), Vec::new());
     for name in names.iter().filter_map(|name| Name::parse(name)) {
@@ -59,7 +76,7 @@ pub(super) async fn recover(world: &World, dir: &Path) -> Result<Found> {
         }
     }
     segments.sort_unstable();
-    let reader = Reader { world, dir, segments };
+    let reader = Reader { world, dir, segments, on_full };
     let Some(newest) = reader.newest().await? else {
         return Ok(Found { log: None, unneeded: reader.segments, spares });
     };
@@ -74,6 +91,7 @@ struct Reader<'a> {
     dir: &'a Path,
     /// Ascending.
     segments: Vec<u64>,
+    on_full: OnFullDisk,
 }
 
 impl Reader<'_> {
@@ -152,8 +170,22 @@ impl Reader<'_> {
         if end + ALIGN <= segment.header.capacity {
             bytes.resize(bytes.len() + ALIGN as usize, 0);
         }
-        segment.file.write_and_sync(last.offset, bytes).await.map_err(|error| Error::io(doing(), &error))?;
-        self.world.disk.sync_dir(self.dir).await.map_err(|error| Error::io(self.dir.display(), &error))
+        let mut has_waited = false;
+        while let Err(error) = self.write_durably(segment, last.offset, bytes.clone()).await {
+            if !is_out_of_space(&error) || self.on_full == OnFullDisk::Fail {
+                return Err(Error::io(doing(), &error));
+            }
+            if !std::mem::replace(&mut has_waited, true) {
+                tracing::error!("{}", segment.out_of_space(&error));
+            }
+            self.world.sleep(limits::FULL_DISK_RETRY).await;
+        }
+        Ok(())
+    }
+
+    async fn write_durably(&self, segment: &Segment, offset: u64, bytes: Vec<u8>) -> io::Result<()> {
+        segment.file.write_and_sync(offset, bytes).await?;
+        self.world.disk.sync_dir(self.dir).await
     }
 
     /// Reads and checks one segment.

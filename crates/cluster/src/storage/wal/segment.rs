@@ -21,6 +21,7 @@ use super::frame::{FIRST_FRAME, SegmentHeader};
 use super::shared::Shared;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::storage::is_out_of_space;
 use crate::world::{File, OpenMode, World};
 
 /// A file that is being filled with zeros.
@@ -71,6 +72,16 @@ pub(super) struct Segment {
     pub(super) header: SegmentHeader,
     pub(super) file: Arc<dyn File>,
     pub(super) path: PathBuf,
+}
+
+impl Segment {
+    /// The message for clients, if the blocks of this file cannot be overwritten for lack of room.
+    pub(super) fn out_of_space(&self, error: &io::Error) -> Error {
+        let dir = self.path.parent().unwrap_or(&self.path).display();
+        Error::Operator(format!(
+            "the disk of {dir} is full: the log cannot be written: {error}. Free some space; the server goes on by itself"
+        ))
+    }
 }
 
 /// The writer's orders to the keeper.
@@ -136,12 +147,12 @@ impl Keeper {
     pub(super) async fn prepare(&mut self, sequence: u64, capacity: u64) -> Result<Segment> {
         self.try_prepare(sequence, capacity).await.map_err(|error| {
             let dir = self.dir.display();
-            match error.kind() {
-                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Error::Operator(format!(
+            match is_out_of_space(&error) {
+                true => Error::Operator(format!(
                     "the disk of {dir} is full: the log needs {capacity} bytes for its next segment. Free some space; \
                      writes go on by themselves"
                 )),
-                _ => Error::Operator(format!(
+                false => Error::Operator(format!(
                     "the log's next segment cannot be prepared in {dir}: {error}. Writes go on by themselves once it can"
                 )),
             }

@@ -46,7 +46,10 @@ pub(super) struct State {
     pub(super) durable: Durable,
     pub(super) appended: u64,
     pub(super) failure: Option<Error>,
+    /// Why there is no next segment.
     pub(super) full: Option<Error>,
+    /// Why not even the present segment can be written.
+    pub(super) blocked: Option<Error>,
     /// The bytes that are left in the segment that is being written.
     pub(super) segment_room: u64,
     /// These entries are also in `tail` and share their bytes, so the limit of the log in memory also limits the queue.
@@ -63,6 +66,7 @@ impl Shared {
             appended: 0,
             failure: None,
             full: None,
+            blocked: None,
             segment_room: 0,
             queue: VecDeque::new(),
             closing: false,
@@ -172,19 +176,30 @@ impl Shared {
         self.wake.notify_one();
     }
 
+    /// Sets or clears the reason why there is no room for the batch that is being written. Only the writer calls this.
+    pub(super) fn set_blocked(&self, blocked: Option<Error>) {
+        let mut state = self.lock();
+        probe!(state.blocked.is_some() && blocked.is_none(), "the log writes a batch for which the disk had no room");
+        match (&state.blocked, &blocked) {
+            (None, Some(error)) => tracing::error!("{error}"),
+            (Some(_), None) => tracing::info!("the log can be written again"),
+            _ => {}
+        }
+        state.blocked = blocked;
+    }
+
     /// Accepts no more changes. Queued ones are still written.
     pub(super) fn close(&self) {
         self.lock().closing = true;
         self.wake.notify_one();
     }
 
-    /// Waits until the log is closing and has no room. The writer uses this while it waits for a segment that may never
-    /// come.
+    /// Waits until the log is closing and has no room. The writer uses this while it waits for room that may never come.
     pub(super) async fn hopeless(&self) {
         loop {
             {
                 let state = self.lock();
-                if state.closing && state.full.is_some() {
+                if state.closing && (state.full.is_some() || state.blocked.is_some()) {
                     return;
                 }
             }

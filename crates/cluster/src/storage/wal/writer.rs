@@ -2,7 +2,10 @@
 //!
 //! It never writes a frame before the last one is synced. Recovery depends on that. It also never waits to collect more
 //! changes: a batch is what arrived during the last sync, so batches grow with the load.
+//!
+//! If the disk has no room for a frame, the writer keeps the batch and tries again. Any other error stops the log.
 
+use std::io;
 use std::sync::Arc;
 
 use quorate_base::internal::{expensive_check, probe};
@@ -16,6 +19,8 @@ use super::record::Record;
 use super::segment::{Order, Segment};
 use super::shared::{Batch, Shared};
 use crate::error::{Error, Result};
+use crate::limits;
+use crate::storage::is_out_of_space;
 use crate::world::Clock;
 
 /// The largest size of a frame without the records of its batch.
@@ -114,28 +119,15 @@ impl Writer {
     /// The first frame of a segment orders the next segment, with at least `next_capacity`.
     async fn write_frame(&mut self, records: &[Record], committed: Option<Position>, next_capacity: u64) -> Result<()> {
         let first = self.end == FIRST_FRAME;
-        self.encode(records, committed, first);
+        let ledger = self.ledger.clone();
+        // A failed sync may have dropped any part of the frame, and a second sync would not tell. So each attempt encodes
+        // and writes all of it again. It has the same bytes each time, so the remains of two attempts can mix.
+        while let Err(error) = self.try_frame(records, committed, first).await {
+            self.ledger = ledger.clone();
+            self.wait_for_room(&error).await?;
+        }
+        self.shared.set_blocked(None);
         let len = self.buffer.len() as u64;
-        assert!(
-            self.end + len <= self.segment.header.capacity,
-            "a frame would grow its segment, which recovery refuses"
-        );
-        debug_assert!(
-            self.end >= FIRST_FRAME && self.end.is_multiple_of(ALIGN),
-            "a frame is where recovery does not look"
-        );
-        expensive_check(|| self.assert_readable(records, first));
-        let buffer = std::mem::take(&mut self.buffer);
-        let begun = self.clock.now();
-        let result = self.segment.file.write_and_sync(self.end, buffer).await;
-        self.buffer = result.map_err(|error| {
-            Error::Operator(format!(
-                "{}: the disk failed: {error}. Nothing written since then is acknowledged, and this node takes no more \
-                 writes: look at the disk, then restart the node, which finds out what was kept",
-                self.segment.path.display()
-            ))
-        })?;
-        self.shared.syncs.add(self.clock.now().since(begun));
         probe!(first && self.batch > 1, "the first frame of a later segment is on disk");
         self.shared.lock().extents.add(self.segment.header, self.end..self.end + len, records);
         self.end += len;
@@ -154,6 +146,45 @@ impl Writer {
             self.order(Order::Retire(sequence));
         }
         Ok(())
+    }
+
+    /// Encodes the next frame, writes it and syncs it. After a success, the buffer has the frame.
+    async fn try_frame(&mut self, records: &[Record], committed: Option<Position>, first: bool) -> io::Result<()> {
+        self.encode(records, committed, first);
+        assert!(
+            self.end + self.buffer.len() as u64 <= self.segment.header.capacity,
+            "a frame would grow its segment, which recovery refuses"
+        );
+        debug_assert!(
+            self.end >= FIRST_FRAME && self.end.is_multiple_of(ALIGN),
+            "a frame is where recovery does not look"
+        );
+        expensive_check(|| self.assert_readable(records, first));
+        let buffer = std::mem::take(&mut self.buffer);
+        let begun = self.clock.now();
+        self.buffer = self.segment.file.write_and_sync(self.end, buffer).await?;
+        self.shared.syncs.add(self.clock.now().since(begun));
+        Ok(())
+    }
+
+    /// Pauses after a write that has failed for lack of room. New writes are refused until an attempt succeeds.
+    ///
+    /// # Errors
+    /// If the write has failed for another reason, or the log is closed meanwhile.
+    async fn wait_for_room(&self, error: &io::Error) -> Result<()> {
+        if !is_out_of_space(error) {
+            return Err(Error::Operator(format!(
+                "{}: the disk failed: {error}. Nothing written since then is acknowledged, and this node takes no more \
+                 writes: look at the disk, then restart the node, which finds out what was kept",
+                self.segment.path.display()
+            )));
+        }
+        self.shared.set_blocked(Some(self.segment.out_of_space(error)));
+        tokio::select! {
+            biased;
+            () = self.shared.hopeless() => Err(closed_without_room()),
+            () = self.clock.sleep_until(self.clock.now() + limits::FULL_DISK_RETRY) => Ok(()),
+        }
     }
 
     /// Recovery reads from the encoded frame what the callers have queued.
@@ -222,11 +253,10 @@ impl Writer {
     /// Continues in the next segment. On a full disk it waits for the segment, and keeps the batch.
     async fn roll(&mut self) -> Result<()> {
         assert!(self.end > FIRST_FRAME, "a segment is left without a frame, which recovery takes for damage");
-        let lost = || Error::Retry("the log was closed before there was room for this write".into());
         self.segment = tokio::select! {
             biased;
-            next = &mut self.next => next.map_err(|_| lost())?,
-            () = self.shared.hopeless() => return Err(lost()),
+            next = &mut self.next => next.map_err(|_| closed_without_room())?,
+            () = self.shared.hopeless() => return Err(closed_without_room()),
         };
         self.end = FIRST_FRAME;
         self.ledger.begin(self.segment.header.sequence);
@@ -244,4 +274,8 @@ impl Writer {
         // If the keeper is gone, the world has stopped, and `roll` will notice that.
         let _ = self.orders.send(order);
     }
+}
+
+fn closed_without_room() -> Error {
+    Error::Retry("the log was closed before there was room for this write".into())
 }

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures_util::FutureExt;
 use proptest::prelude::*;
+use quorate_testkit::disk::Overwrite;
 
 use super::super::Vote;
 use super::*;
@@ -31,6 +32,8 @@ enum Step {
     StopIn(u64),
     FailSync(u64),
     Full(bool),
+    /// Not even the present segment has room.
+    Exhaust(Overwrite),
     Kill,
     PowerLoss,
     Close,
@@ -48,6 +51,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         2 => (0..40u64).prop_map(Step::StopIn),
         1 => (0..10u64).prop_map(Step::FailSync),
         1 => any::<bool>().prop_map(Step::Full),
+        1 => prop_oneof![Just(Overwrite::FailsAtWrite), Just(Overwrite::FailsAtSync)].prop_map(Step::Exhaust),
         1 => Just(Step::Kill),
         3 => Just(Step::PowerLoss),
         1 => Just(Step::Close),
@@ -168,6 +172,9 @@ impl Run {
             Step::StopIn(calls) => self.disk.set_faults(|faults| faults.stop_in = Some(calls)),
             Step::FailSync(syncs) => self.disk.set_faults(|faults| faults.fail_sync_in = Some(syncs)),
             Step::Full(full) => self.disk.set_faults(|faults| faults.capacity = full.then_some(3 * SEGMENT as u64)),
+            Step::Exhaust(overwrite) => {
+                self.disk.set_faults(|faults| (faults.full, faults.overwrite) = (true, overwrite))
+            }
             Step::Kill => self.crash(FaultyDisk::kill).await,
             Step::PowerLoss => self.crash(FaultyDisk::power_loss).await,
             Step::Close => {
@@ -187,7 +194,7 @@ impl Run {
         while self.answered.load(Ordering::Relaxed) < self.asked {
             turns += 1;
             assert!(turns < 100_000, "the log hangs");
-            self.disk.set_faults(|faults| faults.capacity = None);
+            self.disk.set_faults(|faults| (faults.capacity, faults.full) = (None, false));
             if self.disk.faults().stop_in == Some(0) {
                 return;
             }

@@ -4,8 +4,10 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt;
+use quorate_testkit::disk::Overwrite;
 
 use super::super::record::{ENTRY_OVERHEAD, Record};
+use super::super::recover::open_server_log;
 use super::*;
 
 #[test]
@@ -112,6 +114,83 @@ fn closing_ends_the_wait_for_room() {
         wal.close().await;
         assert!(matches!(held.await, Err(Error::Retry(_))));
     });
+}
+
+const NEEDS_NEW_BLOCKS: [Overwrite; 2] = [Overwrite::FailsAtWrite, Overwrite::FailsAtSync];
+
+fn fill(disk: &FaultyDisk, overwrite: Overwrite) {
+    disk.set_faults(|faults| (faults.full, faults.overwrite) = (true, overwrite));
+}
+
+/// The entries reach into the third segment, so some are in a first frame, which repeats what the ledger knows.
+#[test]
+fn a_batch_that_cannot_overwrite_waits_for_room_and_is_durable_when_it_is_acknowledged() {
+    for overwrite in NEEDS_NEW_BLOCKS {
+        block_on(async {
+            let disk = FaultyDisk::new(1);
+            let wal = open(&disk).await.unwrap();
+            for index in 0..6 {
+                settle().await;
+                fill(&disk, overwrite);
+                let (done, held) = waiter();
+                wal.append(vec![entry(1, index, [index as u8 + 1; 5_000])], done);
+                wal.save_committed(Some(position(1, index)));
+                let mut held = pin!(held);
+                // Only one attempt fails, because each carries some sectors to the platter.
+                for _ in 0..500 {
+                    if wal.writable_by_deletion(0).is_ok() {
+                        tokio::task::yield_now().await;
+                    }
+                }
+                assert!(held.as_mut().now_or_never().is_none(), "{overwrite:?}, entry {index}");
+                for refusal in [wal.writable(), wal.writable_by_deletion(0)] {
+                    assert!(refusal.unwrap_err().to_string().starts_with("the disk of /data/wal is full"));
+                }
+                assert_eq!((wal.failure(), wal.durable().last), (None, index.checked_sub(1)));
+
+                disk.set_faults(|faults| faults.full = false);
+                assert_eq!(held.await, Ok(()));
+                let after_power_loss = FaultyDisk::new(2);
+                after_power_loss.put_back(disk.image(), false);
+                let found = open(&after_power_loss).await.unwrap();
+                assert!(found.entries(0, 9) == wal.entries(0, 9), "{overwrite:?}, entry {index}");
+                assert_eq!(found.committed(), Some(position(1, index)));
+            }
+            settle().await;
+            assert_eq!(wal.writable(), Ok(()));
+        });
+    }
+}
+
+#[test]
+fn closing_ends_the_wait_to_overwrite_and_a_server_starts_once_there_is_room() {
+    for overwrite in NEEDS_NEW_BLOCKS {
+        block_on(async {
+            let disk = FaultyDisk::new(1);
+            let wal = open(&disk).await.unwrap();
+            append(&wal, vec![entry(1, 0, "kept")]).await.unwrap();
+            settle().await;
+            fill(&disk, overwrite);
+            let (held, ()) = tokio::join!(append(&wal, vec![entry(1, 1, [7; 3_000])]), async {
+                settle().await;
+                wal.close().await;
+            });
+            assert!(matches!(held, Err(Error::Retry(_))), "{held:?}");
+
+            disk.end_process();
+            assert!(matches!(open(&disk).await.map(drop), Err(Error::Operator(_))), "a command does not wait");
+            let world = disk.world();
+            let mut starting = open_server_log(&world, dir(), SEGMENT);
+            tokio::select! {
+                _ = &mut starting => panic!("the last batch is not known to be durable"),
+                () = settle() => disk.set_faults(|faults| faults.full = false),
+            }
+            let found = starting.await.unwrap().entries(0, 9);
+            assert_eq!(found[0], entry(1, 0, "kept"));
+            disk.power_loss();
+            assert_eq!(open(&disk).await.unwrap().entries(0, 9), found);
+        });
+    }
 }
 
 #[test]
