@@ -3,6 +3,7 @@
 pub use crate::world::problems::{Cures, StartupWait};
 pub use crate::world::real::heap::reserve_heap;
 pub use crate::world::retry::Retry;
+pub use crate::world::scoped::cap_memory;
 
 /// What a service tells systemd.
 pub mod systemd {

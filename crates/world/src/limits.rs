@@ -116,3 +116,7 @@ pub(crate) const PROBLEM_UPDATE: Duration = Duration::from_secs(15);
 pub(crate) const PROBLEM_CAUSES: usize = 4;
 /// How often a persistent problem is logged again, so that it also appears after a log rotation.
 pub(crate) const PROBLEM_REMINDER: Duration = Duration::from_secs(3600);
+
+/// The limits of the machine's and the cgroups' memory, and what else is charged to them, are read again after this time.
+#[allow(dead_code, reason = "only Linux has limits that change")]
+pub(crate) const MEMORY_BOUNDS_AGE: Duration = Duration::from_millis(100);

@@ -31,7 +31,7 @@ use quorate_agent::internal::load_config;
 use quorate_agent::telemetry::log::{self, Logs};
 use quorate_node::internal::{is_mistake, start_with_problems};
 use quorate_node::node::{Ask, Event, Node};
-use quorate_world::internal::systemd;
+use quorate_world::internal::{cap_memory, systemd};
 
 /// Unlike other variables, it counts even if it is empty, so that the configuration can refuse it.
 pub(super) const JOIN_TOKEN: &str = "QUORATE_JOIN_TOKEN";
@@ -116,8 +116,7 @@ async fn live(
         warn!(target: "quorate::agent", %error, "cannot raise the limit of open files");
     }
     // The node has this process for itself, so its backstop may compare the whole process with `limits.memory`.
-    let limit = config.memory.into_iter().chain(world.spawn.memory_limit()).min();
-    let process = limit.map_or_else(|| world.clone(), |limit| world.with_memory_limit(limit));
+    let process = config.memory.map_or_else(|| world.clone(), |limit| cap_memory(&world, limit));
     let (start, problems) = start_with_problems(&process, config.clone());
     let mut node = tokio::select! {
         started = start => match started {

@@ -128,6 +128,8 @@ impl Host {
 /// The budgets of one node, for all its protocols.
 pub struct Budgets {
     world: World,
+    /// That of the start, from which the capacities follow.
+    memory: Memory,
     budgets: [Budget; RESOURCES],
     connections: AtomicU64,
     pub(crate) gauge: Arc<Gauge>,
@@ -158,11 +160,11 @@ impl Budgets {
         let memory = Memory::of(world);
         let budgets = Resource::ALL.map(|resource| Budget { capacity: memory.capacity(resource), ..Budget::default() });
         let (gauge, waits, reclaimable) = Default::default();
-        Arc::new(Budgets { world: world.clone(), budgets, connections: 0.into(), gauge, waits, reclaimable })
+        Arc::new(Budgets { world: world.clone(), memory, budgets, connections: 0.into(), gauge, waits, reclaimable })
     }
 
     pub fn memory(&self) -> Memory {
-        Memory::of(&self.world)
+        self.memory
     }
 
     /// For a connection that a port has accepted.

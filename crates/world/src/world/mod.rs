@@ -17,7 +17,7 @@ mod net;
 pub(crate) mod problems;
 pub mod real;
 pub(crate) mod retry;
-mod scoped;
+pub(crate) mod scoped;
 mod spawn;
 mod timeout;
 

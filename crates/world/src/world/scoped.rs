@@ -11,27 +11,40 @@ use super::{Abort, BoxTask, Given, Machine, Pool, Problems, Program, Spawn, Usag
 impl World {
     /// The same world with another [`Spawn::memory_limit`], which its pools inherit.
     pub fn with_memory_limit(&self, bytes: u64) -> World {
-        let scoped = Scoped { inner: self.spawn.clone(), memory_limit: Some(bytes), problems: None };
-        World { spawn: Arc::new(scoped), ..self.clone() }
+        self.scoped(Some(MemoryLimit::Exactly(bytes)), None)
     }
 
     /// The same world with an empty register of problems, which its pools share.
     pub fn with_problems(&self) -> World {
-        let problems = Some(Problems::new(self.clock.clone()));
-        World { spawn: Arc::new(Scoped { inner: self.spawn.clone(), memory_limit: None, problems }), ..self.clone() }
+        self.scoped(None, Some(Problems::new(self.clock.clone())))
     }
 
     /// The register of the node that runs in this world. Outside a node, each call returns an empty one.
     pub fn problems(&self) -> Problems {
         self.spawn.problems().unwrap_or_else(|| Problems::new(self.clock.clone()))
     }
+
+    fn scoped(&self, memory_limit: Option<MemoryLimit>, problems: Option<Problems>) -> World {
+        World { spawn: Arc::new(Scoped { inner: self.spawn.clone(), memory_limit, problems }), ..self.clone() }
+    }
+}
+
+/// The same world with a [`Spawn::memory_limit`] of at most so many bytes. It follows a lower limit of `world`.
+pub fn cap_memory(world: &World, bytes: u64) -> World {
+    world.scoped(Some(MemoryLimit::AtMost(bytes)), None)
+}
+
+#[derive(Clone, Copy)]
+enum MemoryLimit {
+    Exactly(u64),
+    AtMost(u64),
 }
 
 /// What is `None` comes from `inner`.
 #[derive(Clone)]
 struct Scoped {
     inner: Arc<dyn Spawn>,
-    memory_limit: Option<u64>,
+    memory_limit: Option<MemoryLimit>,
     problems: Option<Problems>,
 }
 
@@ -39,7 +52,11 @@ struct Scoped {
 #[deny(clippy::missing_trait_methods)]
 impl Spawn for Scoped {
     fn memory_limit(&self) -> Option<u64> {
-        self.memory_limit.or_else(|| self.inner.memory_limit())
+        match self.memory_limit {
+            Some(MemoryLimit::Exactly(bytes)) => Some(bytes),
+            Some(MemoryLimit::AtMost(bytes)) => self.inner.memory_limit().into_iter().chain([bytes]).min(),
+            None => self.inner.memory_limit(),
+        }
     }
 
     fn memory_used(&self, limit: u64) -> Option<u64> {

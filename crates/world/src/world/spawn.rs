@@ -76,12 +76,12 @@ pub trait Spawn: Send + Sync {
     fn processors(&self) -> usize {
         1
     }
-    /// How many bytes of memory this process may use, if the world knows it.
+    /// How many bytes of memory this process may use now, if the world knows it. That can change at any time.
     fn memory_limit(&self) -> Option<u64> {
         None
     }
     /// How many of `limit` bytes of memory this process really uses, if the world knows it. Unlike [`Spawn::usage`], it is
-    /// cheap. Some limits of a system also count memory that is only reserved.
+    /// cheap. Some limits of a system also count memory that is only reserved, or that sockets and other processes hold.
     fn memory_used(&self, _limit: u64) -> Option<u64> {
         None
     }

@@ -214,7 +214,7 @@ fn of_agent(edge: &Edge) -> Vec<Metric> {
     ]
 }
 
-fn of_budgets(budgets: &budget::Budgets) -> [Metric; 5] {
+fn of_budgets(budgets: &budget::Budgets, memory: budget::Memory) -> [Metric; 5] {
     let usages = budget::Resource::ALL.map(|resource| (resource, budgets.usage(resource)));
     let metric = |name, help, value: &dyn Fn(budget::Resource, budget::Usage) -> Value| {
         let sample = |(resource, usage): (budget::Resource, _)| {
@@ -223,7 +223,7 @@ fn of_budgets(budgets: &budget::Budgets) -> [Metric; 5] {
         Metric { name, help, samples: usages.map(sample).into() }
     };
     [
-        Metric::one("quorate_memory_limit_bytes", "The value of limits.memory.", Gauge(budgets.memory().bytes())),
+        Metric::one("quorate_memory_limit_bytes", "The value of limits.memory.", Gauge(memory.bytes())),
         metric("quorate_budget_capacity", "Capacity of each resource budget.", &|resource, _| {
             Gauge(budgets.memory().capacity(resource) as u64)
         }),
@@ -243,7 +243,7 @@ fn of_http(edge: &Edge) -> Vec<Metric> {
         help,
         Gauge((edge.budgets.usage(budget::Resource::Answers).used + shared) as u64),
     )];
-    metrics.extend(of_budgets(&edge.budgets));
+    metrics.extend(of_budgets(&edge.budgets, budget::Memory::of(&edge.world)));
     metrics.extend(edge.traffic.metrics());
     metrics
 }

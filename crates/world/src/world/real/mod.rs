@@ -26,7 +26,7 @@ mod wake;
 use std::future::Future;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 
@@ -103,9 +103,7 @@ impl Spawn for RealSpawn {
     }
 
     fn memory_limit(&self) -> Option<u64> {
-        // Read once, so that all parts of a node divide the same amount.
-        static LIMIT: LazyLock<Option<u64>> = LazyLock::new(platform::memory_limit);
-        *LIMIT
+        platform::memory_limit()
     }
 
     fn memory_used(&self, limit: u64) -> Option<u64> {

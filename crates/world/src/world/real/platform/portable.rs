@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, UdpSocket};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use sysinfo::{
@@ -48,10 +49,13 @@ pub fn describe(disk: Space) -> io::Result<Machine> {
     })
 }
 
-/// The memory of the machine.
+/// The memory of the machine, which is read once.
 pub fn memory_limit() -> Option<u64> {
-    let wanted = RefreshKind::nothing().with_memory(MemoryRefreshKind::everything());
-    Some(System::new_with_specifics(wanted).ok()?.total_memory()).filter(|bytes| *bytes > 0)
+    static LIMIT: LazyLock<Option<u64>> = LazyLock::new(|| {
+        let wanted = RefreshKind::nothing().with_memory(MemoryRefreshKind::everything());
+        Some(System::new_with_specifics(wanted).ok()?.total_memory()).filter(|bytes| *bytes > 0)
+    });
+    *LIMIT
 }
 
 pub fn prepare_address_space() -> Option<crate::world::real::heap::Room> {

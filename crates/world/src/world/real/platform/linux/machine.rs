@@ -9,6 +9,7 @@ use std::time::Duration;
 use rustix::system::uname;
 use rustix::time::ClockId;
 
+use super::proc::read_text;
 use crate::world::real::platform::unix::files::space;
 use crate::world::real::platform::unix::process::{own_cpu, read_clock};
 use crate::world::{Machine, Usage};
@@ -20,7 +21,7 @@ pub fn since_boot() -> Duration {
 
 /// The network card of the default route for IPv4.
 pub fn default_interface() -> Option<String> {
-    let table = fs::read_to_string("/proc/net/route").ok()?;
+    let table = read_text("/proc/net/route").ok()?;
     let defaults = table.lines().filter_map(|line| match *Vec::from_iter(line.split_whitespace()) {
         [name, "00000000", _, _, _, _, metric, "00000000", ..] => Some((metric.parse::<u32>().ok()?, name)),
         _ => None,
@@ -37,21 +38,21 @@ pub fn prepare_datagrams(_socket: &tokio::net::UdpSocket) -> io::Result<()> {
 pub fn describe(dir: &Path) -> io::Result<Machine> {
     let own = uname();
     let text = |part: &std::ffi::CStr| part.to_string_lossy().into_owned();
-    let uptime = fs::read_to_string("/proc/uptime")?;
+    let uptime = read_text("/proc/uptime")?;
     let uptime = uptime.split(' ').next().and_then(|seconds| seconds.parse().ok()).unwrap_or_default();
     let processes =
         fs::read_dir("/proc")?.flatten().filter(|entry| entry.file_name().to_string_lossy().parse::<u32>().is_ok());
-    let memory = fs::read_to_string("/proc/meminfo")?;
+    let memory = read_text("/proc/meminfo")?;
     let bytes = |(name, value): (String, String)| {
         let (number, unit) = value.split_once(' ').unwrap_or((&value, ""));
         Some((name, number.parse::<u64>().ok()? * if unit == "kB" { 1024 } else { 1 }))
     };
-    let processors = fs::read_to_string("/proc/cpuinfo")?;
+    let processors = read_text("/proc/cpuinfo")?;
     Ok(Machine {
         name: text(own.nodename()),
         kernel: text(own.release()),
         architecture: text(own.machine()),
-        system: pairs(&fs::read_to_string("/etc/os-release").unwrap_or_default(), '=').into_iter().collect(),
+        system: pairs(&read_text("/etc/os-release").unwrap_or_default(), '=').into_iter().collect(),
         uptime: Duration::from_secs_f64(uptime),
         processes: processes.count() as u64,
         memory: pairs(&memory, ':').into_iter().filter_map(bytes).collect(),
@@ -65,7 +66,7 @@ pub fn describe(dir: &Path) -> io::Result<Machine> {
 }
 
 pub fn usage() -> Option<Usage> {
-    let status = BTreeMap::from_iter(pairs(&fs::read_to_string("/proc/self/status").ok()?, ':'));
+    let status = BTreeMap::from_iter(pairs(&read_text("/proc/self/status").ok()?, ':'));
     let number = |name: &str| status.get(name)?.trim_end_matches(" kB").parse::<u64>().ok();
     Some(Usage {
         cpu: own_cpu(),

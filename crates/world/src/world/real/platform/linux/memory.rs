@@ -1,34 +1,43 @@
 //! How much memory this process may use, and does use.
 
+use std::cell::Cell;
 use std::fs;
-use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::sync::Mutex;
+use std::time::Duration;
 
+use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
+use super::cgroup::{self, Cgroup, ReadFile};
+use super::{proc, since_boot};
+use crate::limits;
+use crate::sync::MutexExt;
 use crate::world::real::THREAD_STACK;
 use crate::world::real::heap::{self, Room};
 
-/// The lowest limit among the machine, the cgroups of the process, and its resource limits.
+const STATUS: &str = "/proc/self/status";
+
+/// The lowest limit among the machine, the cgroups of the process, and its resource limits. Each can change.
 pub fn memory_limit() -> Option<u64> {
-    let read = |path: &Path| fs::read_to_string(path).ok();
-    [machine_limit(&read), cgroup_limit(&read)].into_iter().chain(address_space_limits()).flatten().min()
+    address_space_limits().into_iter().chain([bounds().limit]).flatten().min()
 }
 
 pub fn memory_used(limit: u64) -> Option<u64> {
-    used(&fs::read_to_string("/proc/self/status").ok()?, limit, address_space_limits(), heap::is_reserved())
+    used(&fs::read(STATUS).ok()?, limit, bounds().anonymous, address_space_limits(), heap::is_reserved())
 }
 
 /// `None` without a limit of the address space. This allocates nothing.
 pub fn prepare_address_space() -> Option<Room> {
     let [data, whole] = address_space_limits();
     data.or(whole)?;
-    let mut buffer = [0; 4096];
-    let length = fs::File::open("/proc/self/status").and_then(|mut file| file.read(&mut buffer)).ok()?;
-    let status = str::from_utf8(&buffer[..length]).ok()?;
-    let mapped = number(status, "VmSize:")? * 1024;
-    let whole = whole.map(|most| most.saturating_sub(mapped)).inspect(|_| share_c_heap());
-    let mask = field(status, "Cpus_allowed:")?.chars().filter_map(|digit| digit.to_digit(16));
+    if whole.is_some() {
+        share_c_heap();
+    }
+    let status = || fs::File::open(STATUS).ok().map(proc::stream);
+    let mapped = proc::size(status()?, "VmSize:")?;
+    let whole = whole.map(|most| most.saturating_sub(mapped));
+    let mask = proc::field(status()?, "Cpus_allowed:")?.filter_map(|digit| char::from(digit).to_digit(16));
     let processors = mask.map(|bits| u64::from(bits.count_ones())).sum();
     Some(Room { bytes: [data, whole].into_iter().flatten().min()?, processors })
 }
@@ -47,93 +56,136 @@ fn share_c_heap() {
     }
 }
 
-fn field<'a>(status: &'a str, name: &str) -> Option<&'a str> {
-    status.lines().find_map(|line| line.strip_prefix(name))
-}
-
-fn number(status: &str, name: &str) -> Option<u64> {
-    field(status, name)?.trim().trim_end_matches(" kB").parse().ok()
-}
-
 /// Those of `ulimit -d` and `ulimit -v`.
 fn address_space_limits() -> [Option<u64>; 2] {
     [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current)
 }
 
-/// The memory that is no file, because the system can drop the pages of files at any time. It is more if less of `limit` is
-/// free under a limit of the address space.
+/// The memory that is no file, because the system can drop the pages of files at any time.
+fn anonymous(status: &[u8]) -> Option<u64> {
+    proc::size(status.iter().copied(), "RssAnon:")
+}
+
+/// The anonymous and the swapped memory. It is more if less of `limit` is free in a cgroup, or under a limit of the address
+/// space. So those count only where they would end the process before `limit` does.
 ///
 /// The size of the address space is of use only if it `can_fall`. Otherwise the stacks stand for all that is only reserved.
-fn used(status: &str, limit: u64, address_space_limits: [Option<u64>; 2], can_fall: bool) -> Option<u64> {
-    let number = |name| number(status, name);
-    let anonymous = (number("RssAnon:")? + number("VmSwap:").unwrap_or(0)) * 1024;
-    let size = |name| {
-        Some(if can_fall { number(name)? * 1024 } else { anonymous + number("Threads:")? * THREAD_STACK as u64 })
+fn used(
+    status: &[u8],
+    limit: u64,
+    most_anonymous: Option<u64>,
+    address_space_limits: [Option<u64>; 2],
+    can_fall: bool,
+) -> Option<u64> {
+    let size = |name| proc::size(status.iter().copied(), name);
+    let resident = anonymous(status)?;
+    let own = resident + size("VmSwap:").unwrap_or(0);
+    let mapped = |name| match can_fall {
+        true => size(name),
+        false => Some(own + proc::number(status.iter().copied(), "Threads:")? * THREAD_STACK as u64),
     };
     let limits = address_space_limits.into_iter().zip(["VmData:", "VmSize:"]);
-    let free = limits.filter_map(|(most, name)| Some(most?.saturating_sub(size(name)?))).min();
-    Some(anonymous.max(free.map_or(0, |free| limit.saturating_sub(free))))
+    let free = limits.filter_map(|(most, name)| Some(most?.saturating_sub(mapped(name)?)));
+    let free = free.chain(most_anonymous.map(|most| most.saturating_sub(resident))).min();
+    Some(own.max(free.map_or(0, |free| limit.saturating_sub(free))))
 }
 
-type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
-
-fn machine_limit(read: ReadFile<'_>) -> Option<u64> {
-    let text = read(Path::new("/proc/meminfo"))?;
-    let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    total.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
+/// What the machine and the cgroups allow this process.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Bounds {
+    limit: Option<u64>,
+    /// The anonymous memory with which this process would fill a cgroup, beside all else that is charged to it.
+    anonymous: Option<u64>,
 }
 
-/// A machine can mount both versions of cgroups at once. A file without a limit says `max`, or a huge number.
-fn cgroup_limit(read: ReadFile<'_>) -> Option<u64> {
-    let groups = read(Path::new("/proc/self/cgroup"))?;
-    let mounts = read(Path::new("/proc/self/mountinfo"))?;
-    let files = mounts.lines().filter_map(|mount| limit_files(mount, &groups)).flatten();
-    files.filter_map(|file| parse_limit(&read(&file)?)).min()
-}
-
-/// A file with one number, or `memory.stat` of version 1. Only that one shows the limit of an ancestor outside the mount.
-fn parse_limit(text: &str) -> Option<u64> {
-    let inherited = text.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit "));
-    inherited.unwrap_or(text).trim().parse().ok()
-}
-
-/// The files of a mount with the limits of this process's group and of its ancestors. See proc_pid_mountinfo(5).
-fn limit_files(mount: &str, groups: &str) -> Option<Vec<PathBuf>> {
-    let (paths, filesystem) = mount.split_once(" - ")?;
-    let (controller, names): (_, &[_]) = match filesystem.split(' ').next()? {
-        "cgroup" => ("memory", &["memory.limit_in_bytes", "memory.stat"]),
-        "cgroup2" => ("", &["memory.max", "memory.high"]),
-        _ => return None,
+/// The bounds, at most [`limits::MEMORY_BOUNDS_AGE`] old.
+fn bounds() -> Bounds {
+    static LAST: Mutex<Option<(Duration, Reading)>> = Mutex::new(None);
+    let (mut last, now) = (LAST.locked(), since_boot());
+    if let Some((at, reading)) = &*last
+        && now.saturating_sub(*at) < limits::MEMORY_BOUNDS_AGE
+    {
+        return reading.bounds;
+    }
+    // A process that is out of files or memory has not lost its limits.
+    let is_incomplete = Cell::new(false);
+    let read = |path: &Path| {
+        let file = fs::read(path);
+        let errno = file.as_ref().err().and_then(Errno::from_io_error);
+        is_incomplete.set(is_incomplete.get() || matches!(errno, Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM)));
+        file.ok()
     };
-    let mut groups = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
-    let (_, group) = groups.find(|(controllers, _)| controllers.split(',').any(|name| name == controller))?;
-    let mut paths = paths.split(' ').skip(3).map(|path| path.replace(r"\040", " ").replace(r"\134", r"\"));
-    // A container mounts only its own part of the hierarchy.
-    let group = Path::new(group).strip_prefix(paths.next()?).ok()?;
-    let mount_point = PathBuf::from(paths.next()?);
-    let directories = group.ancestors().map(|group| mount_point.join(group));
-    Some(directories.flat_map(|directory| names.iter().map(move |name| directory.join(name))).collect())
+    let before = last.take().map(|(_, reading)| reading);
+    let new = Reading::take(&read, before.as_ref());
+    let reading = match before {
+        Some(before) if is_incomplete.get() => before,
+        _ => new,
+    };
+    last.insert((now, reading)).1.bounds
+}
+
+struct Reading {
+    /// The content of `/proc/self/cgroup`.
+    membership: Vec<u8>,
+    cgroups: Vec<Cgroup>,
+    bounds: Bounds,
+}
+
+impl Reading {
+    fn take(read: ReadFile<'_>, before: Option<&Reading>) -> Reading {
+        let file = |path| read(Path::new(path)).unwrap_or_default();
+        let membership = file("/proc/self/cgroup");
+        // The list of mounts can be long, so it is read only after a move to another cgroup.
+        let cgroups = match before {
+            Some(before) if before.membership == membership => before.cgroups.clone(),
+            _ => cgroup::find(&membership, &file("/proc/self/mountinfo")),
+        };
+        let machine = proc::size(file("/proc/meminfo").into_iter(), "MemTotal:");
+        let mut bounds = Bounds { limit: machine, anonymous: None };
+        for cgroup in &cgroups {
+            // A container can show its own limit as the memory of the machine.
+            let Some(limit) = cgroup.limit(read).filter(|limit| machine.is_none_or(|all| *limit <= all)) else {
+                continue;
+            };
+            let charges = anonymous(&file(STATUS)).zip(cgroup.unreclaimable(read));
+            let room = charges.map(|(own, all)| limit.saturating_sub(all.saturating_sub(own)));
+            bounds.limit = bounds.limit.into_iter().chain([limit]).min();
+            bounds.anonymous = bounds.anonymous.into_iter().chain(room).min();
+        }
+        Reading { membership, cgroups, bounds }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const UNIFIED: &str = "42 36 0:38 / /cg rw shared:9 - cgroup2 cgroup2 rw";
+
+    /// On a machine with 16 KiB, for a process that has 1 KiB.
+    fn reading(groups: &str, mounts: &str, files: &[(&str, &str)], before: Option<&Reading>) -> Reading {
+        let of_proc = [
+            ("/proc/self/cgroup", groups),
+            ("/proc/self/mountinfo", mounts),
+            ("/proc/meminfo", "MemTotal:    16 kB\nMemFree: 1 kB"),
+            (STATUS, "RssAnon:\t 1 kB"),
+        ];
+        let text =
+            |path: &Path| files.iter().chain(&of_proc).find(|(name, _)| Path::new(name) == path).map(|file| file.1);
+        Reading::take(&|path| Some(format!("{}\n", text(path)?).into()), before)
+    }
+
     fn limit(groups: &str, mounts: &str, files: &[(&str, &str)]) -> Option<u64> {
-        let files = [files, &[("/proc/self/cgroup", groups), ("/proc/self/mountinfo", mounts)]].concat();
-        cgroup_limit(&|path| {
-            files.iter().find(|(name, _)| Path::new(name) == path).map(|(_, text)| format!("{text}\n"))
-        })
+        reading(groups, mounts, files, None).bounds.limit
     }
 
     #[test]
-    fn the_lowest_limit_of_a_group_and_its_ancestors_counts() {
-        let mount = "42 36 0:38 / /cg rw shared:9 - cgroup2 cgroup2 rw";
+    fn the_lowest_limit_of_the_machine_a_group_and_its_ancestors_counts() {
         let files = [("/cg/a/b/memory.max", "max"), ("/cg/a/memory.max", "700"), ("/cg/a/c/memory.high", "500")];
-        assert_eq!(limit("0::/a/b", mount, &files), Some(700));
-        assert_eq!(limit("0::/a/c", mount, &files), Some(500));
-        assert_eq!(limit("0::/other", mount, &files), None);
-        assert_eq!(limit("0::/", mount, &[("/cg/memory.max", "300")]), Some(300));
+        assert_eq!(limit("0::/a/b", UNIFIED, &files), Some(700));
+        assert_eq!(limit("0::/a/c", UNIFIED, &files), Some(500));
+        assert_eq!(limit("0::/other", UNIFIED, &files), Some(16_384));
+        assert_eq!(limit("0::/", UNIFIED, &[("/cg/memory.max", "300")]), Some(300));
     }
 
     #[test]
@@ -153,10 +205,41 @@ mod tests {
     }
 
     #[test]
+    fn a_new_limit_and_a_move_to_another_group_are_noticed() {
+        let first = reading("0::/a", UNIFIED, &[("/cg/a/memory.max", "700")], None);
+        let files = [("/cg/a/memory.max", "900"), ("/cg/b/memory.max", "400")];
+        assert_eq!(reading("0::/a", "not read again", &files, Some(&first)).bounds.limit, Some(900));
+        assert_eq!(reading("0::/b", UNIFIED, &files, Some(&first)).bounds.limit, Some(400));
+    }
+
+    #[test]
+    fn the_fullest_group_with_a_limit_bounds_the_anonymous_memory() {
+        let room = |parent_limit, parent_stat| {
+            let own = [
+                ("/cg/a/b/memory.max", "8000"),
+                ("/cg/a/b/memory.stat", "sock 500\nactive_anon 1024\nactive_file 6000"),
+            ];
+            let parent = [("/cg/a/memory.max", parent_limit), ("/cg/a/memory.stat", parent_stat)];
+            reading("0::/a/b", UNIFIED, &[own, parent].concat(), None).bounds.anonymous
+        };
+        assert_eq!(room("12000", "active_anon 2024"), Some(7500));
+        assert_eq!(room("12000", "active_anon 10024"), Some(3000));
+        assert_eq!([room("max", "active_anon 16000"), room("17000", "active_anon 16000")], [Some(7500); 2]);
+        assert_eq!(reading("0::/", UNIFIED, &[("/cg/memory.stat", "sock 1")], None).bounds.anonymous, None);
+    }
+
+    #[test]
+    fn the_charges_of_a_cgroup_count_only_where_it_leaves_less_free() {
+        let used = |most: u64| used(b"Name:\tq\xff\nRssAnon:\t 2 kB\n", 10 << 10, Some(most << 10), [None; 2], false);
+        assert_eq!([50, 10, 7, 1].map(used), [2, 2, 5, 10].map(|used| Some(used << 10)));
+    }
+
+    #[test]
     fn reserved_memory_counts_only_where_a_limit_of_the_address_space_leaves_less_free() {
         let status = "VmSize:\t 8 kB\nVmRSS:\t 9 kB\nRssAnon:\t 2 kB\nVmData:\t 6 kB\nVmSwap:\t 1 kB\n";
-        let used =
-            |limits: [Option<u64>; 2]| used(status, 10 << 10, limits.map(|most| most.map(|most| most << 10)), true);
+        let used = |limits: [Option<u64>; 2]| {
+            used(status.as_bytes(), 10 << 10, None, limits.map(|most| most.map(|most| most << 10)), true)
+        };
         let uses = [[None, None], [Some(20), None], [Some(12), None], [Some(10), None], [Some(10), Some(10)]].map(used);
         assert_eq!(uses, [3, 3, 4, 6, 8].map(|used| Some(used << 10)));
     }
@@ -164,12 +247,8 @@ mod tests {
     #[test]
     fn stacks_count_in_place_of_a_size_that_cannot_fall() {
         let (status, stack) = ("RssAnon:\t 3 kB\nVmData:\t 999999 kB\nThreads:\t2\n", THREAD_STACK as u64);
-        let uses = [2, 1, 0].map(|slack| used(status, 9 * stack, [Some((9 + slack) * stack), None], false));
+        let uses =
+            [2, 1, 0].map(|slack| used(status.as_bytes(), 9 * stack, None, [Some((9 + slack) * stack), None], false));
         assert_eq!(uses, [0, stack, 2 * stack].map(|stacks| Some(3072 + stacks)));
-    }
-
-    #[test]
-    fn the_memory_of_the_machine_is_in_bytes() {
-        assert_eq!(machine_limit(&|_| Some("MemTotal:    16 kB\nMemFree: 1 kB\n".into())), Some(16_384));
     }
 }

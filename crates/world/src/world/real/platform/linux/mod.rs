@@ -1,9 +1,11 @@
 //! What only Linux has: `/proc`, timers that count during sleep, the death signal, systemd, and the duty of process 1.
 
+mod cgroup;
 mod children;
 mod machine;
 mod memory;
 mod net;
+mod proc;
 mod process;
 mod supervise;
 pub mod systemd;

@@ -7,12 +7,14 @@ use std::time::Duration;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Rlimit, Signal};
 
+use super::proc::read_text;
+
 /// The CPU time that another process has used, to a hundredth of a second.
 ///
 /// # Errors
 /// If there is no such process, or no `/proc`.
 pub fn cpu_of(pid: u32) -> io::Result<Duration> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    let stat = read_text(format!("/proc/{pid}/stat"))?;
     // The second field is the name of the program in parentheses. It can contain spaces and parentheses.
     let fields: Vec<&str> =
         stat.rsplit_once(')').map(|(_, rest)| rest.split_whitespace().collect()).unwrap_or_default();

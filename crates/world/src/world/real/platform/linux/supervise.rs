@@ -64,8 +64,7 @@ pub fn reap_orphans_of(job: Pid) {
 
 /// The group and the session of a running process. rustix cannot return the 0 that stands for one in another namespace.
 fn group_and_session(process: Pid) -> Option<(i32, i32)> {
-    let stat = fs::read(format!("/proc/{process}/stat")).ok()?;
-    let stat = String::from_utf8_lossy(&stat);
+    let stat = super::proc::read_text(format!("/proc/{process}/stat")).ok()?;
     let mut fields = stat.rsplit_once(") ").filter(|(_, rest)| !rest.starts_with('Z'))?.1.split(' ').skip(2);
     fields.next()?.parse().ok().zip(fields.next()?.parse().ok())
 }
