@@ -285,10 +285,20 @@ mod tests {
     #[test]
     fn wrong_secrets_do_not_evict_a_valid_token() {
         let mut tables = Tables::default();
-        tables.finish("valid".into(), Instant(0), &Ok(Some(reader()).into()));
-        (0..=limits::RIGHTS_KEPT).for_each(|number| tables.finish(number.to_string(), Instant(1), &Ok(None.into())));
+        tables.finish("valid".into(), Instant(0), &Ok(Some(reader()).into()), 0);
+        (0..=limits::RIGHTS_KEPT).for_each(|number| tables.finish(number.to_string(), Instant(1), &Ok(None.into()), 0));
         assert!(tables.cached.contains_key("valid"));
-        tables.finish("valid".into(), Instant(2), &Ok(Some(reader()).into()));
+        tables.finish("valid".into(), Instant(2), &Ok(Some(reader()).into()), 0);
         assert_eq!([tables.cached.len(), tables.eviction.len()], [limits::RIGHTS_KEPT; 2]);
+    }
+
+    #[test]
+    fn tokens_with_large_rules_evict_the_oldest() {
+        let rules = Rules::one(crate::acl::Resource::Key, &"k".repeat(10_000), Access::Read);
+        let (mut tables, large) = (Tables::default(), Rights::new(Bearer::Anonymous, rules, Access::Deny));
+        for number in 0..5 {
+            tables.finish(number.to_string(), Instant(number), &Ok(Some(large.clone()).into()), 25_000);
+        }
+        assert_eq!(Vec::from_iter(tables.cached.keys()), ["3", "4"]);
     }
 }

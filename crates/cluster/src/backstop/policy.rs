@@ -137,6 +137,7 @@ impl Policy {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
     use futures_util::FutureExt;
