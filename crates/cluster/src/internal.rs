@@ -3,11 +3,14 @@
 //! A method of a public type would be public too, so such methods are in traits here.
 
 pub use crate::backstop::run as run_backstop;
-pub use crate::budget::admission::{NearlyFull, admit_work, is_nearly_full, mark_late};
+pub use crate::budget::admission::{
+    NearlyFull, admit_work, is_nearly_full, is_still_late, late_connections, mark_late,
+};
 pub use crate::budget::backlog::{Unsent, drained, stalled_for};
 pub use crate::budget::charged::charged_bytes;
 pub use crate::budget::eviction::{KeptView, evicted, on_pressure};
 pub use crate::budget::ext::{AccountExt, client_connections, is_free};
+pub use crate::budget::pace::{must_pause, paced};
 pub use crate::gossip::keyring::KEYRING_FILE;
 pub use crate::raft::membership::cluster::NODE_ID_FILE;
 pub use crate::raft::room::DiskNeeds;
@@ -25,9 +28,6 @@ pub use crate::store::stream::{LongChanges, ScanBudget, Scanned};
 pub use crate::store::zookeeper::inspect::ZooKeeperStoreExt;
 pub use crate::store::zookeeper::session::ZooKeeperSessionExt;
 pub use crate::turns::{Turn, Turns};
-
-/// See `limits::LATE_CONNECTIONS`.
-pub const LATE_CONNECTIONS: usize = crate::limits::LATE_CONNECTIONS;
 
 /// See `storage::small::replace_in_pieces`.
 ///

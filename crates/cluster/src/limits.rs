@@ -654,8 +654,8 @@ pub(crate) const DROP_CACHES_PERCENT: u64 = 80;
 pub(crate) const EVICT_CLIENTS_PERCENT: u64 = 85;
 /// At this percentage, a node keeps no new connection, and admits no more waits and no local registration.
 pub(crate) const REFUSE_WORK_PERCENT: u64 = 88;
-/// User-facing: The further connections that each port accepts while its node is nearly out of memory.
-pub(crate) const LATE_CONNECTIONS: usize = 128;
+/// User-facing: While a node is nearly out of memory, each port accepts one further connection for this much of `limits.memory`.
+pub(crate) const LATE_CONNECTION_MEMORY: u64 = 2 * MIB as u64;
 /// At this percentage, a leader refuses writes that can enlarge the data, and large requests and responses wait. A restore
 /// at the default quota stays below it.
 pub(crate) const REFUSE_GROWTH_PERCENT: u64 = 92;
@@ -683,6 +683,12 @@ pub(crate) const CRITICAL_STALL_TIME: Duration = Duration::from_secs(1);
 /// There it also closes a part of the other connections with each percent by which the use rises: the first time the
 /// connections divided by this number, and then twice as many each time.
 pub(crate) const FIRST_CLOSED_DIVISOR: usize = 8;
+/// Connections read the use of memory themselves before they can have used up what is free, if each of their steps takes this much.
+pub(crate) const STEP_MEMORY: u64 = MIB as u64;
+/// From [`REFUSE_GROWTH_PERCENT`], they pause when the use has risen by the memory divided by this number since the backstop's
+/// last reading, and wait for the next one at most for this time.
+pub(crate) const PACE_DIVISOR: u64 = 200;
+pub(crate) const PACE_WAIT: Duration = Duration::from_secs(1);
 /// A server moves its values when the memory divided by this number is neither state nor charged to a client.
 pub(crate) const UNEXPLAINED_DIVISOR: u64 = 3;
 /// It does so again only after rows with the memory divided by this number were freed, and with half of the state.

@@ -34,7 +34,8 @@ pub const REFUSAL_TIME: Duration = Duration::from_secs(1);
 pub(crate) const PROBE_CONNECTIONS: usize = 16;
 /// Extra connections for health probes from one client address.
 pub(crate) const PROBE_CONNECTIONS_PER_CLIENT: usize = 4;
-/// User-facing: A node that is nearly out of memory ends a new connection of HTTP/2 or of ZooKeeper after this time.
+/// User-facing: A node that is nearly out of memory checks at this interval whether a new connection of HTTP/2 still has an
+/// open request, and ends it otherwise.
 pub(crate) const LATE_CONNECTION_TIME: Duration = Duration::from_secs(5);
 /// An extra connection for health probes is closed after this time.
 pub(crate) const PROBE_CONNECTION_TIME: Duration = Duration::from_secs(2);

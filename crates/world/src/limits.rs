@@ -41,6 +41,9 @@ pub(crate) const CALLS_PER_PATH: usize = 8;
 /// Idle time before a TCP keep-alive probe, and the interval between probes. They close a connection whose peer's host
 /// has died. As in Go.
 pub const TCP_KEEPALIVE: Duration = Duration::from_secs(15);
+/// The unsent bytes that an accepted connection leaves with the kernel.
+#[allow(dead_code, reason = "only Linux has this option")]
+pub(crate) const TCP_UNSENT: u32 = 128 * 1024;
 
 // --- The service mesh ------------------------------------------------------------------------------------------------
 

@@ -94,7 +94,8 @@ impl Backstop {
             if let Some(divisor) = policy.closes_connections(used, state) {
                 self.close_newest(divisor).await;
             }
-            world.sleep(policy.pause(used)).await;
+            budgets.pace.resume(used, policy.limit);
+            world.timeout(policy.pause(used), budgets.pace.paused.notified()).await;
         }
     }
 
@@ -131,7 +132,7 @@ impl Backstop {
         if closed > 0 {
             probe!("the backstop closes the newest connections");
             self.report_closed(&format!("closed the {closed} newest connections, because the use still rises"));
-            // Their waits must not come back.
+            // They end meanwhile, and their waits must not come back.
             self.world.sleep(limits::BACKSTOP_POLL.into_inner().0).await;
             self.budgets.limit_waits();
         }

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use super::gauge::Pressure;
-use super::{Account, Budgets, Connection};
+use super::{Account, Budgets, Connection, Memory, Open, Resource};
 use crate::busy;
 use crate::error::Error;
 use crate::limits;
@@ -82,13 +82,28 @@ pub fn mark_late(connection: &Connection) {
     connection.0.is_late.store(true, Relaxed);
 }
 
+/// Whether a connection has come late, and the node has had no room since the last call.
+pub fn is_still_late(connection: &Connection) -> bool {
+    let is_full = is_nearly_full(&connection.0.budgets);
+    connection.0.is_late.fetch_and(is_full, Relaxed) && is_full
+}
+
+/// The connections that one port accepts while its node is nearly full.
+pub fn late_connections(memory: Memory) -> usize {
+    usize::try_from(memory.bytes() / limits::LATE_CONNECTION_MEMORY).unwrap_or(usize::MAX)
+}
+
 impl Account {
     /// See [`AccountExt::admit_wait`](super::ext::AccountExt::admit_wait).
     pub(super) fn check_wait(&self) -> Result<(), NearlyFull> {
         let (budgets, waits) = (&self.connection.budgets, &self.connection.budgets.waits);
-        if self.connection.is_late.load(Relaxed) || waits.count.load(Relaxed) >= waits.most.load(Relaxed) {
+        let Open { is_late, has_waited, allowed, .. } = &*self.connection;
+        // Another client could take the place between two queries.
+        let repeats = has_waited.load(Relaxed) && allowed[Resource::Waits as usize].load(Relaxed) == 0;
+        if !repeats && (is_late.load(Relaxed) || waits.count.load(Relaxed) >= waits.most.load(Relaxed)) {
             admit_work(budgets, "a watch or a blocking query")?;
         }
+        has_waited.store(true, Relaxed);
         self.connection.enlist();
         Ok(())
     }

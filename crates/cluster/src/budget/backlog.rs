@@ -113,7 +113,10 @@ impl Account {
             return;
         }
         ledger.searched = Some(now);
-        let holders = Vec::from_iter(ledger.connections.values().filter_map(|held| held.connection.upgrade()));
+        // A client that has only exceeded its own share takes nothing from those who hold less.
+        let held = |client| ledger.clients.get(client).copied().unwrap_or(0);
+        let larger = ledger.connections.iter().filter(|((client, _), _)| held(client) >= held(&self.client));
+        let holders = Vec::from_iter(larger.filter_map(|(_, held)| held.connection.upgrade()));
         drop(ledger);
         let stalled = holders.iter().filter(|holder| holder.stalled_for() >= Some(limits::STALL_TIME));
         let closed = stalled.filter(|holder| holder.evict()).count();

@@ -11,7 +11,7 @@
 //! requests and renewals go on while a budget is exhausted. The number of connections bounds its sum.
 //!
 //! The charges make refusals fair, but a node's safety does not depend on them. New work is admitted by the memory that is
-//! really used (`gauge.rs`, `admission.rs`), and the backstop can close any connection (`eviction.rs`). A holder that has
+//! really used (`gauge.rs`, `admission.rs`), and the backstop can close any connection (`eviction.rs`, `pace.rs`). A holder that has
 //! stopped reading loses its part to whoever waits for it (`backlog.rs`).
 //!
 //! Start with [`Account::acquire`] and `Ledger::available`.
@@ -23,6 +23,7 @@ pub(crate) mod eviction;
 pub(crate) mod ext;
 pub(crate) mod gauge;
 mod memory;
+pub(crate) mod pace;
 #[cfg(test)]
 mod tests;
 
@@ -41,6 +42,7 @@ use self::backlog::Backlog;
 use self::eviction::{Reclaimable, Signal};
 use self::gauge::Gauge;
 pub use self::memory::Memory;
+use self::pace::Pace;
 use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -134,6 +136,7 @@ pub struct Budgets {
     connections: AtomicU64,
     pub(crate) gauge: Arc<Gauge>,
     waits: OpenWaits,
+    pub(crate) pace: Pace,
     reclaimable: Reclaimable,
 }
 
@@ -159,8 +162,17 @@ impl Budgets {
     pub fn new(world: &World) -> Arc<Budgets> {
         let memory = Memory::of(world);
         let budgets = Resource::ALL.map(|resource| Budget { capacity: memory.capacity(resource), ..Budget::default() });
-        let (gauge, waits, reclaimable) = Default::default();
-        Arc::new(Budgets { world: world.clone(), memory, budgets, connections: 0.into(), gauge, waits, reclaimable })
+        let (gauge, waits, pace, reclaimable) = Default::default();
+        Arc::new(Budgets {
+            world: world.clone(),
+            memory,
+            budgets,
+            connections: 0.into(),
+            gauge,
+            waits,
+            pace,
+            reclaimable,
+        })
     }
 
     pub fn memory(&self) -> Memory {
@@ -181,8 +193,18 @@ impl Budgets {
 
     fn open(self: &Arc<Self>, is_forwarded: bool) -> Connection {
         let (budgets, id) = (self.clone(), self.connections.fetch_add(1, Relaxed));
-        let (is_late, allowed, queued, backlog, eviction) = Default::default();
-        Connection(Arc::new(Open { budgets, id, is_forwarded, is_late, allowed, queued, backlog, eviction }))
+        let (is_late, has_waited, allowed, queued, backlog, eviction) = Default::default();
+        Connection(Arc::new(Open {
+            budgets,
+            id,
+            is_forwarded,
+            is_late,
+            has_waited,
+            allowed,
+            queued,
+            backlog,
+            eviction,
+        }))
     }
 
     pub fn usage(&self, resource: Resource) -> Usage {
@@ -209,6 +231,7 @@ struct Open {
     is_forwarded: bool,
     /// See [`admission::mark_late`].
     is_late: AtomicBool,
+    has_waited: AtomicBool,
     /// The used part of each allowance.
     allowed: [AtomicUsize; RESOURCES],
     /// The requests in [`Account::acquire_queued`].

@@ -162,3 +162,25 @@ fn small_events_are_charged_only_while_their_connection_is_behind() {
         assert!(ext::is_free(&charged()) && backlog::stalled_for(&connection).is_none());
     });
 }
+
+#[test]
+fn connections_pause_when_they_find_a_rise_that_the_backstop_has_not_seen() {
+    with_budgets(async |budgets| {
+        let connection = budgets.connection();
+        assert!((0..10_000).all(|_| !pace::must_pause(&connection)), "it pauses without a backstop");
+        // This process uses more than such a limit.
+        let limit = 100 * MIB as u64;
+        let used = budgets.world.spawn.memory_used(limit).map(|used| used.min(limit));
+        let Some(limit) = used.map(|used| used / 2) else { return };
+        budgets.set_memory_used(0, limit);
+        budgets.pace.resume(0, limit);
+        let steps = (0..=limit / limits::STEP_MEMORY).position(|_| pace::must_pause(&connection));
+        assert!(steps.is_some() && budgets.pace.paused.notified().now_or_never().is_some());
+
+        let work = pin!(std::future::ready(7));
+        let mut paced = pin!(pace::paced(&connection, work));
+        assert_eq!((&mut paced).now_or_never(), None);
+        budgets.pace.resume(0, u64::MAX / 2);
+        assert_eq!(paced.now_or_never(), Some(7));
+    });
+}

@@ -18,6 +18,7 @@ use super::frame::Frame;
 use super::queue::Room;
 use super::{Peer, Service, hold};
 use crate::budget::Memory;
+use crate::budget::admission::late_connections;
 use crate::limits;
 use crate::seats::affordable;
 
@@ -33,6 +34,7 @@ pub(super) struct Shares {
     outgoing: Arc<Semaphore>,
     /// The most connections of all strangers together.
     connections: usize,
+    late_connections: usize,
     /// Their number when the node became nearly full, or `usize::MAX`.
     before_pressure: AtomicUsize,
 }
@@ -60,6 +62,7 @@ impl Shares {
             incoming: Arc::new(Semaphore::new(limits::RPC_STRANGER_BYTES)),
             outgoing: Arc::new(Semaphore::new(limits::RPC_STRANGER_BYTES)),
             connections: affordable(open_files, memory.connections(), limits::RPC_FILES),
+            late_connections: late_connections(memory),
             before_pressure: usize::MAX.into(),
         })
     }
@@ -75,8 +78,7 @@ impl Shares {
             self.before_pressure.store(usize::MAX, Ordering::Relaxed);
             return true;
         }
-        strangers.saturating_sub(self.before_pressure.fetch_min(strangers, Ordering::Relaxed))
-            < limits::LATE_CONNECTIONS
+        strangers.saturating_sub(self.before_pressure.fetch_min(strangers, Ordering::Relaxed)) < self.late_connections
     }
 
     fn most(&self, place: Place) -> usize {

@@ -281,7 +281,10 @@ impl Answers for Router {
         }
         if self.probes_only {
             let probed = Box::pin(health::probe(service, &head.uri)).await;
-            let full = Status::fixed(Code::ResourceExhausted, "the port or this address has too many connections");
+            let full = Status::fixed(
+                Code::ResourceExhausted,
+                "the port or this address has too many connections, or this node is nearly out of memory",
+            );
             let mut response = probed.unwrap_or_else(|| Format::Json.refuse(&full));
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             return response;

@@ -6,7 +6,8 @@ use std::net::IpAddr;
 
 use axum::body::Body;
 use bytes::Bytes;
-use http::{HeaderMap, StatusCode, Uri};
+use http::request::Parts;
+use http::{HeaderMap, Method, StatusCode};
 use hyper::body::Body as _;
 
 use super::extract::Query;
@@ -81,9 +82,9 @@ impl Edge {
 }
 
 /// How many waits a request counts as.
-pub(super) fn waits_of(uri: &Uri, may_wait: bool, query: &Query) -> usize {
-    // The name of a parameter can also be percent-encoded.
-    if !may_wait && query.sent("index").all(|index| index == b"0") {
+pub(super) fn waits_of(Parts { method, uri, .. }: &Parts, may_wait: bool, query: &Query) -> usize {
+    // The release of a lock has the parameters of a wait for it. The name of a parameter can also be percent-encoded.
+    if method == Method::DELETE || (!may_wait && query.sent("index").all(|index| index == b"0")) {
         return 0;
     }
     1 + uri.path_and_query().map_or(0, |target| target.as_str().len()) / limits::WAIT_BYTES

@@ -231,7 +231,7 @@ impl Call {
 
     /// Charges a request that may wait to its client.
     fn wait_permit(&self) -> Result<Permit, Failure> {
-        match admission::waits_of(&self.head.uri, self.waits, &self.query) {
+        match admission::waits_of(&self.head, self.waits, &self.query) {
             0 => Ok(Permit::default()),
             waits => {
                 quorate_cluster::internal::AccountExt::admit_wait(&self.account)?;

@@ -33,7 +33,7 @@ impl<'a> Transit<'a> {
             edge,
             caller: gate::caller_of(edge, query, &head.headers, source.peer),
             connection: source.connection.clone(),
-            waits: waits_of(&head.uri, may_wait(&head.uri), query) * limits::FORWARDED_WAIT_WEIGHT,
+            waits: waits_of(head, may_wait(&head.uri), query) * limits::FORWARDED_WAIT_WEIGHT,
             is_endless: ENDLESS.contains(&route.path),
         }
     }

@@ -16,7 +16,7 @@ use futures_util::FutureExt;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use quorate_cluster::internal::evicted;
+use quorate_cluster::internal::{evicted, paced};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::watch;
 
@@ -128,35 +128,32 @@ impl<R: Answers> Acceptor<R> {
         let protocol = port.protocol;
         // With TLS, an answer would need a handshake.
         let refusal = tls.is_none().then_some(refusal as fn(Limit) -> Bytes);
-        port.accept(
-            listener,
-            refusal,
-            move |Accepted { stream, client, stopping, seat, probes_only, late, connection, .. }| {
-                let (world, router, tls) = (world.clone(), router.clone(), tls.clone());
-                let stream: BoxStream = Box::new(Tracked::new(stream, connection.clone()));
-                let (client, is_late) = (Client { address: client, connection, loopback }, late.is_some());
-                async move {
-                    let http1 = |stream| tls::Negotiated { stream, is_http2: false, common_name: None };
-                    let negotiated = match tls {
-                        // With HTTP/2, a client of gRPC would send its calls here instead of to another server.
-                        Some(tls) if probes_only => Box::pin(tls.acceptor.accept(stream)).await.ok().map(http1),
-                        Some(tls) => {
-                            tls.finish(&world, client.address, protocol, Box::pin(tls.acceptor.negotiate(stream))).await
-                        }
-                        None if R::PLAIN_HTTP2 && !probes_only => detect_http2(&world, stream).await,
-                        None => Some(http1(stream)),
-                    };
-                    let Some(tls::Negotiated { stream, is_http2, common_name }) = negotiated else { return };
-                    let router = common_name.into_iter().fold(router, R::for_certificate);
-                    let router = if probes_only { router.for_probes() } else { router };
-                    match is_http2 {
-                        true => Box::pin(http2::serve(world, router, stopping, client, stream, is_late)).await,
-                        false => serve_connection(world, router, stopping, client, stream, is_late).await,
+        port.accept(listener, refusal, move |accepted| {
+            let Accepted { stream, client, stopping, seat, probes_only, late, connection, .. } = accepted;
+            let (world, router, tls) = (world.clone(), router.clone(), tls.clone());
+            let stream: BoxStream = Box::new(Tracked::new(stream, connection.clone()));
+            let client = Client { address: client, connection, loopback };
+            async move {
+                let http1 = |stream| tls::Negotiated { stream, is_http2: false, common_name: None };
+                let negotiated = match tls {
+                    // With HTTP/2, a client of gRPC would send its calls here instead of to another server.
+                    Some(tls) if probes_only => Box::pin(tls.acceptor.accept(stream)).await.ok().map(http1),
+                    Some(tls) => {
+                        tls.finish(&world, client.address, protocol, Box::pin(tls.acceptor.negotiate(stream))).await
                     }
-                    drop((seat, late));
+                    None if R::PLAIN_HTTP2 && !probes_only => detect_http2(&world, stream).await,
+                    None => Some(http1(stream)),
+                };
+                let Some(tls::Negotiated { stream, is_http2, common_name }) = negotiated else { return };
+                let router = common_name.into_iter().fold(router, R::for_certificate);
+                let router = if probes_only { router.for_probes() } else { router };
+                match is_http2 {
+                    true => Box::pin(http2::serve(world, router, stopping, client, stream, late)).await,
+                    false => serve_connection(world, router, stopping, client, stream, late.is_some()).await,
                 }
-            },
-        );
+                drop(seat);
+            }
+        });
     }
 }
 
@@ -196,9 +193,9 @@ pub(crate) async fn serve_connection<R: Answers>(
     // It does not matter how the connection ended.
     tokio::select! {
         biased;
-        _ = connection.as_mut() => return,
-        () = patience.exhausted() => return,
         () = evicted(&client.connection) => return,
+        _ = paced(&client.connection, connection.as_mut()) => return,
+        () = patience.exhausted() => return,
         _ = stopping.wait_for(|stopping| *stopping) => {}
     }
     connection.as_mut().graceful_shutdown();

@@ -23,7 +23,7 @@ use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use quorate_cluster::internal::{Unsent, evicted, stalled_for};
+use quorate_cluster::internal::{Unsent, evicted, is_still_late, must_pause, paced, stalled_for};
 use tokio::sync::watch;
 use tokio::task::coop::{has_budget_remaining, unconstrained};
 
@@ -31,7 +31,9 @@ use super::authority::AnyAuthority;
 use super::body::holding;
 use super::cork::Cork;
 use super::{Answers, Client};
+use crate::budget::Connection;
 use crate::limits;
+use crate::seats::Seat;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{BoxStream, World};
 
@@ -59,10 +61,10 @@ impl<F: Future + Send + 'static> Executor<F> for Accepted {
 }
 
 /// Makes a [`FuturesUnordered`] yield when the task has used up its turn. tokio's own deferred wakes would let it poll
-/// all its other members in vain, and reverse their order.
-fn cooperative(mut member: BoxFuture<'_, Ended>) -> impl Future<Output = Ended> {
+/// all its other members in vain, and reverse their order. It also yields when the connection must pause.
+fn cooperative<'a>(connection: &'a Connection, mut member: BoxFuture<'a, Ended>) -> impl Future<Output = Ended> {
     poll_fn(move |cx| {
-        if has_budget_remaining() {
+        if has_budget_remaining() && !must_pause(connection) {
             return member.poll_unpin(cx);
         }
         cx.waker().wake_by_ref();
@@ -76,12 +78,12 @@ pub(super) async fn serve<R: Answers>(
     stopping: watch::Receiver<bool>,
     client: Client,
     stream: BoxStream,
-    is_late: bool,
+    late: Option<Seat>,
 ) {
     let (queue, cork) = (Arc::<Queue>::default(), Cork::new(stream));
     let accepted = Accepted(Arc::downgrade(&queue));
-    let mut evicted = evicted(&client.connection).boxed();
-    let connection = run_connection(world.clone(), router, stopping, client, cork.clone(), accepted, is_late);
+    let budget = client.connection.clone();
+    let connection = run_connection(world.clone(), router, stopping, client, cork.clone(), accepted, late);
     let mut connection = pin!(connection);
     // A socket keeps only one waker for writing. So one future does all the writing.
     let connection = poll_fn(|cx| {
@@ -90,11 +92,8 @@ pub(super) async fn serve<R: Answers>(
         let sent = unconstrained(poll_fn(|cx| cork.poll_send(&world, cx))).poll_unpin(cx);
         if has_ended || matches!(sent, Poll::Ready(Err(_))) { Poll::Ready(Ended::Connection) } else { Poll::Pending }
     });
-    let mut running = FuturesUnordered::from_iter([cooperative(connection.boxed())]);
-    poll_fn(|cx| {
-        if evicted.poll_unpin(cx).is_ready() {
-            return Poll::Ready(());
-        }
+    let mut running = FuturesUnordered::from_iter([cooperative(&budget, connection.boxed())]);
+    let serving = pin!(poll_fn(|cx| {
         while let Poll::Ready(Some(ended)) = running.poll_next_unpin(cx) {
             if ended == Ended::Connection {
                 return Poll::Ready(());
@@ -102,16 +101,19 @@ pub(super) async fn serve<R: Answers>(
         }
         let mut new = queue.locked();
         if !new.is_empty() {
-            running.extend(new.drain(..).map(cooperative));
+            running.extend(new.drain(..).map(|stream| cooperative(&budget, stream)));
             cx.waker().wake_by_ref();
         }
         Poll::Pending
-    })
-    .await;
+    }));
+    tokio::select! {
+        biased;
+        () = evicted(&budget) => {}
+        () = paced(&budget, serving) => {}
+    }
 }
 
-/// Reads and writes frames until the client leaves or stops reading, the connection is idle or has had its time, or the
-/// server stops.
+/// Reads and writes frames until the client leaves or stops reading, the connection is idle, or the server stops.
 async fn run_connection<R: Answers>(
     world: World,
     router: Arc<R>,
@@ -119,7 +121,7 @@ async fn run_connection<R: Answers>(
     client: Client,
     stream: Cork,
     accepted: Accepted,
-    is_late: bool,
+    late: Option<Seat>,
 ) {
     // Each open request holds a reference.
     let was_used = Arc::new(AtomicBool::new(false));
@@ -150,8 +152,14 @@ async fn run_connection<R: Answers>(
     let stream = tokio::io::join(AnyAuthority::new(stream.clone(), R::IGNORES_AUTHORITY), stream);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     let idle = async {
-        if is_late {
-            return world.sleep(limits::LATE_CONNECTION_TIME).await;
+        // A late connection stays only for a request that is open, such as the stream that keeps a lease alive.
+        if let Some(_seat) = late {
+            while is_still_late(&client.connection) {
+                world.sleep(limits::LATE_CONNECTION_TIME).await;
+                if Arc::strong_count(&was_used) == 1 && is_still_late(&client.connection) {
+                    return;
+                }
+            }
         }
         // The checks in a row that have found no request.
         let (mut unused, mut stalled) = (0, None);
@@ -233,7 +241,7 @@ mod tests {
     fn other_headers_stay_the_same_beside_a_replaced_authority() {
         let run = block_on(async |world| {
             let ((near, far), (_stop, stopping)) = (tokio::io::duplex(100), watch::channel(false));
-            world.spawn(serve(world.clone(), Arc::new(Echo), stopping, client(&world), Box::new(far), false));
+            world.spawn(serve(world.clone(), Arc::new(Echo), stopping, client(&world), Box::new(far), None));
             let (mut sender, connection) = h2::client::handshake(near).await.unwrap();
             world.spawn(connection);
             for number in 0..300 {
@@ -259,7 +267,7 @@ mod tests {
                 (headers(1, b"\x82\x86\x84\x01\x01a"), headers(3, b"\x02\x07CONNECT\x01\x01a\x5c\x011"));
             near.write_all(&[&preface[..], &settings, &get, &connect].concat()).await.unwrap();
             let (router, client) = (Arc::new(Large), client(&world));
-            let served = Box::pin(serve(world.clone(), router.clone(), stopping, client, Box::new(far), false));
+            let served = Box::pin(serve(world.clone(), router.clone(), stopping, client, Box::new(far), None));
             world.timeout(Duration::from_secs(60), served).await.unwrap();
             assert_eq!(Arc::strong_count(&router), 1);
         });
@@ -271,7 +279,7 @@ mod tests {
         let (world, clock) = crate::serve::testing::test_world();
         let ((near, far), (_stop, stopping)) = (tokio::io::duplex(100_000), watch::channel(false));
         let router = Arc::new(Large);
-        world.spawn(serve(world.clone(), router.clone(), stopping, client(&world), Box::new(far), false));
+        world.spawn(serve(world.clone(), router.clone(), stopping, client(&world), Box::new(far), None));
         let (mut sender, connection) = h2::client::handshake(near).await.unwrap();
         world.spawn(connection);
         let (answer, _) = sender.send_request(Request::get("http://agent/").body(()).unwrap(), true).unwrap();
@@ -301,7 +309,7 @@ mod tests {
         let run = block_on(async |world| {
             let ((near, far), (_stop, stopping)) = (tokio::io::duplex(1_000), watch::channel(false));
             let client = client(&world);
-            world.spawn(serve(world.clone(), Arc::new(Large), stopping, client, Box::new(far), false));
+            world.spawn(serve(world.clone(), Arc::new(Large), stopping, client, Box::new(far), None));
             let mut builder = hyper::client::conn::http2::Builder::new(Tasks(world.clone()));
             builder.initial_stream_window_size(1 << 30).initial_connection_window_size(1 << 30);
             let (sender, connection) = builder.handshake(TokioIo::new(near)).await.unwrap();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_base::internal::probe;
-use quorate_cluster::internal::{LATE_CONNECTIONS, client_connections, is_nearly_full, mark_late};
+use quorate_cluster::internal::{client_connections, is_nearly_full, late_connections, mark_late};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
@@ -105,8 +105,8 @@ pub(crate) struct Accepted {
     pub client_port: u16,
     /// The connection is above a limit, and ends soon. See [`Port::with_probes`].
     pub probes_only: bool,
-    /// Set if the node is nearly out of memory. The connection then gets no wait, and must end after
-    /// [`limits::LATE_CONNECTION_TIME`], or after one request. That is enough to renew, to delete and to diagnose.
+    /// Set if the node is nearly out of memory. The connection then gets no wait, and stays only while it
+    /// has a request or a session. That is enough to renew, to delete and to diagnose.
     pub late: Option<Seat>,
     /// What its requests are charged to.
     pub connection: Connection,
@@ -128,7 +128,8 @@ impl Port {
         let seats = Seats::new(affordable, capacity.per_client);
         let rejections = Arc::new(Rejections::new(capacity, affordable));
         let reserve = Seats::new(0, 0);
-        let (late, stop) = (Seats::new(LATE_CONNECTIONS, LATE_CONNECTIONS / 4), watch::Sender::new(false));
+        let late = late_connections(budgets.memory());
+        let (late, stop) = (Seats::new(late, late / 2), watch::Sender::new(false));
         Port { world: world.clone(), protocol, budgets, seats, late, reserve, rejections, opened, stop }
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_base::internal::probe;
-use quorate_cluster::internal::{admit_work, evicted};
+use quorate_cluster::internal::{admit_work, evicted, is_still_late, paced};
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncWriteExt, ReadHalf};
 use tokio::sync::{mpsc, watch};
@@ -38,13 +38,20 @@ pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accept
     let (_open, address) = (service.counters.open_connection(), client.to_canonical());
     let stream: BoxStream = Box::new(Tracked::new(stream, budget.clone()));
     let evicted = evicted(&budget);
-    let running =
-        run(&service, transport, (stream, budget), (address, client_port).into(), probes_only, stopping.clone());
-    // The client of a late connection takes its session to the next server, unless this one has room again.
-    let out_of_time = async {
+    let running = run(
+        &service,
+        transport,
+        (stream, budget.clone()),
+        (address, client_port).into(),
+        probes_only,
+        stopping.clone(),
+    );
+    // A late connection has a session that has returned, so it stays. It frees its seat once the node has room again.
+    let late = async {
         if let Some(_seat) = late {
-            service.world.sleep(limits::LATE_CONNECTION_TIME).await;
-            admit_work(&service.context.budgets, "a connection").map_err(Error::from)?;
+            while is_still_late(&budget) {
+                service.world.sleep(limits::LATE_CONNECTION_TIME).await;
+            }
         }
         std::future::pending().await
     };
@@ -52,13 +59,15 @@ pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accept
         let _ = stopping.wait_for(|stopping| *stopping).await;
         service.world.sleep(limits::ZOOKEEPER_STOP).await;
     };
+    let mut running = Box::pin(running);
     let result = tokio::select! {
         biased;
-        result = Box::pin(running) => result,
-        () = stopped => Ok(()),
-        result = out_of_time => result,
         () = evicted => Err(view::out_of_memory().into()),
+        result = paced(&budget, running.as_mut()) => result,
+        () = stopped => Ok(()),
+        never = late => never,
     };
+    drop(running);
     result.unwrap_or_else(|closed| service.counters.close(address, &closed, &service.world));
 }
 

@@ -1,4 +1,4 @@
-//! Copies keys and values into new allocations. Nothing changes that a reader or a digest can see.
+//! Copies keys, values and the catalog into new allocations. Nothing changes that a reader or a digest can see.
 //!
 //! An allocator returns a page only when all of it is free, so a few kept values among many deleted ones hold most pages. Their
 //! copies lie close together.
@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::etcd::KeyRow;
+use super::table::{Row, Table};
 use super::{Key, KvRow, State};
 
 /// How far a relocation has come. The default is its start.
@@ -24,7 +25,7 @@ pub struct Relocation {
 type Step = fn(&mut State, Portion<'_>);
 
 /// The tables that hold the values of clients. A row that a history shares stays, because both copies would be kept.
-const TABLES: [Step; 4] = [
+const TABLES: [Step; 7] = [
     |state, portion| {
         let floor = state.kv.history.floor();
         let copy = |row: &KvRow| (row.modify_index <= floor).then(|| KvRow { value: copy(&row.value), ..*row });
@@ -37,7 +38,18 @@ const TABLES: [Step; 4] = [
     },
     |state, portion| Arc::make_mut(&mut state.zookeeper).relocate(portion),
     |state, portion| Arc::make_mut(&mut state.kv.tracking).versions.relocate(portion),
+    |state, portion| reload(state.catalog.nodes.clone(), portion, |key, row| state.catalog.load_node(key, row)),
+    |state, portion| reload(state.catalog.services.clone(), portion, |key, row| state.catalog.load_service(key, row)),
+    |state, portion| reload(state.catalog.checks.clone(), portion, |key, row| state.catalog.load_check(key, row)),
 ];
+
+/// For a table whose indexes share its rows or copy their texts. Loading a row again renews those too.
+fn reload<R: Row + Clone>(table: Table<R>, portion: Portion<'_>, mut load: impl FnMut(Key, R)) {
+    table.visit_portion(portion, &mut |key, row| {
+        load(key, row.clone());
+        true
+    });
+}
 
 /// The part of a table for one step.
 pub(super) struct Portion<'a> {
@@ -68,8 +80,9 @@ pub(super) fn copy(bytes: &[u8]) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state::catalog::{Node, Service};
     use crate::state::history::Bounds;
-    use crate::state::{Command, Entry, LogTime};
+    use crate::state::{Command, Entry, LogTime, Registration};
 
     #[test]
     fn values_move_unless_the_history_has_them_and_a_checkpoint_sees_no_change() {
@@ -91,5 +104,24 @@ mod tests {
         assert!(steps >= 10, "{steps} steps");
         state.changes_since(&before, &mut |row| assert_eq!(row.table, 0, "a row has changed"));
         assert!(state.kv.prefix(b"").eq(before.kv.prefix(b"")));
+    }
+
+    #[test]
+    fn instances_move_with_their_indexes() {
+        let mut state = State::default();
+        for id in ["a", "b"] {
+            let node = Node { name: "n".into(), address: "10.0.0.1".into(), ..Node::default() };
+            let service =
+                Some(Service { id: id.into(), name: "web".into(), tags: vec![id.into()], ..Service::default() });
+            let command = Command::Register(Box::new(Registration { node, service, ..Registration::default() }));
+            state.apply(1, &Entry { time: LogTime(1), request: None, command, rights: None }, &mut Vec::new());
+        }
+        let (old, mut relocation) = (Arc::downgrade(state.catalog.service("n", "a").unwrap()), Relocation::default());
+        let before = (state.digest(), state.footprint());
+        while !relocation.is_done() {
+            relocation.step(&mut state, 1);
+        }
+        assert_eq!((old.strong_count(), state.catalog.instances("web").count()), (0, 2));
+        assert_eq!((state.digest(), state.footprint()), before);
     }
 }

@@ -284,13 +284,25 @@ impl<R: Row> Table<R> {
     }
 
     /// Replaces some rows, their keys and their paths by equal copies. A row without a `copy` stays.
-    pub fn relocate(&mut self, Portion { after, bytes, moved }: Portion<'_>, copy: &dyn Fn(&R) -> Option<R>) {
-        let (old, mut visited) = (self.rows.clone(), 0);
-        for (key, row) in old.range(b"", after.take().as_ref().map(Key::as_bytes)) {
-            let size = hash(key.as_bytes(), &**row).size() + row_overhead(R::TABLE);
-            if let Some(copy) = copy(row) {
-                debug_assert!(copy == **row, "a relocation changes a row of table {}", R::TABLE);
-                self.rows.insert(key.as_bytes().into(), copy.into());
+    pub fn relocate(&mut self, portion: Portion<'_>, copy: &dyn Fn(&R) -> Option<R>) {
+        self.clone().visit_portion(portion, &mut |key, row| {
+            let Some(copy) = copy(row) else { return false };
+            debug_assert!(copy == *row, "a relocation changes a row of table {}", R::TABLE);
+            self.rows.insert(key, copy.into());
+            true
+        });
+    }
+
+    /// Visits the next rows of a relocation, each with a copy of its key. `relocate` says whether it has moved the row.
+    pub fn visit_portion(
+        &self,
+        Portion { after, bytes, moved }: Portion<'_>,
+        relocate: &mut dyn FnMut(Key, &R) -> bool,
+    ) {
+        let mut visited = 0;
+        for (key, row) in self.prefix(b"", after.take().as_ref().map(Key::as_bytes)) {
+            let size = hash(key.as_bytes(), &**row).size() + row_overhead(R::TABLE) + row.overhead();
+            if relocate(key.as_bytes().into(), row) {
                 *moved += size;
             }
             visited += size;

@@ -118,6 +118,7 @@ pub async fn nearly_full_server_takes_no_new_work(t: &Testbed) -> Checked {
     client.put("/v1/kv/k", "v".into()).await?;
     let query = "GET /v1/kv/k?index=999999&wait=3s";
     let mut watcher = open(t, follower, query).await?;
+    let mut rival = open(t, follower, "GET /v1/kv/k").await?;
     let earlier = Session::open(t, follower, None).await?.hello;
     fill(t, follower, 89).await;
 
@@ -130,6 +131,7 @@ pub async fn nearly_full_server_takes_no_new_work(t: &Testbed) -> Checked {
     ensure!(Session::open(t, follower, Some(&earlier)).await?.hello.session == earlier.session, "a session is lost")?;
     client.put(&format!("/v1/session/renew/{session}"), Value::Null).await?;
     client.delete("/v1/kv/other").await?;
+    client.delete(&format!("/v1/lock/k?session={session}")).await?;
     let (problems, has_ended) = receive(t, &mut open(t, follower, "GET /v1/agent/problems").await?).await;
     ensure!(problems.contains("memory for a registration") && has_ended, "{has_ended} after {problems}")?;
     // A client that was waiting may repeat its query.
@@ -137,6 +139,8 @@ pub async fn nearly_full_server_takes_no_new_work(t: &Testbed) -> Checked {
         t.sleep(3.5).await;
         let (response, has_ended) = receive(t, &mut watcher).await;
         ensure!(response.starts_with("HTTP/1.1 200") && !has_ended, "the watcher gets {response}")?;
+        // Not even a client that takes the free place keeps it from that.
+        send(&mut rival, query).await?;
         send(&mut watcher, query).await?;
     }
     // An agent finds the one server that has room.

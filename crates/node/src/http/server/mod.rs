@@ -17,7 +17,7 @@ use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use axum::body::Body;
 use quorate_agent::internal::AnswerCacheExt;
-use quorate_cluster::internal::{evicted, on_pressure};
+use quorate_cluster::internal::{evicted, on_pressure, paced};
 use tokio::sync::Semaphore;
 
 use self::offload::Offload;
@@ -217,10 +217,11 @@ impl Forwarded {
         // The outcome of a write that is cut short would be unknown.
         let (evicted, is_read) = (evicted(&connection), request.method() == http::Method::GET);
         request.extensions_mut().insert(connection.clone());
+        let routed = std::pin::pin!(router.route(request, None));
         let mut response = tokio::select! {
             biased;
-            response = router.route(request, None) => response,
             () = evicted, if is_read => return Failure::from(crate::serve::view::out_of_memory()).into_response(),
+            response = paced(&connection, routed) => response,
         };
         // The agent takes a shorter response at once, whether its client reads or not.
         if hyper::body::Body::size_hint(response.body()).upper().is_none_or(|size| size > limits::CARRIED_WINDOW.into())

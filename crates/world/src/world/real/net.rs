@@ -110,6 +110,7 @@ struct RealListener(TcpListener);
 impl Listener for RealListener {
     async fn accept(&self) -> io::Result<(BoxStream, SocketAddr)> {
         let (stream, peer) = self.0.accept().await?;
+        super::platform::limit_unsent(&stream);
         Ok((MovableStream::boxed(stream)?, peer))
     }
 

@@ -19,6 +19,8 @@ pub fn has_unsent(_: &tokio::net::TcpStream) -> bool {
     false
 }
 
+pub fn limit_unsent(_: &tokio::net::TcpStream) {}
+
 /// The fields have the names that they have on Linux.
 pub fn describe(disk: Space) -> io::Result<Machine> {
     let wanted = RefreshKind::nothing()

@@ -13,7 +13,7 @@ pub mod systemd;
 pub use children::{Claim, Starting, children, reap_orphans};
 pub use machine::{default_interface, describe, prepare_datagrams, since_boot, usage};
 pub use memory::{memory_limit, memory_used, prepare_address_space};
-pub use net::has_unsent;
+pub use net::{has_unsent, limit_unsent};
 pub use process::{cpu_of, lower_thread_priority, most_open_files, nameless_file, unused_signals};
 pub use supervise::{
     CAVEAT, SEND_QUIETLY, Waiter, adopt_orphans, descendants, die_with_parent, own_program, reap_orphans_of,
