@@ -245,7 +245,7 @@ class Sequence:
             last = self.revision - (request.get("filters") == ["NODELETE"])
             theirs, ours = (events_until(stream, last) for stream in streams)
             # If a transaction puts a key and deletes it, etcd's old row is from before the transaction, and ours is the put.
-            for their_event, our_event in zip(theirs[0], ours[0]):
+            for their_event, our_event in zip(theirs[0], ours[0], strict=False):
                 if our_event.get("prev_kv", {}).get("mod_revision") == our_event["kv"]["mod_revision"]:
                     their_event["prev_kv"] = our_event["prev_kv"]
             self.agree(server, f"watch {request}", theirs, ours)
