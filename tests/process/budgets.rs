@@ -125,7 +125,7 @@ fn the_watches_of_one_connection_leave_waits_for_others() {
     let is_refused = |answer: Vec<u8>| answer.ends_with(b"too many requests");
     (0..2_400).for_each(|_| greedy.send(stream, &long));
     let created = (0..2_400).position(|_| is_refused(greedy.message(stream).unwrap()));
-    assert_eq!(created, Some(1 + 37_500 / 16));
+    assert_eq!(created, Some(37_500 / 16));
     assert!(!is_refused(Grpc::open(etcd.port, "").call("Watch/Watch", &long[5..]).unwrap()));
     assert_eq!(etcd.agent.get("/v1/kv/k?index=1&wait=10ms").status, 404);
 }

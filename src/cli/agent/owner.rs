@@ -18,7 +18,7 @@ pub async fn check(cx: &mut Context, config: &Config) -> anyhow::Result<Option<S
     let Some(owner @ 1..) = owner else { return Ok(None) };
     let text = format!(
         "the data in {} belongs to user {owner}, who could not read what this agent writes: run it as that user \
-         (sudo -u '#{owner}' quorate agent ...), or change the owner of the data",
+         (sudo -u '#{owner}'), or change the owner of the data",
         dir.display()
     );
     if cx.watched || (cx.var)("SUDO_UID").is_some() {
