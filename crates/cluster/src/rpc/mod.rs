@@ -53,7 +53,7 @@ mod handshake;
 pub(crate) mod lineage;
 mod pool;
 mod queue;
-mod server;
+pub(crate) mod server;
 mod share;
 mod stream;
 pub(crate) mod table;

@@ -23,7 +23,7 @@ use super::share::{Seat, Shares};
 use super::stream::{Receiver, Sender, pair};
 use super::tasks::{StopOnDrop, Tasks};
 use super::{Guard, Identity, Peer, are_relatives, hold, is_fork_of, supersedes};
-use crate::budget::Memory;
+use crate::budget::{Budgets, Memory};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{BoxListener, BoxStream, ProblemKind, Task, World};
@@ -33,12 +33,6 @@ use crate::world::{BoxListener, BoxStream, ProblemKind, Task, World};
 pub trait Service: Send + Sync + 'static {
     /// Whether a peer is probably a server of the cluster. Members have their own share of connections and memory.
     fn is_member(&self, _peer: &Peer) -> bool {
-        false
-    }
-
-    /// Whether the node has too little memory for many more peers that are no members.
-    #[doc(hidden)]
-    fn is_nearly_full(&self) -> bool {
         false
     }
 
@@ -121,6 +115,11 @@ pub async fn serve(world: &World, addr: SocketAddr, identity: &Identity, service
     });
     let accepting = world.spawn(node.clone().accept(listener));
     Ok(Server { addr, accepting: Some(accepting), node })
+}
+
+/// From now on, the server takes only a few more peers that are no members while this node is nearly full.
+pub fn admit_by_memory(server: &Server, budgets: &Arc<Budgets>) {
+    server.node.shares.attach(budgets);
 }
 
 impl Server {

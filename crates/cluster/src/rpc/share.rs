@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use quorate_base::internal::probe;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -17,8 +17,8 @@ use super::error::Refusal;
 use super::frame::Frame;
 use super::queue::Room;
 use super::{Peer, Service, hold};
-use crate::budget::Memory;
-use crate::budget::admission::late_connections;
+use crate::budget::admission::{is_nearly_full, late_connections};
+use crate::budget::{Budgets, Memory};
 use crate::limits;
 use crate::seats::affordable;
 
@@ -34,6 +34,8 @@ pub(super) struct Shares {
     outgoing: Arc<Semaphore>,
     /// The most connections of all strangers together.
     connections: usize,
+    /// Empty until the node serves clients.
+    budgets: OnceLock<Arc<Budgets>>,
     late_connections: usize,
     /// Their number when the node became nearly full, or `usize::MAX`.
     before_pressure: AtomicUsize,
@@ -62,6 +64,7 @@ impl Shares {
             incoming: Arc::new(Semaphore::new(limits::RPC_STRANGER_BYTES)),
             outgoing: Arc::new(Semaphore::new(limits::RPC_STRANGER_BYTES)),
             connections: affordable(open_files, memory.connections(), limits::RPC_FILES),
+            budgets: OnceLock::new(),
             late_connections: late_connections(memory),
             before_pressure: usize::MAX.into(),
         })
@@ -72,9 +75,13 @@ impl Shares {
         limits::RPC_HANDSHAKES.min(self.connections)
     }
 
+    pub(super) fn attach(&self, budgets: &Arc<Budgets>) {
+        let _ = self.budgets.set(budgets.clone());
+    }
+
     /// A node that is nearly full takes only a few more strangers. The others try another server.
     fn has_memory_for_stranger(&self, strangers: usize) -> bool {
-        if !self.service.is_nearly_full() {
+        if !self.budgets.get().is_some_and(|budgets| is_nearly_full(budgets)) {
             self.before_pressure.store(usize::MAX, Ordering::Relaxed);
             return true;
         }

@@ -141,6 +141,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
             .await?;
     if let Some((server, (store, sync))) = server.as_ref().zip(sync) {
         server.service.open(Edges { context: context.clone(), store, http: http.forwarded(), sync });
+        server.admit_by_memory(&context.budgets);
     }
     if let Some(host) = &mut host {
         Box::pin(host.finish_init(config, http.addrs("http"), http.addrs("https"))).await?;

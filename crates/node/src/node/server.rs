@@ -132,6 +132,10 @@ impl Server {
         self.rpc.as_ref().map(|rpc| rpc.addr)
     }
 
+    pub(super) fn admit_by_memory(&self, budgets: &Arc<crate::budget::Budgets>) {
+        self.rpc.iter().for_each(|rpc| quorate_cluster::internal::admit_by_memory(rpc, budgets));
+    }
+
     pub(super) async fn shutdown(mut self) {
         if let Some(rpc) = &mut self.rpc {
             // Agents can open new streams all the time, so the end of the last one can take for ever.

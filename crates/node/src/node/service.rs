@@ -92,10 +92,6 @@ impl rpc::Service for Service {
         self.raft.is_member(peer)
     }
 
-    fn is_nearly_full(&self) -> bool {
-        self.edges.get().is_some_and(|edges| quorate_cluster::internal::is_nearly_full(&edges.context.budgets))
-    }
-
     fn disconnected(&self, peer: &Peer) {
         self.raft.disconnected(peer);
     }
