@@ -697,7 +697,9 @@ pub(crate) const FREED_DIVISOR: u64 = 16;
 pub(crate) const RELOCATION_STEP: usize = 256 * KIB;
 pub(crate) const RELOCATION_PAUSE: Duration = Duration::from_millis(1);
 /// The values that exist twice meanwhile take at most the memory divided by this number.
-pub(crate) const RELOCATED_DIVISOR: u64 = 64;
+pub(crate) const RELOCATED_DIVISOR: u64 = 128;
+/// A relocation that has ended early begins again after this time.
+pub(crate) const RELOCATION_RETRY: Duration = Duration::from_secs(30);
 /// The memory that an eviction assumes for a waiting request, a watch or a stream.
 pub(crate) const WAIT_MEMORY: u64 = 8 * KIB as u64;
 /// The memory that an eviction assumes at most for a request that waits with an unread body: the window of an HTTP/2 stream.

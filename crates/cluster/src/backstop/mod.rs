@@ -153,7 +153,9 @@ impl Backstop {
             self.relocation.notified().await;
             if let Some(store) = self.store() {
                 tracing::debug!(usage = self.usage(), "moving the values, so that freed memory can be returned");
-                store.raft().relocate_values(self.budgets.gauge.reading().1).await;
+                while !store.raft().relocate_values(&self.budgets.gauge).await {
+                    self.world.sleep(limits::RELOCATION_RETRY).await;
+                }
             }
         }
     }

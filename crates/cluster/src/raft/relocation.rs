@@ -1,7 +1,7 @@
 //! Moves the values of this server's state into new allocations, between the entries of the log. The backstop decides when.
 //!
 //! The state of the last checkpoint keeps the old allocations. So a relocation pauses until that state has the new ones, and
-//! never needs much more memory than it frees.
+//! needs little memory. A slow reader, a backup or a snapshot keeps them too, so a relocation ends if the use rises under pressure.
 
 use std::sync::Arc;
 
@@ -10,30 +10,37 @@ use quorate_state::internal::Relocation;
 
 use super::Raft;
 use super::checkpointer::Checkpointer;
+use crate::budget::gauge::{Gauge, Pressure};
 use crate::limits;
 
 impl Raft {
-    /// Goes through the state once. It gives up if the server stops, or if no checkpoint can be written.
-    pub(crate) async fn relocate_values(&self, memory: u64) {
-        let world = &self.inner.world;
+    /// Goes through the state once, and returns whether it has come to the end.
+    pub(crate) async fn relocate_values(&self, gauge: &Gauge) -> bool {
+        let (world, (mut least, memory)) = (&self.inner.world, gauge.reading());
         let (mut relocation, bytes) = (Relocation::default(), world.entropy.portion(limits::RELOCATION_STEP) as u64);
         while !relocation.is_done() {
+            let used = gauge.reading().0;
+            least = least.min(used);
+            if gauge.pressure() >= Pressure::Caches && used - least > 2 * (memory / limits::RELOCATED_DIVISOR) {
+                return false;
+            }
             let step = self.inner.raft.with_state_machine(move |machine| {
                 let checkpointer = machine.relocate(&mut relocation, bytes);
                 Box::pin(std::future::ready((relocation, checkpointer)))
             });
-            let Ok((advanced, checkpointer)) = step.await else { return };
+            let Ok((advanced, checkpointer)) = step.await else { return false };
             relocation = advanced;
             if relocation.moved > 0 && (relocation.is_done() || relocation.moved >= memory / limits::RELOCATED_DIVISOR)
             {
                 probe!("a server moves values into new allocations");
                 if world.timeout(limits::CHECKPOINT_STALL, self.free_old_values(checkpointer)).await.is_none() {
-                    return;
+                    return false;
                 }
                 relocation.moved = 0;
             }
             world.sleep(limits::RELOCATION_PAUSE).await;
         }
+        true
     }
 
     async fn free_old_values(&self, checkpointer: Arc<Checkpointer>) {

@@ -102,7 +102,7 @@ fn a_relocation_frees_the_old_values_also_on_an_idle_server() {
         }
         for _ in 0..2 {
             let old = Arc::downgrade(raft.view().state.kv().get(b"a").unwrap());
-            raft.relocate_values(1 << 30).await;
+            assert!(raft.relocate_values(&Default::default()).await);
             // openraft drops its copy of a checkpoint's state a moment later.
             let freed = async {
                 while old.strong_count() > 0 {
@@ -111,6 +111,11 @@ fn a_relocation_frees_the_old_values_also_on_an_idle_server() {
             };
             assert!(machine.world.timeout(Duration::from_secs(30), freed).await.is_some(), "the old value is kept");
         }
+        // A reader can keep the old values.
+        let gauge = crate::budget::gauge::Gauge::default();
+        gauge.set(800, 1_000);
+        let (has_finished, ()) = tokio::join!(biased; raft.relocate_values(&gauge), async { gauge.set(830, 1_000) });
+        assert!(!has_finished, "it goes on although the use rises under pressure");
         raft.shutdown().await;
         assert_eq!(get(&machine.start().await.unwrap(), "a").await.as_deref(), Some("1"));
     });
