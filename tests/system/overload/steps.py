@@ -3,6 +3,7 @@
 import base64
 import functools
 import json
+import os
 import re
 import socket
 import struct
@@ -21,6 +22,8 @@ METHODS = {"GET", "PUT", "POST", "DELETE", "ZK", "NEWZK"}
 STREAMS = ("/v1/watch", "/v1/agent/monitor", "/v3/watch", "/v3/election/observe")
 EVENT, CLOSE_SESSION = -1, -11
 MACRO_START, BRACKET, VARIABLE = re.compile("[<#]"), re.compile("[<>]"), re.compile(r"<\w+>")
+# Padding of this length is random, so that it does not compress.
+RANDOM_FROM = 20_000
 # All threads discard into it.
 SINK = bytearray(1 << 20)
 
@@ -57,7 +60,9 @@ def expand(text: str, variables: Mapping[str, str], item: int = 0) -> str:
 def call(macro: str, variables: Mapping[str, str], item: int) -> str:
     name, _, rest = macro.partition(":")
     if name == "x":
-        return "x" * int(rest)
+        # A shorter text can be a name, which two steps must spell alike.
+        length = int(rest)
+        return "x" * length if length < RANDOM_FROM else base64.b64encode(os.urandom(length), b"xy").decode()[:length]
     if name == "base64":
         return base64.b64encode(expand(rest, variables, item).encode()).decode()
     if name == "url":
