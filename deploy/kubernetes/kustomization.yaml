@@ -16,4 +16,4 @@ configMapGenerator:
 images:
   - name: quorate
     newName: quorate
-    newTag: 0.4.0
+    newTag: 0.5.0
