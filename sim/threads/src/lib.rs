@@ -11,22 +11,27 @@
 pub mod query;
 pub mod sync;
 
-mod error {
-    pub use quorate::error::{Error, Result};
-}
-mod limits {
-    pub use quorate::limits::*;
-}
-mod meter {
-    pub use quorate::meter::Meter;
-}
+use quorate_base::{codec, error, meter};
+use quorate_state::state;
+use quorate_world::world;
+
 mod raft {
-    pub use quorate::raft::{Observer, View};
-}
-mod state {
-    pub use quorate::state::{Key, Subject, Touched};
+    pub use quorate_cluster::raft::{Observer, View};
+
+    /// Only Raft reads it.
+    pub struct Demand;
+
+    impl Demand {
+        pub fn note(&self) {}
+    }
 }
 
+#[path = "../../../crates/cluster/src/busy.rs"]
+mod busy;
+#[path = "../../../crates/cluster/src/store/intervals.rs"]
+mod intervals;
+#[path = "../../../crates/cluster/src/limits.rs"]
+mod limits;
 #[path = "../../../crates/cluster/src/store/watch.rs"]
 mod watch;
 

@@ -11,7 +11,7 @@ use self::record::Record;
 use self::shared::Shared;
 use self::tail::Tail;
 
-pub use quorate::storage::wal::{Done, Durable, EntryKind, LogEntry, Position, Vote};
+pub use quorate_cluster::storage::wal::{Done, Durable, EntryKind, LogEntry, Position, Vote};
 
 #[path = "../../../crates/cluster/src/storage/wal/record.rs"]
 pub mod record;
@@ -38,7 +38,7 @@ pub fn against_writer(fails: bool) {
         let (shared, written) = (shared.clone(), written.clone());
         thread::spawn(move || {
             block_on(async {
-                let error = quorate::error::Error::Operator("the disk failed".into());
+                let error = crate::error::Error::Operator("the disk failed".into());
                 while let Some(batch) = shared.next_batch(1 << 20).await {
                     written.fetch_add(batch.records.len() as u64, Ordering::Relaxed);
                     let result = if fails { Err(error.clone()) } else { Ok(()) };
