@@ -15,6 +15,8 @@ pub use crate::gossip::keyring::KEYRING_FILE;
 pub use crate::raft::membership::cluster::NODE_ID_FILE;
 pub use crate::raft::room::DiskNeeds;
 pub use crate::rpc::call::TypedCall;
+pub use crate::rpc::client::ping_now;
+pub use crate::rpc::pool::forget_peer;
 pub use crate::rpc::server::admit_by_memory;
 pub use crate::rpc::table::{CallType, StreamType};
 pub use crate::storage::wal::recover::open_server_log;

@@ -120,7 +120,7 @@ pub(super) async fn resolve_for(datacenter: String, primary: Forwarder, secret: 
 /// [`Error::Request`] from a server that does not know the call.
 pub(super) async fn is_enforced(forwarder: &Forwarder) -> Result<bool> {
     let request = ResolveTokenRequest { secret: Secret::default(), stale: true, life: false, datacenter: None };
-    Ok(call(forwarder, request).await?.enforced)
+    Ok(call(&forwarder.in_background(), request).await?.enforced)
 }
 
 async fn call(forwarder: &Forwarder, request: ResolveTokenRequest) -> Result<ResolveTokenResponse> {

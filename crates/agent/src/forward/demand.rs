@@ -26,12 +26,10 @@ impl Demand {
         self.open.clone()
     }
 
-    /// Waits until a deadline, but only while there is no work.
-    pub async fn idle_until(&self, world: &World, deadline: Instant) {
+    /// Waits until a deadline, but only while there is no work. Returns whether there was none.
+    pub async fn idle_until(&self, world: &World, deadline: Instant) -> bool {
         let (requested, now) = (self.requested.notified(), world.clock.now());
-        if self.is_idle(now) {
-            world.timeout(deadline.since(now), requested).await;
-        }
+        self.is_idle(now) && world.timeout(deadline.since(now), requested).await.is_none()
     }
 
     fn is_idle(&self, now: Instant) -> bool {

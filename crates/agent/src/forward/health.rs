@@ -14,6 +14,7 @@ use futures_util::stream::FuturesUnordered;
 use http::{HeaderName, Request, Response};
 use http_body_util::{BodyExt, Limited};
 use quorate_base::internal::probe;
+use quorate_cluster::internal::{forget_peer, ping_now};
 use tokio::sync::watch;
 
 use super::{AGENT, ITSELF, Inner, Server, Servers};
@@ -165,8 +166,13 @@ pub(super) async fn monitor(inner: Opaque<Inner>) {
                 let (begun, interval) = (inner.world.clock.now(), inner.world.sleep(limits::SERVER_PROBE_INTERVAL));
                 probe(inner, server).await;
                 interval.await;
-                if may_idle && inner.health.status(server) == Status::Healthy {
-                    inner.demand.idle_until(&inner.world, begun + limits::IDLE_PROBE_INTERVAL).await;
+                if may_idle
+                    && inner.health.status(server) == Status::Healthy
+                    && inner.demand.idle_until(&inner.world, begun + limits::IDLE_PROBE_INTERVAL).await
+                {
+                    // With the next probe, so that the server wakes up once for both connections.
+                    ping_now(&inner.pool.get(server.0, Some(server.1)));
+                    close_unprobed(inner);
                 }
                 server
             });
@@ -180,6 +186,15 @@ pub(super) async fn monitor(inner: Opaque<Inner>) {
             () = changed => {}
             () = members.changed(&inner.world) => {}
         }
+    }
+}
+
+/// An idle agent keeps no connection to a server that it has used earlier, because each costs both sides pings.
+fn close_unprobed(inner: &Inner) {
+    let is_unprobed = |server: &Server| inner.health.status(*server) == Status::Unprobed;
+    inner.links.locked().retain(|server, _| !is_unprobed(server));
+    for (address, id) in inner.known().into_iter().filter(is_unprobed) {
+        forget_peer(&inner.pool, address, Some(id));
     }
 }
 

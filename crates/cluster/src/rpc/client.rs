@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::connection::{split, write_queue};
 use super::dial::Dialer;
 use super::error::{Lost, RpcError, decode};
-use super::frame::{Frame, What};
+use super::frame::{ECHO, Frame, What};
 use super::handshake::Lane;
 use super::queue::{Pop, Push, Room, queue};
 use super::stream::{Receiver, Sender, pair};
@@ -149,6 +149,14 @@ impl Client {
             let _ = made.send(Some(connected));
         });
         Ok(current.insert(attempt).clone())
+    }
+}
+
+/// Exchanges the next pings now, if there is a connection for calls. A caller that wakes the peer anyway saves it the two
+/// wake-ups for them.
+pub fn ping_now(client: &Client) {
+    if let Some(Ok(calls)) = hold(&client.calls).as_ref().and_then(|attempt| attempt.borrow().clone()) {
+        calls.queue.try_push(Frame { kind: ECHO, ..Frame::empty(What::Ping, 0) });
     }
 }
 

@@ -4,7 +4,7 @@ use bytes::{Buf, BufMut, Bytes};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, ReadHalf, WriteHalf};
 
 use super::error::Lost;
-use super::frame::{Batch, Frame, HEAD, Head, What};
+use super::frame::{Batch, ECHO, Frame, HEAD, Head, What};
 use super::queue::{Pop, Queued, Room};
 use super::watchdog::Watchdog;
 use crate::limits;
@@ -30,14 +30,14 @@ pub(super) struct FrameReader<R> {
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    /// The next frame that is not a ping. Waits for room before it reads the body, which must then arrive within
+    /// The next frame that is not a plain ping. Waits for room before it reads the body, which must then arrive within
     /// [`limits::RPC_FRAME`]. If the future is dropped, the reader cannot be used any more.
     pub(super) async fn next(&mut self) -> Result<Queued, Lost> {
         loop {
             let mut head = [0; HEAD];
             self.fill(&mut head.as_mut_slice(), HEAD).await?;
             let head = Head::decode(&head)?;
-            if head.what == What::Ping && head.len == 0 {
+            if head.what == What::Ping && head.len == 0 && head.kind != ECHO {
                 continue;
             }
             let room = self.room.take(head.len).await;

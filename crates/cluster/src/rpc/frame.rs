@@ -32,6 +32,9 @@ pub(super) enum What {
     Ping = 7,
 }
 
+/// The kind of a client's ping that the server answers at once with a plain one. Earlier releases ignore the kind.
+pub(super) const ECHO: u8 = 1;
+
 impl What {
     fn from_byte(byte: u8) -> Option<Self> {
         use What::*;
@@ -93,7 +96,7 @@ impl Frame {
 #[derive(Debug)]
 pub(super) struct Head {
     pub(super) what: What,
-    kind: u8,
+    pub(super) kind: u8,
     id: u32,
     /// The length of the body, at most [`limits::RPC_BODY`].
     pub(super) len: usize,

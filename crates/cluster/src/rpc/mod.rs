@@ -41,7 +41,7 @@
 
 mod admission;
 pub(crate) mod call;
-mod client;
+pub(crate) mod client;
 mod compat;
 mod connection;
 mod dial;
@@ -51,7 +51,7 @@ mod frame;
 pub(crate) mod guard;
 mod handshake;
 pub(crate) mod lineage;
-mod pool;
+pub(crate) mod pool;
 mod queue;
 pub(crate) mod server;
 mod share;

@@ -43,3 +43,8 @@ impl Pool {
         *hold(&self.clients) = Lru::counting(limits::RPC_POOL);
     }
 }
+
+/// Drops one client. Its connection closes after its running calls.
+pub fn forget_peer(pool: &Pool, address: SocketAddr, node: Option<Uuid>) {
+    hold(&pool.clients).remove(&(address, node));
+}

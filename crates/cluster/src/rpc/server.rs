@@ -341,6 +341,7 @@ impl Node {
             let number = u64::from(frame.id);
             match frame.what {
                 What::Cancel => running.abort(number),
+                What::Ping if frame.body.is_empty() => answers.try_push(Frame::empty(What::Ping, frame.id)),
                 What::Request if running.contains(number) => return Lost::Protocol("a call's number is in use"),
                 What::Request => match seat.admit(&frame).filter(|_| running.len() < limits::RPC_IN_FLIGHT) {
                     Some(admitted) => {

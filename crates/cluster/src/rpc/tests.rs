@@ -473,6 +473,21 @@ fn frames_that_strangers_do_not_finish_hold_up_strangers_alone() {
 }
 
 #[test]
+fn a_server_answers_a_ping_only_if_that_asks_for_an_echo() {
+    run(|world| async move {
+        // With a clock that stands still, the server sends no ping by itself.
+        let (_, server) = start(&faster(&world, 0), &me(1)).await;
+        let mut stream = raw(&world, &server, Lane::Calls).await;
+        for ping in [Frame::empty(What::Ping, 1), Frame { kind: super::frame::ECHO, ..Frame::empty(What::Ping, 2) }] {
+            stream.write_all(&bytes(&ping)).await.unwrap();
+        }
+        let mut answer = [0; HEAD];
+        stream.read_exact(&mut answer).await.unwrap();
+        assert_eq!(answer, Frame::empty(What::Ping, 2).head());
+    });
+}
+
+#[test]
 fn a_frame_that_only_trickles_in_ends_its_connection() {
     run(|world| async move {
         let fast = faster(&world, 100);

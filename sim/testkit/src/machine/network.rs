@@ -44,6 +44,8 @@ pub struct Switch {
     bytes: AtomicU64,
     /// The segments of connections, by sender and receiver.
     packets: Mutex<BTreeMap<[IpAddr; 2], u64>>,
+    /// By sender.
+    datagrams: Mutex<BTreeMap<IpAddr, u64>>,
 }
 
 impl Switch {
@@ -56,6 +58,10 @@ impl Switch {
     pub fn packets_among(&self, machines: &[IpAddr]) -> u64 {
         let packets = hold(&self.packets);
         packets.iter().filter(|(ends, _)| ends.iter().all(|end| machines.contains(end))).map(|(_, count)| count).sum()
+    }
+
+    pub fn datagrams_from(&self, machine: IpAddr) -> u64 {
+        hold(&self.datagrams).get(&machine).copied().unwrap_or(0)
     }
 }
 
@@ -144,6 +150,7 @@ impl Listener for Port<BoxStream> {
 impl Socket for Port<Vec<u8>> {
     async fn send_to(&self, datagram: &[u8], to: SocketAddr) -> io::Result<()> {
         let (site, from, datagram) = (self.site.clone(), self.address, datagram.to_vec());
+        *hold(&site.network.datagrams).entry(from.ip()).or_default() += 1;
         let socket = hold(&site.network.sockets).get(&to).cloned();
         if let Some(socket) = socket.filter(|_| site.link(from.ip(), to.ip()) != Link::Cut) {
             spawn(async move {
