@@ -166,6 +166,14 @@ pub const LEADER_RETRY: Duration = Duration::from_millis(10);
 /// Linearizable reads that can be queued for the next read-index round, in which the leader confirms that it still
 /// leads. Further reads wait to enter the queue.
 pub const READ_QUEUE: usize = 65_536;
+/// Renewals that wait for a round that happens anyway. The next one begins a round. Below the renewals in flight on
+/// one of etcd's streams, so that such a stream does not stand still.
+pub(crate) const RIDERS: usize = 32;
+/// A renewal waits for such a round for at most this part of its session's lifetime.
+pub(crate) const RIDE_PARTS: u32 = 50;
+/// User-facing: How long a new etcd watch waits for its server to catch up with the leader. Short, because the other
+/// watches of its stream wait too, and because the watch skips the writes that the leader makes before it is asked.
+pub(crate) const ETCD_WATCH_CATCH_UP: Duration = Duration::from_millis(50);
 /// Timeout of one read-index round. A follower's round can span two rounds of the leader.
 pub const READ_ROUND: Duration = Duration::from_secs(3);
 /// How long a linearizable read waits for its read-index round.
@@ -394,14 +402,20 @@ pub const APPEND_ENTRIES: usize = 1024;
 /// Bytes of entries in one append message. A larger entry is a message by itself.
 pub const APPEND_BYTES: usize = MIB;
 /// Up to this size, the first entries for a follower are sent as a call, not a stream. Heartbeats queue behind a call.
-pub(crate) const APPEND_CALL_BYTES: usize = 16 * KIB;
+/// Larger entries do not wait for others either.
+pub(crate) const SMALL_APPEND_BYTES: usize = 16 * KIB;
 /// Unacknowledged append messages per follower. Further messages wait.
 pub const APPENDS_IN_FLIGHT: usize = 64;
 /// While writes follow each other within this time, the news of a commit waits this long at most for the next write. It
-/// waits only for a follower on which no client has lately waited for an entry.
+/// waits only for a follower on which no client has lately waited for an entry. So do the entries for a spare follower.
 pub(crate) const COMMIT_DELAY: Duration = Duration::from_millis(20);
 /// After this many append messages for which none of its clients has waited, a follower accepts [`COMMIT_DELAY`].
 pub(crate) const UNAWAITED_APPENDS: usize = 256;
+/// Least time between two heartbeats for a follower that read-index rounds do not need. Below [`HEARTBEAT`], so the
+/// regular heartbeats do not wait.
+pub(crate) const SPARE_HEARTBEAT: Duration = Duration::from_millis(50);
+/// The majority counts as late if it takes this much longer than a spare follower did, beyond a quarter of that time.
+pub(crate) const HEDGE_MARGIN: Duration = Duration::from_millis(1);
 /// How long a follower may take to acknowledge an append message. Longer than a disk can pause.
 pub const APPEND_WAIT: Duration = Duration::from_secs(5);
 /// Bytes of one chunk of a snapshot. A larger row is a chunk by itself.

@@ -149,6 +149,22 @@ impl Leases {
         Renewal::Granted(ttl)
     }
 
+    /// How long the renewal of a session may wait for a round that happens anyway.
+    ///
+    /// Only a routine renewal waits: one in the second fifth of its lease, which is when the usual libraries send it. And
+    /// none waits while the lease that ends first is beyond that. So a client that renews many sessions one after the
+    /// other is slowed down only until one of them has three fifths left.
+    pub(super) fn patience(&self, session: Uuid, now: Instant) -> Duration {
+        let has_left = |fifths: u32, lease: &Lease| lease.until.since(now) > lease.ttl / 5 * fifths;
+        let first = self.queue.first().and_then(|(_, first)| self.leases.get(first));
+        match (self.leases.get(&session), first) {
+            (Some(own), Some(first)) if !has_left(4, own) && has_left(3, own) && has_left(3, first) => {
+                own.ttl / limits::RIDE_PARTS
+            }
+            _ => Duration::ZERO,
+        }
+    }
+
     /// Returns up to `most` sessions whose leases have run out. Each is returned only once, because the log then
     /// decides.
     pub fn expire(&mut self, now: Instant, most: usize) -> Vec<Expiry> {
@@ -320,6 +336,18 @@ mod tests {
         assert_eq!([3, 4].map(|millis| load(&mut leases, &state, millis)), [(5, true), (5, false)]);
         let left = [0, 1, 3, 4, 5, 6].map(|number| leases.left(session(number), at(10_000)).map(|it| it.as_millis()));
         assert_eq!(left, [Some(2), Some(0), None, Some(3), Some(3), Some(1)]);
+    }
+
+    #[test]
+    fn only_a_routine_renewal_waits_for_a_round() {
+        let mut leases = leader();
+        let patience = |leases: &Leases, number, millis| leases.patience(session(number), at(millis)).as_millis();
+        assert_eq!([0, 1_999, 2_000, 3_999, 4_000].map(|millis| patience(&leases, 1, millis)), [0, 0, 200, 200, 0]);
+        assert_eq!(patience(&leases, 2, 3_000), 0, "it is not loaded");
+        leases.learn(session(2), Standing::Renewable(TTL * 100), at(0));
+        leases.renew(session(1), ALIVE, at(300_000));
+        let later = [303_999, 304_000].map(|millis| patience(&leases, 2, millis));
+        assert_eq!(later, [20_000, 0], "its client may renew session 1 next");
     }
 
     #[test]

@@ -176,7 +176,8 @@ impl<R: Leased> Lessor<R> {
     /// [`Error::Retry`] if this server does not lead, if no majority confirms it, or if the log does not decide about
     /// the end of the session in time.
     pub(super) async fn renew(&self, raft: &Raft, session: Uuid) -> Result<Renewed<R>> {
-        if !raft.confirm_renewals().await?.covers(R::SUBJECT, session) {
+        let patience = self.hold().patience(session, self.world.clock.now());
+        if !raft.confirm_renewals(patience).await?.covers(R::SUBJECT, session) {
             raft.confirmed().await?;
         }
         self.world.stall_point(FaultPoint::Renewal).await;
@@ -202,7 +203,8 @@ impl<R: Leased> Lessor<R> {
     /// # Errors
     /// [`Error::Retry`] if this server does not lead, or if no majority confirms it.
     pub(super) async fn renew_all(&self, raft: &Raft, sessions: &[Uuid]) -> Result<Vec<bool>> {
-        let confirmation = raft.confirm_renewals().await?;
+        // The reply to a ZooKeeper client's request can wait for its renewal.
+        let confirmation = raft.confirm_renewals(Duration::ZERO).await?;
         self.world.stall_point(FaultPoint::Renewal).await;
         let renew = |id| confirmation.covers(R::SUBJECT, id) && matches!(self.step(raft, id).0, Renewal::Granted(_));
         Ok(sessions.iter().copied().map(renew).collect())

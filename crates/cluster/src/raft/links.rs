@@ -17,7 +17,9 @@ use super::campaign::Campaign;
 use super::contact::Contact;
 use super::integrity::terms::Terms;
 use super::membership::cluster::Cluster;
+use super::piggyback::Patience;
 use super::retention::Retention;
+use super::spare::Rounds;
 use super::types::{Member, Membership};
 use super::view::Published;
 use crate::error::{Error, Result};
@@ -40,6 +42,8 @@ pub(super) struct Links {
     answered: Mutex<BTreeMap<Uuid, Instant>>,
     pub(super) contact: Contact,
     pub(super) campaign: Campaign,
+    pub(super) patience: Patience,
+    pub(super) rounds: Rounds,
     pub(super) retention: Arc<Retention>,
 }
 
@@ -107,7 +111,7 @@ impl From<Error> for Failed {
 impl Links {
     pub(super) fn new(world: &World, cluster: Cluster, terms: Terms, published: Arc<Published>) -> Self {
         let [pool, writes] = [(); 2].map(|()| Pool::new(world, cluster.identity()));
-        let (members, moved, answered, campaign) = Default::default();
+        let (members, moved, answered, campaign, patience, rounds) = Default::default();
         let (contact, retention) = (Contact::new(world, cluster.identity().node, published), Retention::new(world));
         Links {
             world: world.clone(),
@@ -120,6 +124,8 @@ impl Links {
             answered,
             contact,
             campaign,
+            patience,
+            rounds,
             retention: Arc::new(retention),
         }
     }

@@ -5,6 +5,7 @@
 //! renewals wait.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use quorate_base::internal::probe;
@@ -41,12 +42,15 @@ impl Confirmation {
 }
 
 impl Raft {
-    /// [`Raft::confirmed`] that does not wait for a heavy entry.
+    /// [`Raft::confirmed`] that does not wait for a heavy entry. For `patience`, it waits for a round that happens anyway.
     ///
     /// # Errors
     /// As that function.
-    pub(crate) async fn confirm_renewals(&self) -> Result<Confirmation> {
-        let index = self.inner.reads.confirmed_index().await?;
+    pub(crate) async fn confirm_renewals(&self, patience: Duration) -> Result<Confirmation> {
+        let index = match self.ride(patience).await {
+            Some(index) => index,
+            None => self.inner.reads.confirmed_index().await?,
+        };
         if self.applies_soon(index).await {
             return Ok(Confirmation(None));
         }

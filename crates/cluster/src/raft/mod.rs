@@ -19,7 +19,8 @@
 //! `upgrade.rs` raises the cluster version, and `recovery` continues without a majority. `profiles.rs` compares
 //! the settings and the clocks of the servers. `failover.rs` replaces a dead leader at once, and `lease.rs` lets a leader
 //! read alone. `lag.rs` says whether this server is current. `offload.rs` runs heavy entries on another thread, and
-//! `lookahead.rs` answers renewals meanwhile. `piggyback.rs` saves the messages that only announce a commit.
+//! `lookahead.rs` answers renewals meanwhile. `piggyback.rs` saves the messages that only announce a commit, and
+//! `spare.rs` those to followers that the majority does not need.
 
 mod admission;
 mod backlog;
@@ -60,6 +61,7 @@ pub(crate) mod room;
 mod runtime;
 mod service;
 mod snapshot;
+mod spare;
 mod state_machine;
 #[cfg(test)]
 mod tests;

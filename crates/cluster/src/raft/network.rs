@@ -14,7 +14,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::{FutureExt, Stream, StreamExt};
-use openraft::EntryPayload;
 use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
@@ -27,16 +26,17 @@ use tokio::sync::{mpsc, watch};
 use uuid::Uuid;
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 use super::campaign;
 use super::contact::Contact;
 use super::integrity::recall::Recall;
 use super::links::Links;
 use super::message::{self, Answered, Append, Ballot, Transfer, Transferred, Voted, call};
-use super::piggyback::Requests;
+use super::piggyback::{Race, Requests, is_small};
 use super::snapshot;
-use super::types::{LogId, Member, RaftEntry, TypeConfig};
+use super::spare::{Heartbeats, Sent};
+use super::types::{LogId, Member, TypeConfig};
 use crate::limits;
 use crate::rpc::{Receiver, RpcError, Sender, StreamType, TypedCall, Watchdog};
 use crate::state::State;
@@ -57,7 +57,7 @@ pub(super) struct Connection {
     member: Member,
     multiplier: u32,
     /// When the leader began to send heartbeats over it. `None` if it is for other messages.
-    heartbeats: Option<Instant>,
+    heartbeats: Option<(Instant, Heartbeats)>,
     /// See [`News::answered`](super::contact::News).
     answered: AtomicU64,
 }
@@ -74,16 +74,9 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 
     async fn new_heartbeat_client(&mut self, target: Uuid, member: &Member) -> Connection {
-        Connection { heartbeats: Some(self.links.world.clock.now()), ..self.new_client(target, member).await }
+        let heartbeats = Some((self.links.world.clock.now(), Heartbeats::default()));
+        Connection { heartbeats, ..self.new_client(target, member).await }
     }
-}
-
-fn is_small(request: &AppendEntriesRequest<TypeConfig>) -> bool {
-    let bytes = |entry: &RaftEntry| match &entry.payload {
-        EntryPayload::Normal(proposal) => proposal.0.len(),
-        _ => 0,
-    };
-    request.entries.iter().map(bytes).sum::<usize>() <= limits::APPEND_CALL_BYTES
 }
 
 /// After this error, openraft waits a little before it tries again.
@@ -102,11 +95,19 @@ impl Connection {
         answer.map_err(|failed| fault(failed.error))
     }
 
-    /// Sends one request as a call.
+    /// Sends one request as a call. The heartbeat of a spare waits first.
     async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>, Fault> {
+        let call = self.append_now(request);
+        match &self.heartbeats {
+            Some((_, heartbeats)) => heartbeats.send(&self.links.world, &self.links.rounds, call).await,
+            None => call.await,
+        }
+    }
+
+    async fn append_now(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>, Fault> {
         let deadline = match self.heartbeats {
             // Followers that hear this leader would elect no other, although their answers come too late.
-            Some(began) if campaign::is_paused(self.alone(began), self.multiplier) => {
+            Some((began, _)) if campaign::is_paused(self.alone(began), self.multiplier) => {
                 probe!("a leader without a majority pauses its heartbeats");
                 return Err(fault("no majority answers this leader"));
             }
@@ -195,7 +196,8 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 };
                 let (sender, receiver) = connection.open_stream(StreamType::Append).await?;
                 let input = futures_util::stream::once(std::future::ready(first)).chain(input);
-                pipeline(&connection.links.world, &connection.links.contact, sender, receiver, input, send).await
+                let Links { world, contact, patience, .. } = &*connection.links;
+                pipeline(world, contact, patience.of(connection.target), sender, receiver, input, send).await
             };
             let answers = driven(appending.boxed(), answers);
             Ok(answers.map(|answer| connection.believe(answer?)).boxed())
@@ -311,21 +313,21 @@ async fn first_calls<F: Future<Output = Result<AppendResult<TypeConfig>, Fault>>
 async fn pipeline(
     world: &World,
     contact: &Contact,
+    patience: watch::Sender<bool>,
     sender: Sender,
     mut receiver: Receiver,
     input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
     answers: mpsc::Sender<AppendResult<TypeConfig>>,
 ) -> Result<(), Fault> {
-    let (sent, mut unanswered) = mpsc::channel(world.entropy.portion(limits::APPENDS_IN_FLIGHT));
-    let answered = &AtomicU64::default();
-    let (patience, is_patient) = watch::channel(false);
-    let mut input = Requests::new(world, input, is_patient);
+    let (open, mut unanswered) = mpsc::channel(world.entropy.portion(limits::APPENDS_IN_FLIGHT));
+    let (answered, race) = (&AtomicU64::default(), &Race::default());
+    let mut input = Requests::new(world, input, patience.subscribe(), race);
     let sending = async move {
-        while let Some(request) = input.next().await {
+        while let Some((request, was_held)) = input.next().await {
             let between = range(&request);
             let news = contact.news(answered.load(Ordering::Relaxed), request.leader_commit);
             let body = message::seal(&Append::of(request, news).map_err(fault)?).map_err(fault)?;
-            if sent.send(between).await.is_err() {
+            if open.send((between, Sent { at: world.clock.now(), was_held })).await.is_err() {
                 return Ok(());
             }
             let gone = |error: RpcError| fault(error);
@@ -337,7 +339,7 @@ async fn pipeline(
     let receiving = async move {
         let mut silence = Watchdog::new(limits::APPEND_WAIT);
         loop {
-            let Some((prev, last)) = unanswered.recv().await else { return Ok(()) };
+            let Some(((prev, last), sent)) = unanswered.recv().await else { return Ok(()) };
             let answer = silence.guard(world, receiver.receive()).await;
             probe!(answer.is_none(), "a follower does not answer a stream of entries in time");
             let answer = answer.ok_or_else(|| fault("the server does not answer"))?.map_err(fault)?;
@@ -347,6 +349,9 @@ async fn pipeline(
             patience.send_if_modified(|old| std::mem::replace(old, answer.is_patient) != answer.is_patient);
             let answer = answer.appended.check(prev, last).map_err(fault)?;
             let over = answer.is_err();
+            if prev != last {
+                race.note_answer(sent, last, world.clock.now());
+            }
             if answers.send(answer).await.is_err() || over {
                 return Ok(());
             }

@@ -8,23 +8,34 @@
 //!   follower, on which no client has lately waited for an entry.
 //! - A follower that gets a notice applies the entries at once, and sends its answer together with the next one.
 //!
-//! No guarantee depends on this, because a network can delay both messages as well.
+//! If a patient follower is also a [spare](super::spare), its entries wait as well, and those of several writes become one
+//! message and one sync.
+//!
+//! No guarantee depends on this, because a network can delay these messages as well.
 //!
 //! A client counts as having waited if its watch has woken, its linearizable read has arrived, or its write was
 //! forwarded.
 
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use futures_util::stream::{Fuse, Peekable};
 use futures_util::{Stream, StreamExt};
+use openraft::EntryPayload;
 use openraft::raft::AppendEntriesRequest;
 use quorate_base::internal::probe;
 use tokio::sync::watch;
+use uuid::Uuid;
 
-use super::types::TypeConfig;
+use super::spare::{Sent, Spare};
+use super::types::{LogId, RaftEntry, TypeConfig};
 use crate::limits;
+use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
 
 type Request = AppendEntriesRequest<TypeConfig>;
@@ -59,42 +70,133 @@ impl Pace {
     }
 }
 
-/// The leader's requests for one follower, without the notices that later requests replace.
+/// Which followers are patient, by their last answers.
+#[derive(Default)]
+pub(super) struct Patience(Mutex<BTreeMap<Uuid, watch::Sender<bool>>>);
+
+impl Patience {
+    /// Begins a new stream to a follower.
+    pub(super) fn of(&self, follower: Uuid) -> watch::Sender<bool> {
+        let (mut streams, patience) = (self.0.locked(), watch::Sender::new(false));
+        streams.retain(|_, other| other.sender_count() > 1);
+        streams.insert(follower, patience.clone());
+        patience
+    }
+
+    /// A follower has sent the request of a client, so it gets at once what is held back for it.
+    pub(super) fn end(&self, follower: Uuid) {
+        if let Some(patience) = self.0.locked().get(&follower) {
+            patience.send_if_modified(std::mem::take);
+        }
+    }
+}
+
+/// What both directions of a stream know about the race for its entries.
+#[derive(Default)]
+pub(super) struct Race {
+    spare: Spare,
+    committed: Mutex<Option<LogId>>,
+}
+
+impl Race {
+    /// The follower has stored a message whose entries end with `last`.
+    pub(super) fn note_answer(&self, sent: Sent, last: Option<LogId>, now: Instant) {
+        self.spare.note_answer(sent, *self.committed.locked() < last, now);
+    }
+}
+
+/// The leader's requests for one follower. Those that can wait are joined with the following ones.
 pub(super) struct Requests<'a, S> {
     world: &'a World,
     input: Fuse<S>,
-    /// From the follower's last answer.
+    /// A request that did not fit into the last message.
+    carried: Option<Request>,
     is_patient: watch::Receiver<bool>,
+    race: &'a Race,
     pace: Pace,
 }
 
 impl<'a, S: Stream<Item = Request> + Unpin> Requests<'a, S> {
-    pub(super) fn new(world: &'a World, input: S, is_patient: watch::Receiver<bool>) -> Self {
-        Requests { world, input: input.fuse(), is_patient, pace: Pace::default() }
+    pub(super) fn new(world: &'a World, input: S, is_patient: watch::Receiver<bool>, race: &'a Race) -> Self {
+        Requests { world, input: input.fuse(), carried: None, is_patient, race, pace: Pace::default() }
     }
 
-    pub(super) async fn next(&mut self) -> Option<Request> {
-        let mut request = self.input.next().await?;
-        if request.entries.is_empty() && self.pace.is_flowing && *self.is_patient.borrow() {
-            probe!("a commit waits for the next entries to carry it");
-            let entries = async {
-                while request.entries.is_empty()
-                    && let Some(later) = self.input.next().await
-                {
-                    request = later;
+    /// The next message, and whether entries of it have waited.
+    pub(super) async fn next(&mut self) -> Option<(Request, bool)> {
+        let mut request = match self.carried.take() {
+            Some(request) => request,
+            None => self.input.next().await.inspect(|request| self.note(request))?,
+        };
+        let due = self.world.clock.now() + limits::COMMIT_DELAY;
+        // The oldest held entry that has no majority yet, and the time at which that is late.
+        let mut awaited: Option<(Option<LogId>, Instant)> = None;
+        let mut was_held = false;
+        while self.pace.is_flowing && *self.is_patient.borrow() {
+            let now = self.world.clock.now();
+            if request.entries.is_empty() {
+                probe!("a commit waits for the next entries to carry it");
+            } else {
+                let Some(hedge) = self.race.spare.hedge().filter(|_| is_small(&request)) else { break };
+                let is_open = |(last, _): &(Option<LogId>, Instant)| request.leader_commit < *last;
+                awaited = awaited.filter(is_open).or(Some((request.last_log_id(), now + hedge)).filter(is_open));
+                if awaited.is_some_and(|(_, late)| late <= now) {
+                    probe!("a late commit calls up a spare follower");
+                    self.race.spare.call_up();
+                    break;
                 }
-            };
-            tokio::select! {
+            }
+            if due <= now {
+                probe!(request.entries.len() > 1, "a spare follower gets the entries of several writes at once");
+                break;
+            }
+            was_held |= !request.entries.is_empty();
+            let wait = awaited.map_or(due, |(_, late)| late.min(due)).since(now);
+            let later = tokio::select! {
                 biased;
-                _ = self.world.timeout(limits::COMMIT_DELAY, entries) => {}
-                _ = self.is_patient.wait_for(|is_patient| !is_patient) => {}
+                later = self.world.timeout(wait, self.input.next()) => later,
+                _ = self.is_patient.wait_for(|is_patient| !is_patient) => break,
+            };
+            match later {
+                Some(Some(later)) => {
+                    self.note(&later);
+                    self.carried = join(&mut request, later);
+                    if self.carried.is_some() {
+                        break;
+                    }
+                }
+                Some(None) => break,
+                None => {}
             }
         }
+        Some((request, was_held))
+    }
+
+    fn note(&mut self, request: &Request) {
+        *self.race.committed.locked() = request.leader_commit;
         if !request.entries.is_empty() {
             self.pace.note_entries(self.world.clock.now());
         }
-        Some(request)
     }
+}
+
+/// Adds a later request of the same stream to a held one. Returns it if it does not continue that one, or does not fit.
+fn join(held: &mut Request, later: Request) -> Option<Request> {
+    let continues = later.vote == held.vote && later.prev_log_id == held.last_log_id();
+    let fits = is_small(&later) && held.entries.len() + later.entries.len() <= limits::APPEND_ENTRIES;
+    if !continues || !(fits || held.entries.is_empty()) {
+        return Some(later);
+    }
+    held.leader_commit = later.leader_commit;
+    held.entries.extend(later.entries);
+    None
+}
+
+pub(super) fn is_small(request: &Request) -> bool {
+    let bytes = |entry: &RaftEntry| match &entry.payload {
+        EntryPayload::Normal(proposal) => proposal.0.len(),
+        _ => 0,
+    };
+    request.entries.iter().map(bytes).sum::<usize>() <= limits::SMALL_APPEND_BYTES
 }
 
 /// A follower's side of one stream of requests.

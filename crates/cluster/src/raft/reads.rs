@@ -3,6 +3,8 @@
 //! On the leader, a round asks a majority whether it still leads, and takes the commit index. On another server, a
 //! round asks the leader for this index. A read never joins a round that began before the read, but waits for the next
 //! one. Then the read waits until this server has applied the index.
+//!
+//! A renewal that is in no hurry causes no round. It waits for the next heartbeat or write that a majority answers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,12 +12,12 @@ use std::time::Duration;
 use openraft::LinearizerOption;
 use openraft::errors::{LinearizableReadError, RaftError};
 use quorate_base::internal::{expensive_check, probe};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::Raft;
 use super::forward::Leader;
 use super::links::Failed;
-use super::message::{ReadIndex, Target, call};
+use super::message::{Nothing, ReadIndex, Revisions, Target, call};
 use super::view::{Published, View};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -39,12 +41,15 @@ pub(super) struct Reads {
     world: World,
     published: Arc<Published>,
     queue: mpsc::Sender<Waiting>,
+    /// See [`limits::RIDERS`].
+    riders: Semaphore,
 }
 
 impl Reads {
     pub(super) fn new(world: &World, published: Arc<Published>) -> (Self, Queue) {
         let (queue, waiting) = mpsc::channel(limits::READ_QUEUE);
-        (Reads { world: world.clone(), published, queue }, waiting)
+        let riders = Semaphore::new(world.entropy.portion(limits::RIDERS));
+        (Reads { world: world.clone(), published, queue, riders }, waiting)
     }
 
     /// A state with all writes that were acknowledged before this call.
@@ -116,6 +121,43 @@ impl Raft {
         published.demand.note();
         world.timeout(limits::READ_WAIT, published.reach(revision)).await.ok_or_else(lagging)
     }
+
+    /// Waits until this server has applied what the leader has, and returns etcd's revision at that point. Unlike a read
+    /// index, that takes no round. So it rarely includes a write that a client sends right afterwards, but it misses the
+    /// writes of a successor that the leader does not know of.
+    ///
+    /// # Errors
+    /// There is no leader, or it is of a release that lacks the call.
+    pub(crate) async fn catch_up(&self) -> Result<u64> {
+        let revisions = match self.whereabouts().filter(|_| self.knows_leader()).ok_or_else(super::no_leader)? {
+            Leader::Here => self.revisions()?,
+            Leader::There(id, member) => {
+                self.ask_leader::<call::Revisions>((id, &member), &Nothing).await.map_err(Failed::harmless)?
+            }
+        };
+        self.reach(revisions.state).await.map(|()| revisions.etcd)
+    }
+
+    /// Only a ready leader has applied what its predecessors acknowledged.
+    pub(super) fn revisions(&self) -> Result<Revisions> {
+        self.leads_in().ok_or_else(super::no_leader)?;
+        let state = &self.view().state;
+        Ok(Revisions { state: state.revision(), etcd: state.etcd().revision() })
+    }
+
+    /// The index of a round that begins after this call and happens anyway. `None` if no such round succeeds within
+    /// `patience`, or if many wait already. Then the caller must begin a round, which confirms those too.
+    pub(super) async fn ride(&self, patience: Duration) -> Option<u64> {
+        if patience < self.heartbeat() {
+            return None;
+        }
+        let _rider = self.inner.reads.riders.try_acquire().ok()?;
+        let option = LinearizerOption::new(Some(Duration::ZERO), false);
+        let round = self.inner.raft.get_read_log_id(option.with_wait_timeout(patience.min(2 * self.heartbeat()))).await;
+        probe!(round.is_ok(), "a renewal rides on a round that happens anyway");
+        probe!(round.is_err(), "a renewal waits in vain for a round that happens anyway");
+        round.ok().map(|(read, _)| read.index())
+    }
 }
 
 /// Runs the rounds until the node stops.
@@ -160,6 +202,7 @@ fn read_index(multiplier: u32) -> LinearizerOption {
 }
 
 async fn here(raft: &Raft) -> Result<u64> {
+    let _open = raft.inner.links.rounds.open(raft.inner.world.clock.now());
     match raft.inner.raft.get_read_log_id(read_index(raft.inner.multiplier)).await {
         Ok((read, _)) => Ok(read.index()),
         Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(_))) => Err(super::no_leader()),

@@ -43,6 +43,13 @@ impl Service {
         self.raft.get().ok_or_else(|| Error::Retry("this server is starting; ask again".into()))
     }
 
+    /// Returns the leader for a request after which a client of the peer reads the peer's state.
+    fn leader_for(&self, peer: &Peer) -> Result<&Raft> {
+        let raft = self.raft()?.lead()?;
+        raft.inner.links.patience.end(peer.node);
+        Ok(raft)
+    }
+
     /// Returns the server for messages from members. The peer must belong to the same cluster. A server without a
     /// cluster joins that of the first member that sends it a message, because this member had to know its id.
     async fn among_members(&self, peer: &Peer) -> Result<&Raft> {
@@ -121,17 +128,18 @@ impl rpc::Service for Service {
             Some(CallType::Write) => {
                 let Write { request, command, rights, guard, host } = call::Write::decode_request(&body)?;
                 upgrade::check_forwarded(&command)?;
-                let raft = self.raft()?;
+                let raft = self.leader_for(&peer)?;
                 let (client, origin) =
                     (Proposer::of(guard, host, Some(peer.node)), GuardedOrigin { request, rights, guard });
-                let response = raft.lead()?.propose_here(client, origin, &command).await?;
+                let response = raft.propose_here(client, origin, &command).await?;
                 let done = |error| Error::Unknown(format!("the write is done, but its answer cannot be sent: {error}"));
                 let version = raft.view().state.cluster_version();
                 call::Write::encode_response(&response.encode(version)).map_err(done)
             }
             Some(CallType::Read) => {
-                call::Read::encode_response(&ReadIndex(self.raft()?.lead()?.inner.reads.index().await?))
+                call::Read::encode_response(&ReadIndex(self.leader_for(&peer)?.inner.reads.index().await?))
             }
+            Some(CallType::Revisions) => call::Revisions::encode_response(&self.leader_for(&peer)?.revisions()?),
             Some(CallType::Greet) => {
                 call::Greet::encode_response(&self.raft()?.greeted(call::Greet::decode_request(&body)?)?)
             }

@@ -8,13 +8,14 @@ mod upgrade;
 
 use std::path::Path;
 use std::sync::Mutex;
+use std::task::Poll;
 use std::time::Duration;
 
 use super::message::Join;
 use super::*;
 use crate::state::{Key, Reply, RequestId, Touched};
 use crate::storage::checkpoint::{CheckpointRow, MemoryCheckpoint, Rows};
-use crate::world::{MemoryDisk, real};
+use crate::world::{Clock, MemoryDisk, Sleep, WallTime, real};
 
 /// Runs a test with the real clock and an empty disk.
 fn run<F: Future<Output = ()>>(test: impl FnOnce(Machine) -> F) {
@@ -24,6 +25,37 @@ fn run<F: Future<Output = ()>>(test: impl FnOnce(Machine) -> F) {
         test(Machine { world, store, seen, checkpoints: Checkpoints::default(), segment_bytes: limits::SEGMENT_BYTES })
     })
     .unwrap();
+}
+
+/// A clock that the test moves. It wakes no task, so the test must poll again.
+#[derive(Default)]
+pub(super) struct SteppedClock(Arc<Mutex<Instant>>);
+
+impl SteppedClock {
+    pub(super) fn pass(&self, time: Duration) {
+        let later = self.now() + time;
+        *self.0.lock().unwrap() = later;
+    }
+}
+
+impl Clock for SteppedClock {
+    fn now(&self) -> Instant {
+        *self.0.lock().unwrap()
+    }
+
+    fn wall(&self) -> WallTime {
+        WallTime(0)
+    }
+
+    fn sleep_until(&self, deadline: Instant) -> Sleep {
+        let clock = SteppedClock(self.0.clone());
+        Box::pin(std::future::poll_fn(move |_| if clock.now() < deadline { Poll::Pending } else { Poll::Ready(()) }))
+    }
+}
+
+pub(super) fn stepped_world() -> (World, Arc<SteppedClock>) {
+    let clock = Arc::<SteppedClock>::default();
+    (real::block_on(async |real| World { clock: clock.clone(), ..real }).unwrap(), clock)
 }
 
 /// The parts that survive a server.

@@ -100,6 +100,7 @@ table! {
         19 ListKeys          Servers  Always  8;
         20 SourcePosition    Servers  Always  8;
         28 MemoryLimit       Servers  Always  10;
+        29 Revisions         Servers  Always  12;
         65 Dns               All      Always  7;
         /// Resolves a token, and waits for a leader to do so.
         66 Rights            All      Always  7;

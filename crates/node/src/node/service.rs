@@ -137,6 +137,7 @@ impl rpc::Service for Service {
             | CallType::Role
             | CallType::ClusterVersion
             | CallType::MemoryLimit
+            | CallType::Revisions
             | CallType::Recovery => self.raft.call(peer, kind, body).await,
             CallType::Dns => {
                 dns::Resolver::new(&self.edges()?.store, self.wan().as_ref())

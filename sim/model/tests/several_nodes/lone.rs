@@ -1,5 +1,5 @@
 //! What a request costs when nothing is batched: the polls of tasks, and the packets between servers.
-//! The test pins both for a lone write, a lone read and an idle second.
+//! The test pins both for a lone write, a lone read and an idle second. Others pin the packets of renewals and of idle hosts.
 //!
 //! To see which tasks are polled, run `TASK_ORIGINS=1 cargo test --test several_nodes lone_requests -- --nocapture`.
 
@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use futures_util::future::join;
+use futures_util::future::{join, join_all};
 use quorate_model::{Connection, Request, status};
-use serde_json::Value;
+use quorate_testkit::machine::Link;
+use serde_json::{Value, json};
 
 use crate::testbed::{THREE, Testbed, ip};
 use crate::{Checked, ensure};
@@ -71,10 +72,13 @@ fn at_most(what: &str, cost: Cost, most: Cost) -> Checked {
 /// The figures include the background work of their time.
 pub async fn lone_requests(t: &Testbed) -> Checked {
     t.found(&THREE, &[]).await?;
+    // Followers that always answer at the same moment would both be needed.
+    let [leader, first, second] = t.roles().await?;
+    t.set_links(&[second], &[leader], Link::Slow(Duration::from_millis(1)));
     let write = cost_of(t, "write", ("PUT", "/v1/kv/a")).await?;
     let read = cost_of(t, "read", ("GET", "/v1/kv/a?consistent")).await?;
 
-    let [leader, first, second] = t.roles().await?;
+    t.heal();
     let watch = async |follower| {
         let mut index = 1;
         loop {
@@ -94,9 +98,9 @@ pub async fn lone_requests(t: &Testbed) -> Checked {
         Ok(())
     };
     let idle = measure(t, "idle second", 10, rest).await?;
-    at_most("a write", write, [26.5, 14.0, 4.5])?;
+    at_most("a write", write, [23.0, 14.0, 2.8])?;
     at_most("a write that both followers watch", watched, [31.5, 24.0, 6.5])?;
-    at_most("a read", read, [18.5, 8.0, 4.5])?;
+    at_most("a read", read, [16.0, 8.0, 2.5])?;
     at_most("an idle second", idle, [225.0, 140.0, 70.0])
 }
 
@@ -131,4 +135,103 @@ pub async fn commits_reach_waiting_clients_at_once(t: &Testbed) -> Checked {
     behind.put("/v1/kv/c", "1".into()).await?;
     t.sleep(0.001).await;
     behind.get("/v1/kv/c?stale").await.map(drop)
+}
+
+/// One follower is a spare. Whichever of them is cut off, a request waits for a few milliseconds at most, and only once.
+pub async fn spare_follower_steps_in(t: &Testbed) -> Checked {
+    t.found(&THREE, &[]).await?;
+    let [leader, first, second] = t.roles().await?;
+    for request @ (method, target) in [("PUT", "/v1/kv/a"), ("GET", "/v1/kv/a?consistent")] {
+        let mut longest = 0.0_f64;
+        for lost in [first, second] {
+            // The one that is cut off next wins the race.
+            let other = if lost == first { second } else { first };
+            t.set_links(&[leader], &[other], Link::Slow(Duration::from_millis(1)));
+            pace(t, leader, request, WARM_UP).await?;
+            t.cut(&[leader], &[lost]);
+            let mut seconds = Vec::new();
+            for value in 0..4 {
+                let body = if method == "PUT" { format!("{lost} {value}").into() } else { Value::Null };
+                seconds.push(t.at(leader).timed(&format!("{method} {target}"), body).await.1);
+            }
+            let is_prompt = seconds[0] <= 0.006 && seconds[1..].iter().all(|seconds| *seconds <= 0.001);
+            ensure!(is_prompt, "without {lost}, {method} takes {seconds:?} s")?;
+            longest = longest.max(seconds[0]);
+            t.heal();
+            t.sleep(1.0).await;
+        }
+        ensure!(longest > 0.001, "no follower was a spare for {method}")?;
+    }
+    Ok(())
+}
+
+pub async fn routine_renewals_cause_no_round(t: &Testbed) -> Checked {
+    t.found(&THREE, &[]).await?;
+    let leader = t.at(t.roles().await?[0]);
+    let mut renewals = Vec::new();
+    for _ in 0..100 {
+        let session =
+            leader.create("/v1/session/create", json!({"TTL": "10s", "Checks": [], "NodeChecks": []})).await?;
+        renewals.push(format!("PUT /v1/session/renew/{session}"));
+    }
+    leader.within(0.0, &renewals[99], Value::Null, status(200)).await?;
+    t.sleep(5.0).await;
+
+    let steadily = renewals.iter().zip(0..).map(async |(renewal, number)| {
+        t.sleep(f64::from(number) / 100.0).await;
+        leader.within(0.1, renewal, Value::Null, status(200)).await.map(drop)
+    });
+    let [.., packets] = measure(t, "renewals", 1, async { join_all(steadily).await.into_iter().collect() }).await?;
+    ensure!(packets < 100.0, "a second with 100 renewals has {packets} packets")?;
+
+    // A client that renews them one after the other loses none, whatever part of their 20 s it pauses for.
+    for pause in [5.0, 15.0, 1.0, 19.0, 5.0, 5.0] {
+        t.sleep(pause).await;
+        for renewal in &renewals {
+            leader.expect(renewal, Value::Null, status(200)).await?;
+        }
+    }
+    Ok(())
+}
+
+pub async fn new_etcd_watch_begins_after_acknowledged_writes(t: &Testbed) -> Checked {
+    t.found(&THREE, &["ports { etcd = 2379 }"]).await?;
+    let [leader, follower, _] = t.roles().await?;
+    let (ahead, behind) = (t.at(leader), t.at(follower));
+    let put = async || ahead.expect("POST /v3/kv/put", json!({"key": "YQ=="}), status(200)).await;
+    let watch = async || behind.expect("POST /v3/watch", json!({"create_request": {"key": "YQ=="}}), status(200)).await;
+    t.set_links(&[leader], &[follower], Link::Slow(Duration::from_millis(10)));
+
+    // The second put follows the request at once, and arrives at the follower before the leader's answer.
+    put().await?;
+    let (messages, later) = join(watch(), async {
+        t.sleep(0.001).await;
+        put().await
+    })
+    .await;
+    let (messages, later) = (messages?, later?);
+    let events = messages.as_array().into_iter().flatten().filter_map(|message| message["result"]["events"].as_array());
+    let revisions = Vec::from_iter(events.flatten().map(|event| &event["kv"]["mod_revision"]));
+    ensure!(revisions == [&later["header"]["revision"]], "a new watch gets {messages}")
+}
+
+/// `docs/internals/agents.md` lists the messages. A segment here is a write, so TCP's acknowledgements do not count.
+pub async fn packets_of_an_idle_host(t: &Testbed) -> Checked {
+    const SECONDS: f64 = 90.0;
+    t.found(&THREE, &[]).await?;
+    t.join("a1", &["disable_coordinates = false"]).await?;
+    t.sleep(40.0).await;
+    let count = || {
+        let network = &t.site.network;
+        let segments = THREE.map(|server| network.packets_among(&[ip(server), ip("a1")])).iter().sum();
+        [segments, network.datagrams_from(ip("a1"))]
+    };
+    let before = count();
+    t.sleep(SECONDS).await;
+    let [segments, datagrams] = [0, 1].map(|kind| (count()[kind] - before[kind]) as f64 / SECONDS);
+    println!("an idle host: {segments:.2} segments and {datagrams:.2} datagrams a second");
+    ensure!(
+        segments <= 2.5 && datagrams <= 3.0,
+        "in a second, {segments} segments, and {datagrams} datagrams of the host"
+    )
 }

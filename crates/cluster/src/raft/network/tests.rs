@@ -49,7 +49,7 @@ impl Service for Follower {
 }
 
 /// The entries after `prev` up to `last`. If both are equal, the request has no entries.
-fn request(prev: u64, last: u64) -> Request {
+pub(in crate::raft) fn request(prev: u64, last: u64) -> Request {
     let entry = |index| {
         let payload = openraft::EntryPayload::Normal(Proposal(Bytes::from_static(b"sealed")));
         RaftEntry { log_id: log_id((1, index)), payload }
@@ -94,7 +94,8 @@ fn run(test: impl AsyncFnOnce(Ends)) {
         let ends = Ends { requests, heard: hears, tell, answers };
         let pipe = async {
             let published = Arc::new(Published::new(View::default(), Vec::new()));
-            pipeline(&world, &Contact::new(&world, LEADER, published), sender, receiver, input, answer).await.unwrap();
+            let contact = Contact::new(&world, LEADER, published);
+            pipeline(&world, &contact, watch::Sender::new(false), sender, receiver, input, answer).await.unwrap();
             // The test decides when the stream ends.
             std::future::pending().await
         };

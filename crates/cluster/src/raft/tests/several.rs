@@ -3,6 +3,7 @@
 //! Each server has a disk in memory. Tests wait for conditions, and [`run`] limits their time.
 
 mod failover;
+mod rounds;
 mod stuck;
 mod two_leaders;
 
