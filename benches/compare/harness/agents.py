@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import time
 import uuid
 from collections.abc import Sequence
 from pathlib import Path
@@ -14,6 +15,9 @@ from harness import policies
 from harness.cluster import Cluster, first_line
 from harness.load import Load
 from harness.support import Failure
+
+# In seconds. The shortest that Consul allows.
+ROUTINE_TTL = 10
 
 
 class Agents(Cluster):
@@ -35,6 +39,7 @@ class Agents(Cluster):
         self.secure = secure
         self.client_agent = f"{self.network}.100" if client_agent else ""
         self.management_token = ""
+        self.sessions: list[str] = []
         self.token = str(uuid.uuid4()) if secure else ""
         self.settings: dict[str, Any] = {
             "limits": {"http_max_conns_per_client": 12_000},
@@ -126,3 +131,13 @@ class Agents(Cluster):
         """Creates the session. It has no checks, so only its TTL could end it."""
         session = self.call(self.leader(), "PUT", "/v1/session/create", {"TTL": "1h", "Checks": [], "NodeChecks": []})
         return self.http([f"/v1/session/renew/{session['ID']}"], method="PUT", expect=session["ID"])
+
+    def routine_renewals(self, sessions: int) -> Load:
+        """Replaces the sessions of the last call, and waits as long as Consul's client does."""
+        leader, session = self.leader(), {"TTL": f"{ROUTINE_TTL}s", "Checks": [], "NodeChecks": []}
+        for old in self.sessions:
+            self.call(leader, "PUT", f"/v1/session/destroy/{old}")
+        due = time.monotonic() + ROUTINE_TTL / 2
+        self.sessions = [self.call(leader, "PUT", "/v1/session/create", session)["ID"] for _ in range(sessions)]
+        time.sleep(max(0, due - time.monotonic()))
+        return self.http([f"/v1/session/renew/{new}" for new in self.sessions], leader, method="PUT", expect='"TTL"')

@@ -60,6 +60,10 @@ class Cluster:
         """Renewals of a session or a lease, at the leader."""
         raise NotImplementedError
 
+    def routine_renewals(self, sessions: int) -> Load:
+        """Renewals of sessions that are due. Only quorate's cost depends on that."""
+        return self.renewals()
+
     def __enter__(self) -> Self:
         progress(f"{self.name}: starting {len(self.servers)} server(s)")
         with contextlib.ExitStack() as self.stack:
@@ -70,7 +74,13 @@ class Cluster:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.stack.close()
+        with self.stack:
+            # A program that counts its branches for `packaging/optimize` writes the counts when it exits.
+            if "LLVM_PROFILE_FILE" in os.environ:
+                for process in self.processes.values():
+                    process.terminate()
+                for process in self.processes.values():
+                    process.wait(60)
 
     def host(self, address: str) -> Host:
         if address not in self.hosts:

@@ -8,6 +8,7 @@ from scenarios import (
     distance,
     etcd,
     failover,
+    fleet,
     forwarding,
     isolation,
     large,
@@ -29,6 +30,7 @@ from scenarios import (
 SCENARIOS = {
     "stores": Scenario(stores.run, "reads and writes beside Consul, etcd and ZooKeeper; draws stores.svg", 1.5, 5),
     "paced": Scenario(paced.run, "the cost of a lone request and of an idle second; draws paced.svg", 2, 5, paced.SIZES),
+    "fleet": Scenario(fleet.run, "what 100 and 200 idle hosts cost their servers, beside Consul", 30, None, fleet.SIZES),
     "builds": Scenario(builds.run, "the CPU time of a write and a read, beside --baseline", 0.4, 6, builds.SIZES),
     "etcd": Scenario(etcd.run, "etcd's protocol beside etcd, and old pages of a million keys", 2, 3),
     "zookeeper": Scenario(zookeeper.run, "ZooKeeper's protocol beside ZooKeeper", 1.5, 5, zookeeper.SIZES),

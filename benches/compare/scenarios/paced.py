@@ -19,12 +19,15 @@ from harness.zookeeper import ZooKeeper
 from scenarios.stores import JVM_WARM_UP
 
 SIZES = {"rate": 250}
-WRITE, IDLE, FLOOR = "write", "idle second", "floor"
+# The sessions of routine renewals, which are those of one round, and their connections.
+SESSIONS, CONNECTIONS = 500, 50
+WRITE, RENEWAL, IDLE, FLOOR = "write", "routine renewal", "idle second", "floor"
 # The load of each operation, and the factor for the time of its warm-up.
 OPERATIONS: dict[str, tuple[Callable[[Cluster], Load], float]] = {
     WRITE: (lambda cluster: cluster.writes(KEYS, VALUE_BYTES), 1),
     "read": (lambda cluster: cluster.reads(KEYS), 0.5),
-    "renewal": (lambda cluster: cluster.renewals(), 0.25),
+    RENEWAL: (lambda cluster: cluster.routine_renewals(SESSIONS), 0.25),
+    "repeated renewal": (lambda cluster: cluster.renewals(), 0.25),
 }
 RATIOS = [("quorate", "baseline"), ("etcd", "quorate"), ("quorate", FLOOR)]
 # Requests a second in the warm-up with one client.
@@ -61,7 +64,8 @@ def run(bench: Bench) -> None:
         "- A *read* is linearizable. In ZooKeeper it is `sync` and `getData`, which is weaker, because it skips the "
         "quorum.\n"
         "- A *renewal* extends a session in quorate and Consul, and a lease in etcd, on a stream that stays open. In "
-        "ZooKeeper it is a ping.\n"
+        f"ZooKeeper it is a ping. *Routine* renewals come from {CONNECTIONS} clients. In quorate and Consul, they are for "
+        f"{SESSIONS} sessions that have used half of their TTL. *Repeated* renewals come from one client, for one session.\n"
         "- In an *idle second*, no client is connected.\n\n"
         "The *floor* is a small C program that shows the least that a write can cost. Each of its three servers "
         "receives the write, appends it to a file, syncs the file and answers."
@@ -89,6 +93,11 @@ def run(bench: Bench) -> None:
     draw(bench, figures)
 
 
+def paced(cluster: Cluster, operation: str, rate: int) -> Load:
+    make_load, _ = OPERATIONS[operation]
+    return replace(make_load(cluster), clients=CONNECTIONS if operation == RENEWAL else 1, rate=rate)
+
+
 def warm_up(bench: Bench, cluster: Cluster, operation: str, alone: bool) -> None:
     """At the measured rate, the JVM would need minutes to compile its code.
 
@@ -98,8 +107,7 @@ def warm_up(bench: Bench, cluster: Cluster, operation: str, alone: bool) -> None
     make_load, factor = OPERATIONS[operation]
     factor *= JVM_WARM_UP if isinstance(cluster, ZooKeeper) else 1
     if alone:
-        load = replace(make_load(cluster), clients=1, rate=WARM_UP_RATE)
-        bench.warm_up(cluster, f"{operation}, 1 client", load, factor / 2)
+        bench.warm_up(cluster, f"{operation}, paced", paced(cluster, operation, WARM_UP_RATE), factor / 2)
     else:
         bench.warm_up(cluster, operation, make_load(cluster), factor)
     cluster.rest()
@@ -112,12 +120,11 @@ def switches_since(cluster: Cluster, before: dict[int, int]) -> int:
 
 def measure(bench: Bench, clusters: Sequence[Cluster], operation: str) -> dict[str, list[Cost]]:
     rate = bench.sizes["rate"]
-    make_load, _ = OPERATIONS[operation]
     costs: dict[str, list[Cost]] = {cluster.name: [] for cluster in clusters}
 
     def one_round(cluster: Cluster) -> Result:
         # This asks the servers for their leader, which must not count.
-        load = replace(make_load(cluster), clients=1, rate=rate)
+        load = paced(cluster, operation, rate)
         before = cluster.switches()
         result = bench.measure(cluster, operation, load)
         if not result.served:
@@ -127,7 +134,7 @@ def measure(bench: Bench, clusters: Sequence[Cluster], operation: str) -> dict[s
 
     for name, rounds in bench.in_turn(clusters, one_round).items():
         if (served := rounds.median("rate")) < KEPT_PACE * rate:
-            bench.report.note(f"**{name} served only {served:,.0f} {operation}s per second.**")
+            bench.report.note(f'**{name} served only {served:,.0f} requests per second in the row "{operation}".**')
     return costs
 
 
