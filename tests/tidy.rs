@@ -372,7 +372,7 @@ fn packages_have_no_features_of_the_tests() {
     let can_pause_time = |arguments| libraries(arguments).iter().any(|line| line.contains("test-util"));
     assert!(can_pause_time(&["--edges", "no-dev"]));
     assert!(!can_pause_time(&["--edges", "no-dev", "--package", "quorate"]));
-    for script in ["packaging/release", "deploy/Dockerfile"] {
+    for script in ["packaging/optimize", "deploy/Dockerfile"] {
         let text = fs::read_to_string(root().join(script)).unwrap();
         let build = text.lines().find(|line| line.contains("cargo build")).unwrap();
         assert!(build.contains("--package quorate ") && build.contains("RUSTFLAGS="), "{script}: {build}");

@@ -11,12 +11,19 @@ jobs:
   packages:
     runs-on: ubuntu-24.04
     # The program needs the glibc of this image, or a newer one.
-    container: rust:1.95-bookworm
+    container:
+      image: rust:1.95-bookworm
+      # The benchmarks of packaging/optimize run in a network namespace.
+      options: --cap-add SYS_ADMIN --cap-add NET_ADMIN
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: apt-get update && apt-get install --yes binutils dpkg-dev rpm python3
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: benches/compare/load/go.mod
+      - run: apt-get update && apt-get install --yes binutils dpkg-dev rpm python3 iproute2
+      - run: rustup component add llvm-tools
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: packaging/release
       - uses: actions/upload-artifact@v4
