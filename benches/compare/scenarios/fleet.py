@@ -19,6 +19,8 @@ CHECK_SECONDS = 10
 # The last number of the first host's address.
 FIRST_HOST = 10
 MOST_HOSTS = 255 - FIRST_HOST
+# An agent of Consul gives up if its listeners take a second to start, as they do when too many start at once.
+STARTING_HOSTS = 5
 
 
 class Fleet(Agents):
@@ -35,10 +37,12 @@ class Fleet(Agents):
     def grow(self, count: int) -> None:
         new = [f"{self.network}.{FIRST_HOST + number}" for number in range(len(self.clients), count)]
         progress(f"{self.name}: starting {len(new)} hosts")
-        for address in new:
-            self.start_client(address)
-        for address in new:
-            self.register(address)
+        for first in range(0, len(new), STARTING_HOSTS):
+            group = new[first : first + STARTING_HOSTS]
+            for address in group:
+                self.start_client(address)
+            for address in group:
+                self.register(address)
         self.clients += new
         self.wait_for("all services", lambda: self.healthy() == count)
 
