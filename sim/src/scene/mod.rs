@@ -4,6 +4,7 @@
 //! it is its [cast](Scene::cast). Start with [`Scene::draw`].
 
 mod drills;
+mod etcd;
 pub mod example;
 mod fault_points;
 pub mod features;

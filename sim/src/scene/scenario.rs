@@ -11,7 +11,7 @@ use std::time::Duration;
 use quorate::limits;
 
 use super::shapes::{crowd, new_servers, real_processes};
-use super::{Scene, drills, example, imports, lasting, managed, model, patterns, small};
+use super::{Scene, drills, etcd, example, imports, lasting, managed, model, patterns, small};
 use crate::nemesis::Kind;
 use crate::rng::Rng;
 use crate::workload::counters::Counters;
@@ -563,6 +563,7 @@ pub const SCENARIOS: &[Scenario] = &[
     managed::SCENARIO,
     drills::SCENARIO,
     imports::SCENARIO,
+    etcd::SCENARIO,
     Scenario {
         name: "crowd",
         about: "200 nodes that only gossip, to which nothing happens: how soon they know each other, and of a death",

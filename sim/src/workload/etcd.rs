@@ -44,10 +44,14 @@ const ALL: &str = "AA==";
 /// The time in which all leases have ended in calm.
 const SOON: Duration = Duration::from_secs(20);
 
+/// Two watch, one holds leases, and two write.
+pub const CLIENTS: u32 = 5;
+
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
 pub struct Etcd {
-    clients: u32,
+    /// None, or one for each role.
+    pub clients: u32,
     /// Whether watches speak HTTP/2 as gRPC does, and not HTTP/1.1 as Patroni does.
     is_http2: bool,
     ledger: Mutex<Ledger>,
@@ -57,7 +61,7 @@ pub struct Etcd {
 #[async_trait]
 impl Workload for Etcd {
     fn draw(seed: u64) -> Self {
-        let clients = if Rng::named(seed, "etcd").chance(400) { 5 } else { 0 };
+        let clients = if Rng::named(seed, "etcd").chance(400) { CLIENTS } else { 0 };
         Etcd { clients, is_http2: Rng::named(seed, "etcd-watch").chance(500), ..Etcd::default() }
     }
 
@@ -85,7 +89,7 @@ impl Workload for Etcd {
 
     async fn play(&self, client: Client) {
         let mut client = of_servers(client);
-        match client.player.number % 5 {
+        match client.player.number % CLIENTS {
             0 => watcher::follow(self, client, None).await,
             1 => watcher::follow(self, client, Some("rare")).await,
             2 => {
