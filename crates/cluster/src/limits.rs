@@ -170,7 +170,7 @@ pub const READ_QUEUE: usize = 65_536;
 /// one of etcd's streams, so that such a stream does not stand still.
 pub(crate) const RIDERS: usize = 32;
 /// A renewal waits for such a round for at most this part of its session's lifetime.
-pub(crate) const RIDE_PARTS: u32 = 50;
+pub(crate) const RIDE_PARTS: usize = 50;
 /// User-facing: How long a new etcd watch waits for its server to catch up with the leader. Short, because the other
 /// watches of its stream wait too, and because the watch skips the writes that the leader makes before it is asked.
 pub(crate) const ETCD_WATCH_CATCH_UP: Duration = Duration::from_millis(50);

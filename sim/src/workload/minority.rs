@@ -35,6 +35,8 @@ const PATIENCE: Duration = limits::LEADER_WAIT.saturating_add(Duration::from_sec
 const RECOVERY: Duration = Duration::from_secs(30);
 /// The timeout of the session of ZooKeeper's protocol.
 const SESSION: Duration = Duration::from_secs(4);
+/// A session with this TTL lives long enough for routine renewals, and is due for one after half of it.
+const ROUTINE_TTL: Duration = Duration::from_secs(3);
 /// Linearizable reads of each table.
 const READS: [&str; 6] = [
     "/v1/kv/minority",
@@ -87,7 +89,13 @@ impl Workload for Minority {
         let lone = leader.or(voters.first()).and_then(|server| calm.shared.node(&server["Node"]));
         let Some(lone) = lone.filter(|_| voters.len() > 1) else { return Ok(()) };
         client.http.turn_to(lone);
-        let session = client.put("/v1/session/create", json!({"Name": "minority", "TTL": "60s"})).await?;
+        // A routine renewal waits for a heartbeat to confirm the leader, and any other begins a round.
+        let is_routine = client.rng.chance(500);
+        let ttl = format!("{}s", if is_routine { ROUTINE_TTL.as_secs() } else { 60 });
+        let session = client.put("/v1/session/create", json!({"Name": "minority", "TTL": ttl})).await?;
+        if is_routine {
+            calm.world.sleep(ROUTINE_TTL / 2).await;
+        }
         let session = session["ID"].as_str().unwrap_or_default();
 
         let (agents, servers): (Vec<SocketAddr>, _) = calm.nodes.iter().partition(|node| calm.shared.is_agent(**node));

@@ -176,7 +176,8 @@ impl<R: Leased> Lessor<R> {
     /// [`Error::Retry`] if this server does not lead, if no majority confirms it, or if the log does not decide about
     /// the end of the session in time.
     pub(super) async fn renew(&self, raft: &Raft, session: Uuid) -> Result<Renewed<R>> {
-        let patience = self.hold().patience(session, self.world.clock.now());
+        let parts = self.world.entropy.portion(limits::RIDE_PARTS) as u32;
+        let patience = self.hold().patience(session, self.world.clock.now(), parts);
         if !raft.confirm_renewals(patience).await?.covers(R::SUBJECT, session) {
             raft.confirmed().await?;
         }
