@@ -30,6 +30,8 @@ use crate::workspace::{self, Profile, Workspace};
 
 /// Seconds that each bug gets, on one core.
 const SECONDS: u64 = 120;
+/// The same for each set of arguments of the control. There are dozens, and each uses all its time.
+const CONTROL_SECONDS: u64 = 20;
 /// What the switch is set to when no bug is planted.
 pub const NO_BUG: &str = "(none)";
 /// The variable of the environment that `planted/switch.rs` reads: names of bugs, with commas between them.
@@ -111,7 +113,7 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
         chosen.iter().filter(|_| arguments.is_empty()).map(|bug| bug.arguments.as_slice()).collect();
     let runs = wanted.iter().flat_map(|engine| kinds.iter().map(move |kind| (engine, kind)));
     let is_sound = check_all(runs, |(engine, kind)| {
-        let quiet = [hunt(NO_BUG, engine, &programs, kind, 1, seconds)?];
+        let quiet = [hunt(NO_BUG, engine, &programs, kind, 1, seconds.min(CONTROL_SECONDS))?];
         row(NO_BUG, engine, &quiet, &format!("must not be found {}", kind.join(" ")));
         Ok(quiet[0].found.is_none())
     })?;
