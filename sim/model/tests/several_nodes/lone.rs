@@ -235,3 +235,23 @@ pub async fn packets_of_an_idle_host(t: &Testbed) -> Checked {
         "in a second, {segments} segments, and {datagrams} datagrams of the host"
     )
 }
+
+pub async fn idle_host_talks_to_one_server(t: &Testbed) -> Checked {
+    t.found(&THREE, &[]).await?;
+    t.join("a1", &[]).await?;
+    for used in THREE {
+        t.cut(&["a1"], &Vec::from_iter(THREE.into_iter().filter(|server| *server != used)));
+        t.at("a1").soon(10.0, "GET /v1/status/leader", status(200)).await?;
+        t.heal();
+    }
+    t.sleep(60.0).await;
+    // Gossip's exchanges go to any server, but much less often than pings. So one of these periods has none.
+    let count = || THREE.map(|server| t.site.network.packets_among(&[ip(server), ip("a1")]));
+    let mut fewest = THREE.len();
+    for _ in 0..6 {
+        let before = count();
+        t.sleep(5.0).await;
+        fewest = fewest.min(count().iter().zip(before).filter(|(now, before)| **now > *before).count());
+    }
+    ensure!(fewest == 1, "an idle host talks to {fewest} servers")
+}
