@@ -24,7 +24,7 @@ PREFERENCES = {
     "network.dns.disabled": True,
 }
 # A text of each view.
-VIEWS = {"": "disk is full", "services": "shop", "nodes": "db-1", "keys": "motd", "locks": "jobs/report", "cluster": "127.0.0.1:8300"}
+VIEWS = {"": "disk is full", "services": "shop", "nodes": "db-1", "keys": "motd", "locks": "jobs/report", "cluster": "server, leader"}
 
 
 class Firefox:
