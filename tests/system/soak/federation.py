@@ -89,6 +89,8 @@ class Node(Host):
                 # Small bounds, so that the first third of the hour reaches them.
                 "history": {"bytes": 16 << 20},
                 "etcd": {"history_bytes": 16 << 20},
+                # The checkpoints are merged every 64 intervals, and the first merge takes a few MiB that the server keeps.
+                "raft_snapshot_interval": "5s",
                 "raft_logstore": {"wal": {"segment_size_mb": 8}},
             }
             settings["ports"] |= {"etcd": ETCD, "zookeeper": 2181}
