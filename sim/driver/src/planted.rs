@@ -30,7 +30,7 @@ use crate::workspace::{self, Profile, Workspace};
 
 /// Seconds that each bug gets, on one core.
 const SECONDS: u64 = 120;
-/// The same for each set of arguments of the control. There are dozens, and each uses all its time.
+/// Seconds that the control gives each set of arguments. There are dozens of sets, and each uses all its time.
 const CONTROL_SECONDS: u64 = 20;
 /// What the switch is set to when no bug is planted.
 pub const NO_BUG: &str = "(none)";
