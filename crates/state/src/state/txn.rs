@@ -180,6 +180,30 @@ pub struct Failure {
     pub why: String,
 }
 
+/// Collects the results of a transaction. Above a size, it only counts them, because the transaction will be refused.
+struct Results {
+    given: Vec<Given>,
+    size: usize,
+    most: usize,
+}
+
+impl Results {
+    fn up_to(most: usize) -> Results {
+        Results { given: Vec::new(), size: 0, most }
+    }
+
+    fn push(&mut self, given: Given) {
+        self.size += size(&given);
+        if self.size <= self.most {
+            self.given.push(given);
+        }
+    }
+
+    fn extend(&mut self, given: impl IntoIterator<Item = Given>) {
+        given.into_iter().for_each(|given| self.push(given));
+    }
+}
+
 impl State {
     /// Executes a transaction.
     pub(super) fn transact(&mut self, operations: &[Operation], step: &mut Step<'_>) -> Result<Reply> {
@@ -187,8 +211,8 @@ impl State {
             return Err(Refusal::TooManyOperations { found: operations.len() });
         }
         self.all_or_nothing(step, |state, step| {
-            let given = state.attempt(operations, step).map_err(Refusal::RolledBack)?;
-            let size = given.iter().map(size).sum::<usize>();
+            let Results { given, size, .. } =
+                state.attempt(operations, MAX_TXN_RESULTS, step).map_err(Refusal::RolledBack)?;
             if size > MAX_TXN_RESULTS {
                 return Err(Refusal::TxnReadsTooMuch { size });
             }
@@ -202,7 +226,8 @@ impl State {
     /// The operations that failed.
     pub fn read_transaction(&self, operations: &[Operation]) -> Result<Vec<Given>, Vec<Failure>> {
         let mut copy = self.clone();
-        copy.attempt(operations, &mut Step::new(self.revision + 1, 0, self.log_time, &mut Vec::new()))
+        copy.attempt(operations, usize::MAX, &mut Step::new(self.revision + 1, 0, self.log_time, &mut Vec::new()))
+            .map(|results| results.given)
             .map_err(|failed| failed.iter().map(Failure::from).collect())
     }
 
@@ -261,8 +286,13 @@ impl State {
         })
     }
 
-    fn attempt(&mut self, operations: &[Operation], step: &mut Step<'_>) -> Result<Vec<Given>, Vec<FailedOperation>> {
-        let (mut given, mut failures) = (Vec::new(), Vec::new());
+    fn attempt(
+        &mut self,
+        operations: &[Operation],
+        most_bytes: usize,
+        step: &mut Step<'_>,
+    ) -> Result<Results, Vec<FailedOperation>> {
+        let (mut given, mut failures) = (Results::up_to(most_bytes), Vec::new());
         // Locks pass on at once, so that the next operation finds them held. But they wait for the last deletion, which
         // could take a lock from its next holder before that one has heard of it (G6).
         let last_deletion = operations.iter().rposition(Operation::deletes);
@@ -279,7 +309,7 @@ impl State {
         if failures.is_empty() { Ok(given) } else { Err(failures) }
     }
 
-    fn operate(&mut self, operation: &Operation, given: &mut Vec<Given>, step: &mut Step<'_>) -> Result<()> {
+    fn operate(&mut self, operation: &Operation, given: &mut Results, step: &mut Step<'_>) -> Result<()> {
         match operation {
             Operation::Kv { key, verb } => self.operate_key(key, verb, given, step),
             Operation::GetRanges(ranges) => {
@@ -336,7 +366,7 @@ impl State {
         }
     }
 
-    fn operate_key(&mut self, key: &Key, verb: &KvVerb, given: &mut Vec<Given>, step: &mut Step<'_>) -> Result<()> {
+    fn operate_key(&mut self, key: &Key, verb: &KvVerb, given: &mut Results, step: &mut Step<'_>) -> Result<()> {
         let row = self.kv.get(key.as_bytes());
         match verb {
             KvVerb::Set { .. } | KvVerb::Cas { .. } => {
@@ -396,7 +426,7 @@ impl State {
         &mut self,
         verb: CatalogVerb,
         (kind, name): (Entity, &str),
-        given: &mut Vec<Given>,
+        given: &mut Results,
         found: impl Fn(&State) -> Option<(u64, Given)>,
         write: impl FnOnce(&mut State, Write) -> Result<()>,
     ) -> Result<()> {
