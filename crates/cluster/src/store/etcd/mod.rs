@@ -17,7 +17,7 @@ use std::sync::Arc;
 use self::snapshots::Snapshots;
 use super::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
 use crate::acl::{self, Access, Denied};
-use crate::budget::{Account, Resource};
+use crate::budget::{Account, Permit, Resource};
 use crate::busy;
 use crate::error::Error;
 use crate::limits;
@@ -113,22 +113,22 @@ impl EtcdStore {
     }
 
     /// Reads, or takes the results out of what the log has executed. If it has none, they come from the history. The
-    /// account pays for the memory of long work while that runs. It need not wait, because the turns bound that work.
+    /// account pays for the memory of long work. It need not wait, because the turns bound that work.
     async fn results(
         &self,
         (caller, account): (&Caller, Option<&Account>),
         txn: &Txn,
         consistency: Consistency,
         executed: Option<&mut Executed>,
-    ) -> Result<Transacted, EtcdError> {
+    ) -> Result<Charged<Transacted>, EtcdError> {
         let Some(executed) = executed else { return self.read(caller, account, txn, consistency).await };
-        let results = match executed.results.take() {
-            Some(results) => results,
+        let (results, working) = match executed.results.take() {
+            Some(results) => (results, None),
             None => Box::pin(self.evaluate(caller, account.cloned(), txn.clone(), executed.clone()))
                 .await
                 .ok_or_else(answer_lost)?,
         };
-        Ok(Transacted { revision: executed.revision, results })
+        Ok((Transacted { revision: executed.revision, results }, working))
     }
 
     /// Hashes the keys of this server at a revision, or else at its newest one. It asks no other server.
@@ -200,7 +200,7 @@ impl EtcdStore {
         account: Option<&Account>,
         txn: &Txn,
         consistency: Consistency,
-    ) -> Result<Transacted, EtcdError> {
+    ) -> Result<Charged<Transacted>, EtcdError> {
         let view = self.authorized.look(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
         let keys = view.state.etcd();
         self.permit(caller, &view.state, |rights| acl::etcd::permit_txn(keys, rights, txn))?;
@@ -209,15 +209,15 @@ impl EtcdStore {
             && let Executed { revision, results: Some(results), .. } =
                 keys.read(txn, limits::MAX_TXN_RESULTS, &near).map_err(EtcdError::Refused)?
         {
-            return Ok(Transacted { revision, results });
+            return Ok((Transacted { revision, results }, None));
         }
         let (txn, account, revision) = (txn.clone(), account.cloned(), keys.revision());
         let read = move |keys: &KeySpace, past: &Past<'_>| {
-            let _working = account.map(|account| account.charge(Resource::Decoded, cost::read_bytes(keys, &txn)));
+            let working = account.map(|account| account.charge(Resource::Decoded, cost::read_bytes(keys, &txn)));
             let is_compacted = Cell::new(false);
             let past = |revision| past(revision).or_else(|| (None, is_compacted.set(true)).0);
             match keys.read(&txn, keys.read_budget(&txn), &past).map_err(EtcdError::Refused)?.results {
-                Some(results) => Ok(Transacted { revision, results }),
+                Some(results) => Ok((Transacted { revision, results }, working)),
                 None if is_compacted.get() => Err(EtcdError::Refused(Refusal::Compacted)),
                 None => Err(Error::Request(READS_TOO_MUCH.into()).into()),
             }
@@ -232,12 +232,13 @@ impl EtcdStore {
         account: Option<Account>,
         txn: Txn,
         executed: Executed,
-    ) -> Option<Vec<OpResult>> {
+    ) -> Option<Charged<Vec<OpResult>>> {
         let view = self.store().look(&ReadOptions::default()).await.ok()?.view;
         let evaluate = move |keys: &KeySpace, past: &Past<'_>| {
-            let _working =
+            let working =
                 account.map(|own| own.charge(Resource::Decoded, cost::evaluation_bytes(keys, &txn, &executed)));
-            cost::deletion_results(keys, &txn, &executed).or_else(|| KeySpace::evaluate(&txn, &executed, past))
+            let results = cost::deletion_results(keys, &txn, &executed);
+            Some((results.or_else(|| KeySpace::evaluate(&txn, &executed, past))?, working))
         };
         self.in_background(caller, view.state.etcd().clone(), evaluate).await.ok()?
     }
@@ -277,6 +278,9 @@ const COMPARES_TOO_MUCH: &str = "the transaction compares the same keys too ofte
 fn answer_lost() -> Error {
     Error::Unknown("the transaction is done, but its answer is too large for the history or for this client".into())
 }
+
+/// Results, with the charge for the long work that has made them. Keep it until the results have a charge of their own.
+type Charged<T> = (T, Option<Permit>);
 
 /// The keys at an earlier revision, if the history reaches back to it.
 type Past<'a> = dyn Fn(u64) -> Option<Snapshot> + 'a;

@@ -23,7 +23,7 @@ impl EtcdWriter<'_> {
     pub async fn transact(&self, txn: Txn, consistency: Consistency) -> Result<Transacted, WriteError<EtcdError>> {
         self.keys.check(self.caller, &txn)?;
         let mut executed = self.commit(&txn).await?;
-        Ok(self.keys.results((self.caller, None), &txn, consistency, executed.as_mut()).await?)
+        Ok(self.keys.results((self.caller, None), &txn, consistency, executed.as_mut()).await?.0)
     }
 
     /// [`EtcdWriter::transact`] that charges the answer to an account. `size` is the memory that the answer will take.
@@ -41,12 +41,13 @@ impl EtcdWriter<'_> {
         self.keys.check(self.caller, &txn)?;
         let (mut executed, mut reserved) = (self.commit(&txn).await?, None);
         loop {
-            let done = self.keys.results((self.caller, Some(account)), &txn, consistency, executed.as_mut()).await?;
+            let (done, working) =
+                self.keys.results((self.caller, Some(account)), &txn, consistency, executed.as_mut()).await?;
             let size = size(&done.results);
             if let Some(permit) = reserved.or_else(|| account.try_acquire(Resource::Answers, size)) {
                 return Ok((done, permit));
             }
-            drop(done);
+            drop((done, working));
             let acquired = account.acquire(Resource::Answers, size).await;
             reserved = Some(acquired.map_err(|busy| if executed.is_some() { answer_lost() } else { busy })?);
         }

@@ -216,7 +216,12 @@ impl Document {
     ) -> Document {
         let handles = Box::<[H]>::from_iter(handles);
         let (memory, positions) = (handles.len() * size_of::<H>(), 0..handles.len());
-        let write = Arc::new(move |position: usize, writer: &mut Writer| write(&handles[position], writer));
+        // `write` can hold the charge for the handles, so it is dropped after them.
+        let items = (handles, write);
+        let write = Arc::new(move |position: usize, writer: &mut Writer| {
+            let (handles, write) = &items;
+            write(&handles[position], writer)
+        });
         Document { node: Node::Container(Container { brackets: Some(brackets), positions, write }), memory }
     }
 
