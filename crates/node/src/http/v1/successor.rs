@@ -51,13 +51,17 @@ async fn describe(call: &ServerCall) -> Result<SuccessorStatus, Failure> {
     let snapshot = call.glance(&ReadOptions::default(), |state: &State, _: &Authorizer| Ok(state.clone())).await?;
     let state = snapshot.value.ok_or_else(no_state)?;
     let members = call.edge.node.gossip.as_ref().map(|gossip| gossip.members()).unwrap_or_default();
-    let datacenters = EnrollmentView::of(&state).datacenters();
-    Ok(SuccessorStatus {
-        fork: ForkView::of(&state).row().is_some(),
-        declared: ForkView::of(&state).is_declared(),
-        missing_hosts: missing_agents(&state, &members).count(),
-        datacenters: datacenters.admitted().map(|row| row.datacenter.name.clone()).collect(),
-    })
+    let status = move || {
+        let datacenters = EnrollmentView::of(&state).datacenters();
+        SuccessorStatus {
+            fork: ForkView::of(&state).row().is_some(),
+            declared: ForkView::of(&state).is_declared(),
+            missing_hosts: missing_agents(&state, &members).count(),
+            datacenters: datacenters.admitted().map(|row| row.datacenter.name.clone()).collect(),
+        }
+    };
+    // It visits every node of the catalog.
+    call.offload().run(status).await
 }
 
 async fn show(call: ServerCall) -> Outcome {

@@ -209,9 +209,9 @@ pub async fn locks(call: ServerCall) -> Outcome {
     let listing = KeyListing::new(&call, prefix.clone());
     let (answer, headers) = Box::pin(wait(&call, &[whole(Subject::Lock)])).await?;
     let seen = answer.value.clone().ok_or_else(no_state)?;
-    let (own_part, own_listing) = (part.clone(), listing.clone());
+    let own_part = part.clone();
     let select = move || {
-        let ((state, sight), part, listing) = (&*seen, own_part, own_listing);
+        let ((state, sight), part) = (&*seen, own_part);
         let held = state.kv().holds().map(|(_, key)| key.clone());
         let all: BTreeSet<Key> = held.chain(state.queues().locks()).collect();
         let all = all.into_iter();
@@ -222,13 +222,17 @@ pub async fn locks(call: ServerCall) -> Outcome {
         });
         let page = part.page(wanted);
         let sessions = page.rows.iter().flat_map(|key| holder(state, key).into_iter().chain(queue(state, sight, key)));
-        let sessions = sessions.filter(|id| is_visible(state, sight, *id)).collect();
-        (page, sessions)
+        // A session appears in the row of each of its locks, but these are visited only once.
+        let mut holds = BTreeMap::new();
+        for id in sessions.filter(|id| is_visible(state, sight, *id)) {
+            holds.entry(id).or_insert_with(|| Holds::of(state, sight, &listing, id));
+        }
+        (page, holds)
     };
-    let (page, sessions) = call.offload().run(select).await?;
-    let leases = Box::pin(leases(&call, sessions)).await;
+    let (page, holds) = call.offload().run(select).await?;
+    let leases = Box::pin(leases(&call, holds.keys().copied().collect())).await;
     let locks = move |state: &State, sight: &Authorizer| {
-        let session = |id| session(state, sight, (&listing, &leases), id);
+        let session = |id| session(state, sight, (holds.get(&id)?, &leases), id);
         part.document(&page, |key| api::Lock {
             key: key.to_string(),
             fence: state.kv().get(key.as_bytes()).and_then(|row| row.holder).map_or(0, |holder| holder.fence),
@@ -267,7 +271,7 @@ pub async fn sessions(call: ServerCall) -> Outcome {
     let page = call.offload().run(select).await?;
     let leases = Box::pin(leases(&call, page.rows.iter().copied().collect())).await;
     let sessions = move |state: &State, sight: &Authorizer| {
-        part.document(&page, |id| session(state, sight, (&listing, &leases), *id))
+        part.document(&page, |id| session(state, sight, (&Holds::of(state, sight, &listing, *id), &leases), *id))
     };
     call.show((answer, headers), true, Reuse::Never, sessions).await
 }
@@ -523,18 +527,30 @@ fn failing_check(row: &CheckRow) -> api::Failing {
     }
 }
 
-/// A session and its locks, as far as the client may see them.
+/// The locks of a session that the client may see.
+struct Holds {
+    count: usize,
+    first: Vec<Key>,
+}
+
+impl Holds {
+    fn of(state: &State, sight: &Authorizer, listing: &KeyListing, session: Uuid) -> Holds {
+        let mut held = state.kv().held_by(session);
+        held.retain(|key| listing.shows(sight, key));
+        Holds { count: held.len(), first: held.iter().take(limits::SUMMARY_NAMES).cloned().collect() }
+    }
+}
+
+/// A session with its locks, if the client may see it.
 fn session(
     state: &State,
     sight: &Authorizer,
-    (listing, leases): (&KeyListing, &BTreeMap<Uuid, u64>),
+    (holds, leases): (&Holds, &BTreeMap<Uuid, u64>),
     id: Uuid,
 ) -> Option<api::Session> {
     let session = to_api::session(id, state.sessions().get(id).filter(|row| sight.session(row))?);
-    let mut held = state.kv().held_by(id);
-    held.retain(|key| listing.shows(sight, key));
-    let locks = held.iter().take(limits::SUMMARY_NAMES).map(Key::to_string).collect();
-    Some(api::Session { session, lease_ms: leases.get(&id).copied(), holds: held.len(), locks })
+    let locks = holds.first.iter().map(Key::to_string).collect();
+    Some(api::Session { session, lease_ms: leases.get(&id).copied(), holds: holds.count, locks })
 }
 
 /// Asks the leader how many milliseconds of each lease are left, because only it knows.
