@@ -19,6 +19,11 @@ impl Findings {
         let mut errors = Vec::new();
         for line in script::section("exceptions.txt", section) {
             let (item, _reason) = line.split_once(": ").expect("an exception has a reason");
+            let (item, scale) =
+                item.split_once(" at scale ").map_or((item, None), |(item, scale)| (item, scale.parse().ok()));
+            if scale.is_some_and(|scale: usize| scale != script::scale()) {
+                continue;
+            }
             let (item, most) =
                 item.split_once(" up to ").map_or((item, 0), |(item, most)| (item, most.parse().unwrap()));
             match self.0.get(item) {

@@ -25,6 +25,7 @@
 //! | `memory` | Produce the response in chunks, or bound what the entry copies. |
 //! | `idle`, `frozen` | Share what each client of the fleet has a copy of, or charge it. |
 //! | `step` | Move the work to a background thread, or do it in batches. |
+//! | `passes` | Compute once what several elements of the response share, or add an index. |
 //! | `estimate` | Count the entry's rows in `State::work`. |
 //! | `turns` | Admit the write by its work. |
 //! | `coverage`, `seed` | Add a small request that succeeds to `seeds.txt`, or rows to `data.txt`. |

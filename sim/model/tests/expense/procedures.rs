@@ -112,7 +112,8 @@ pub fn run() -> Findings {
         }
         let slack = SLACK + if large.commands.contains("Restore") { DECODED_PART } else { 0 };
         if large.peak > small.peak + (more_state as f64 * copies) as usize + slack {
-            findings.add(format!("memory of {name}"), 0, format!("{memory}, for {} KiB more state", more_state >> 10));
+            let what = format!("{memory}, for {} KiB more state", more_state >> 10);
+            findings.add(format!("memory of {name}"), large.peak as u64 >> 10, what);
         }
         if let Some((visits, estimate, command)) = &large.underestimated {
             let what = format!("{command} has {visits} visits and an estimate of {estimate}");

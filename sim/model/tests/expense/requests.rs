@@ -37,6 +37,8 @@ const SLACK_PER_WATCH: usize = MIB;
 pub const STEP_VISITS: u64 = 2_500;
 /// A step may also look up one row for so many bytes of the request.
 const BYTES_PER_VISIT: usize = 32;
+/// A read may visit each row of the state so many times, and one more row for each byte of its response.
+const PASSES: u64 = 16;
 /// A client leaves after so many bytes, where another variant has read such a response to its end.
 const IMPATIENT: usize = 128 << 10;
 /// The pairs of one seed that are sent at their full size.
@@ -67,6 +69,8 @@ struct Search<'a> {
     /// By their routes, the sites of schemas that were inflated with success.
     inflated: BTreeSet<(String, Vec<Segment>)>,
     sent: usize,
+    /// The rows of the state, before the first request.
+    rows: u64,
 }
 
 pub async fn run(machines: &Arc<Machines>) -> Findings {
@@ -77,7 +81,9 @@ pub async fn run(machines: &Arc<Machines>) -> Findings {
     client.load(&script::data("shapes")).await;
     let openapi = serde_json::from_slice(&client.fetch("GET", "/v1/openapi.json", Bytes::new()).await).unwrap();
     let (findings, samples, covered, inflated) = Default::default();
-    let mut search = Search { client, openapi, findings, samples, covered, inflated, sent: 0 };
+    let mut rows = 0;
+    server.store().here(|state| state.rows(&mut |_| rows += 1));
+    let mut search = Search { client, openapi, findings, samples, covered, inflated, sent: 0, rows };
     search.judge("the first start", "", &Cost { peak: 0, uncharged: 0, ..start }, 0, 0);
 
     let is_wanted = |operation: String| script::only().is_none_or(|text| operation.contains(&text));
@@ -131,7 +137,7 @@ impl Search<'_> {
 
     async fn seed(&mut self, seed: &Probe) {
         let (_, reply) = self.send(seed, usize::MAX).await;
-        if !reply.is_success {
+        if reply.is_success == seed.is_refused {
             return self.findings.add(format!("seed {:.100}", seed.request.to_string()), 0, reply.to_string());
         }
         self.covered.extend(quorate_node::internal::etcd_call(seed.request.path()).map(|call| format!("call {call}")));
@@ -252,6 +258,10 @@ impl Search<'_> {
             println!("{}\n  {} bytes, {:.150}\n  {cost:?}", probe.request, reply.bytes, reply.to_string());
         }
         self.judge(&operation, &probe.request.to_string(), &cost, message.size(), events.len());
+        if probe.request.method == "GET" && cost.visits > PASSES * self.rows + reply.bytes as u64 {
+            let what = format!("{} visits of {} rows, for {}", cost.visits, self.rows, probe.request);
+            self.findings.add(format!("passes of {operation}"), cost.visits, what);
+        }
         if probe.is_fixed && events.iter().any(|events| events.bytes == 0) {
             self.findings.add(format!("watches of {operation}"), 0, format!("one misses {}", probe.request));
         }

@@ -28,6 +28,8 @@ pub struct Probe {
     pub is_fixed: bool,
     /// It is not exported.
     pub is_private: bool,
+    /// It must fail.
+    pub is_refused: bool,
 }
 
 impl Step {
@@ -93,6 +95,7 @@ pub fn seeds() -> Vec<Probe> {
                 ("beside", step) => shared.beside.push(Step::parse(step)),
                 ("after", step) => shared.after.push(Step::parse(step)),
                 ("fixed", _) => shared.is_fixed = true,
+                ("refused", _) => shared.is_refused = true,
                 ("private", _) => shared.is_private = true,
                 _ => requests.push(Step::parse(line)),
             }
