@@ -112,7 +112,7 @@ pub async fn overview(call: ServerCall) -> Outcome {
         failing.sort_by_key(|row| Reverse(row.modify_index));
         let nodes = catalog.nodes().filter(|row| sight.node(&row.node.name));
         let keys = state.kv().prefix(b"").filter(|(key, _)| listing.shows(sight, key));
-        let waited = state.queues().locks().filter(|key| listing.shows(sight, key));
+        let waiters = state.queues().locks().filter(|key| listing.shows(sight, key));
         let overview = api::Overview {
             services: health(offers.values().map(Offer::status)),
             instances: offers.values().map(|offer| offer.instances).sum(),
@@ -121,7 +121,7 @@ pub async fn overview(call: ServerCall) -> Outcome {
             keys: if sight.is_open() { state.kv().len() } else { keys.count() },
             sessions: state.sessions().iter().filter(|(_, row)| sight.session(row)).count(),
             locks: state.kv().holds().filter(|(_, key)| listing.shows(sight, key)).count(),
-            waiting: waited.map(|key| state.queues().of(&key).count()).sum(),
+            waiting: waiters.count(),
             failing: Vec::new(),
         };
         let failing = Document::rows(failing.into_iter().take(limit), failing_check);
@@ -165,9 +165,14 @@ pub async fn nodes(call: ServerCall) -> Outcome {
         part.judged(only_failing, judged, |row| {
             let name = &row.node.name;
             let services = catalog.services_on(name).filter(|row| sight.service(&row.service.name));
-            let instances = health(services.map(|row| status_of(catalog, name, &row.service.id)));
-            let status = to_api::status(status_of(catalog, name, ""));
-            api::Node { node: name.clone(), address: row.node.address.clone(), status, instances }
+            let status = status_of(catalog, name, "");
+            let instances = health(services.map(|row| status.max(status_of(catalog, name, &row.service.id))));
+            api::Node {
+                node: name.clone(),
+                address: row.node.address.clone(),
+                status: to_api::status(status),
+                instances,
+            }
         })
     };
     look(&call, &[Subject::NodeServices, Subject::Check].map(whole), Reuse::Watchers, nodes).await
@@ -486,17 +491,22 @@ fn offers<'a>(
 ) -> BTreeMap<&'a str, Offer<'a>> {
     let mut visible = Visible::new(authorizer);
     let mut found: BTreeMap<&str, Offer<'_>> = BTreeMap::new();
+    // The instances of a node follow each other, so its checks are visited once.
+    let (mut node, mut node_status) = ("", Status::Passing);
     for row in catalog.all_services().filter(|row| visible.instance(row)).filter(wanted) {
+        if node != row.node_name {
+            (node, node_status) = (&row.node_name, status_of(catalog, &row.node_name, ""));
+        }
         let offer = found.entry(&row.service.name).or_default();
-        count(&mut offer.instances, status_of(catalog, &row.node_name, &row.service.id));
+        count(&mut offer.instances, node_status.max(status_of(catalog, node, &row.service.id)));
         offer.tags.extend(row.service.tags.iter().map(String::as_str));
     }
     found
 }
 
-/// The worst status of all checks that affect an instance, or a node if the id is empty.
+/// The worst status of an instance's own checks, or of a node's if the id is empty.
 fn status_of(catalog: &Catalog, node: &str, service_id: &str) -> Status {
-    catalog.checks_of(node, service_id).map(|row| row.check.status).max().unwrap_or(Status::Passing)
+    catalog.own_checks(node, service_id).map(|row| row.check.status).max().unwrap_or(Status::Passing)
 }
 
 fn health(all: impl Iterator<Item = Status>) -> Health {
@@ -558,4 +568,35 @@ async fn leases(call: &ServerCall, sessions: BTreeSet<Uuid>) -> BTreeMap<Uuid, u
     let left = call.store.unchecked().leases(sessions.iter().copied().collect()).await;
     let millis = |left: Duration| u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
     sessions.into_iter().zip(left).filter_map(|(id, left)| Some((id, millis(left?)))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_base::visits;
+
+    use super::*;
+    use crate::state::catalog::{Check, Node, Service};
+    use crate::state::{Command, Entry, Registration};
+
+    #[test]
+    #[cfg_attr(not(debug_assertions), ignore = "only a build with debug assertions counts visits")]
+    fn the_checks_of_a_node_are_visited_once_for_all_its_instances() {
+        let mut state = State::default();
+        for number in 0..100 {
+            let (id, name) = (number.to_string(), "web".to_owned());
+            let status = if number == 50 { Status::Warning } else { Status::Passing };
+            let registration = Registration {
+                node: Node { name: "rack".into(), address: "10.0.0.1".into(), ..Node::default() },
+                service: Some(Service { id: id.clone(), name: name.clone(), ..Service::default() }),
+                checks: vec![Check { id, name, status, ..Check::default() }],
+                skip_node: false,
+            };
+            let command = Command::Register(registration.into());
+            state.apply(1, &Entry { time: state.log_time(), request: None, command, rights: None }, &mut Vec::new());
+        }
+        let before = visits::total();
+        let found = offers(state.catalog(), &Authorizer::open(), |_| true);
+        assert_eq!(found["web"].instances, Health { passing: 0, warning: 100, critical: 0 });
+        assert!(visits::total() - before < 1_000, "{} visits", visits::total() - before);
+    }
 }
