@@ -64,13 +64,18 @@ async fn describe(call: &ServerCall) -> Result<SuccessorStatus, Failure> {
     call.offload().run(status).await
 }
 
+fn respond(call: &ServerCall, status: &SuccessorStatus) -> reply::Response {
+    reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(status, call.style()))
+}
+
 async fn show(call: ServerCall) -> Outcome {
-    let status = describe(&call).await?;
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&status, call.style())))
+    Ok(respond(&call, &describe(&call).await?))
 }
 
 async fn declare(call: ServerCall) -> Outcome {
-    if !describe(&call).await?.fork {
+    // Before the write, because nothing may fail after it.
+    let status = describe(&call).await?;
+    if !status.fork {
         return Err(Failure::new(
             StatusCode::CONFLICT,
             "This cluster has not started from a recovery, a copy or -init-from, so it has no original. To add an agent, \
@@ -78,7 +83,7 @@ async fn declare(call: ServerCall) -> Outcome {
         ));
     }
     call.write(ForkChange::Declare { now: call.edge.access.time() }.into()).await?;
-    show(call).await
+    Ok(respond(&call, &SuccessorStatus { declared: true, ..status }))
 }
 
 async fn unfollow(call: ServerCall) -> Outcome {
