@@ -246,24 +246,31 @@ impl Selection {
         let deleted = since.and_then(|since| state.deleted_since(prefix, since));
         let (revision, after) = (state.folder_revision(prefix), since.filter(|_| deleted.is_some()).unwrap_or(0));
 
-        let rows = table.written_since(prefix, after);
-        let mut rows = BTreeMap::from_iter(rows.map(|(key, row)| (key, (&row.value, row.flags, row.modify_index))));
+        // The edits of the draft hide the stored keys. A deletion has no row.
+        let mut edits = BTreeMap::new();
         if let Some(draft) = draft {
             for edit in state.edits_of(draft).filter(|edit| edit.key.as_bytes().starts_with(prefix)) {
-                match &edit.value {
-                    Some(value) => rows.insert(&edit.key, (&value.bytes, value.flags, draft.revision)),
-                    None => rows.remove(&edit.key),
-                };
+                edits.insert(&edit.key, edit.value.as_ref().map(|value| (&value.bytes, value.flags, draft.revision)));
             }
         }
+        let stored = table.written_since(prefix, after).filter(|(key, _)| !edits.contains_key(key));
+        let stored = stored.map(|(key, row)| (key, (&row.value, row.flags, row.modify_index)));
+        let all = stored.chain(edits.iter().filter_map(|(key, row)| Some((*key, (*row)?))));
         let matches = |bytes: &[u8]| self.contains.as_ref().is_none_or(|search| search.is_match(bytes));
-        rows.retain(|key, (value, ..)| sight.key(key.as_bytes()) && (matches(key.as_bytes()) || matches(value)));
-        let size = rows.iter().map(|(key, (value, ..))| key.as_bytes().len() + value.len() + size_of::<api::Entry>());
-        if size.sum::<usize>() > limits::MAX_FOLDER_ANSWER {
-            let most = limits::MAX_FOLDER_ANSWER / limits::MIB;
-            let text = format!("The keys under \"{}\" have more than {most} MiB: read a longer prefix", self.prefix);
-            return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+        let wanted =
+            all.filter(|(key, (value, ..))| sight.key(key.as_bytes()) && (matches(key.as_bytes()) || matches(value)));
+        let (mut rows, mut size) = (Vec::new(), 0);
+        for (key, row @ (value, ..)) in wanted {
+            size += key.as_bytes().len() + value.len() + size_of::<api::Entry>();
+            if size > limits::MAX_FOLDER_ANSWER {
+                let most = limits::MAX_FOLDER_ANSWER / limits::MIB;
+                let text =
+                    format!("The keys under \"{}\" have more than {most} MiB: read a longer prefix", self.prefix);
+                return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
+            }
+            rows.push((key, row));
         }
+        rows.sort_unstable_by_key(|(key, _)| *key);
         let rules = state.rules().clone();
         let rows = rows.into_iter().map(|(key, (value, flags, index))| (key.clone(), value.clone(), flags, index));
         let keys = Document::list(rows, move |(key, value, flags, modify_index)| {
