@@ -232,6 +232,12 @@ def open_session(node):
 
 
 class Znodes(Collection):
+    """A server keeps 16 MiB of events for watches. With short names, these would fill only in the second half of the hour."""
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.names = (name.ljust(400, "_") for name in self.names)
+
     def connect(self, node):
         return open_session(node)
 
