@@ -6,11 +6,17 @@
 //!
 //! Start with `tests/schedules.rs`. Run it with `cargo test --manifest-path sim/threads/Cargo.toml`.
 
-#![allow(dead_code, missing_docs, reason = "the product's files are used in part, and documented there")]
+#![allow(
+    dead_code,
+    missing_docs,
+    unused_imports,
+    reason = "the product's files are used in part, and documented there"
+)]
 
 pub mod query;
 pub mod sync;
 
+use cluster::limits;
 use quorate_base::{codec, error, meter};
 use quorate_state::state;
 use quorate_world::world;
@@ -26,12 +32,16 @@ mod raft {
     }
 }
 
+/// With a `path` of its own, `limits.rs` would look for its submodules in the wrong directory.
+#[path = "../../../crates/cluster/src"]
+mod cluster {
+    pub mod limits;
+}
+
 #[path = "../../../crates/cluster/src/busy.rs"]
 mod busy;
 #[path = "../../../crates/cluster/src/store/intervals.rs"]
 mod intervals;
-#[path = "../../../crates/cluster/src/limits.rs"]
-mod limits;
 #[path = "../../../crates/cluster/src/store/watch.rs"]
 mod watch;
 

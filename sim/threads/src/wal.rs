@@ -22,7 +22,16 @@ pub mod tail;
 
 /// The hand-off only stores the index of the entries on disk, and these tests have no disk.
 mod extents {
-    pub struct Extents;
+    #[derive(Default)]
+    pub struct Extents {
+        pub written: Option<super::Position>,
+    }
+
+    impl Extents {
+        pub fn find(&self, _index: u64) -> Option<()> {
+            unreachable!("only the simulator runs the expensive checks")
+        }
+    }
 }
 
 fn entry(index: u64) -> Record {
@@ -32,7 +41,7 @@ fn entry(index: u64) -> Record {
 /// Callers change the log while its writer takes batches, until it is closed or its disk fails: each caller is told exactly
 /// once, and the writer ends.
 pub fn against_writer(fails: bool) {
-    let shared = Arc::new(Shared::new(Tail::default(), extents::Extents));
+    let shared = Arc::new(Shared::new(Tail::default(), extents::Extents::default()));
     let (told, written) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
     let writer = {
         let (shared, written) = (shared.clone(), written.clone());
