@@ -12,7 +12,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The program needs the glibc of this image, or a newer one.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The benchmarks of packaging/optimize run in a network namespace.
       options: --cap-add SYS_ADMIN --cap-add NET_ADMIN
     steps:
@@ -22,7 +22,10 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: benches/compare/load/go.mod
-      - run: apt-get update && apt-get install --yes binutils dpkg-dev rpm python3 iproute2
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - run: apt-get update && apt-get install --yes binutils dpkg-dev rpm iproute2
       - run: rustup component add llvm-tools
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: packaging/release
@@ -45,7 +48,7 @@ jobs:
           path: quorate-image.tar
   manual:
     runs-on: ubuntu-24.04
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v5
         with:

@@ -8,7 +8,7 @@ examples:
   benches/compare/run --quorate target/release/quorate --seconds 20 scale overload
   benches/compare/run --row vault --system quorate --size keys=1000000 large
 
-Needs Linux, Python 3.11, Go, unshare and ip, and cc for the floor of `paced`. A system that is not installed is left
+Needs Linux, Python 3.15, Go, unshare and ip, and cc for the floor of `paced`. A system that is not installed is left
 out; for etcd and ZooKeeper:
   apt-get install --no-install-recommends etcd-server zookeeper
 

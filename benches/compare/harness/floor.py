@@ -16,7 +16,7 @@ class Floor(Cluster):
 
     def start(self) -> None:
         program = str(self.directory / "floor")
-        build = subprocess.run([self.program, "-O2", "-o", program, HOME / "floor/floor.c"], capture_output=True, text=True)
+        build = subprocess.run([self.program, "-std=gnu23", "-O2", "-o", program, HOME / "floor/floor.c"], capture_output=True, text=True)
         if build.returncode:
             raise Failure(f"cannot compile the floor:\n{build.stderr.strip()}")
         leader, *followers = self.servers

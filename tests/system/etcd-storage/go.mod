@@ -1,6 +1,6 @@
 module quorate/tests/system/etcd-storage
 
-go 1.26.0
+go 1.27
 
 require (
 	go.etcd.io/etcd/client/v3 v3.6.4

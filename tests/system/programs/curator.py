@@ -4,7 +4,7 @@ The holder talks only to a follower, which is then cut off from the other server
 waits at the majority. The holder believes until Curator reports SUSPENDED, which is the earliest that a user can know.
 Sessions have a timeout of 4 s. ZooKeeper has the settings of its sample configuration.
 
-Packages: default-jdk-headless maven zookeeper iproute2
+Packages: zookeeper iproute2
 Sources: jvm/curator
 Build: mvn -q -B -f jvm/curator dependency:copy-dependencies -DoutputDirectory="$BUILT"
 Build: javac -cp "$BUILT/*" -d "$BUILT" jvm/curator/*.java

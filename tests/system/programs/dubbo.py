@@ -3,7 +3,7 @@
 Three times, the leader is killed and the provider is replaced by one on another host. No call may fail. At the end, the
 provider is killed, and its registration must go with its session.
 
-Packages: default-jdk-headless maven iproute2
+Packages: iproute2
 Sources: jvm/dubbo
 Build: mvn -q -B -f jvm/dubbo dependency:copy-dependencies -DoutputDirectory="$BUILT"
 Build: javac -proc:none -cp "$BUILT/*" -d "$BUILT" jvm/dubbo/*.java

@@ -3,7 +3,7 @@
 All the time, a client creates topics, produces messages, and consumes them. At the end it must read them all again. Only the
 connect string of the brokers changes. KEYS is the number of further nodes in ZooKeeper.
 
-Packages: default-jdk-headless maven zookeeper iproute2
+Packages: zookeeper iproute2
 Sources: jvm/kafka
 Build: mvn -q -B -f jvm/kafka dependency:copy-dependencies -DoutputDirectory="$BUILT"
 Build: javac -proc:none -cp "$BUILT/*" -d "$BUILT" jvm/kafka/*.java

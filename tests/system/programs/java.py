@@ -1,6 +1,6 @@
 """A load balancer with a Java client for Consul registers itself, and follows a service with blocking queries.
 
-Packages: default-jdk-headless maven iproute2
+Packages: iproute2
 Sources: java
 Build: mvn -q -B -f java dependency:copy-dependencies -DoutputDirectory="$BUILT"
 """

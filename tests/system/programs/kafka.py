@@ -3,7 +3,7 @@
 All the time, a client creates a topic, produces messages, and consumes them. No broker may lose its session, and the
 controller must stay. Then the controller is killed, and the other broker must take over. No message may be lost.
 
-Packages: default-jdk-headless maven iproute2
+Packages: iproute2
 Sources: jvm/kafka
 Build: mvn -q -B -f jvm/kafka dependency:copy-dependencies -DoutputDirectory="$BUILT"
 Build: javac -proc:none -cp "$BUILT/*" -d "$BUILT" jvm/kafka/*.java

@@ -1,6 +1,6 @@
 """Clients keep their credentials: etcdctl and ZooKeeper's Java client print the same with quorate as with the real servers.
 
-Packages: iproute2 openssl etcd-server etcd-client zookeeper default-jdk-headless
+Packages: iproute2 openssl etcd-server etcd-client zookeeper
 """
 
 import itertools

@@ -4,7 +4,7 @@ Several times, the leader is killed while Solr creates a collection, indexes doc
 session. Solr's status page must understand the four-letter words. Then the node of the overseer is killed, and the other
 one must take over.
 
-Packages: default-jdk-headless maven iproute2
+Packages: iproute2
 Sources: jvm/solr
 Build: mvn -q -B -f jvm/solr dependency:copy-dependencies -DoutputDirectory="$BUILT"
 Build: javac -proc:none -cp "$BUILT/*" -d "$BUILT" jvm/solr/*.java

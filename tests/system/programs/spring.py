@@ -1,6 +1,5 @@
 """Spring Cloud Consul reads a pushed folder, and refreshes a bean after a push, a published draft and a rollback.
 
-Packages: default-jdk-headless maven
 Sources: jvm/spring
 Build: mvn -q -B -f jvm/spring dependency:copy-dependencies -DoutputDirectory="$BUILT"
 Build: javac -proc:none -cp "$BUILT/*" -d "$BUILT" jvm/spring/*.java

@@ -1,6 +1,6 @@
 module quorate.test/dapr
 
-go 1.26.8
+go 1.27
 
 require (
 	github.com/dapr/components-contrib v1.18.9

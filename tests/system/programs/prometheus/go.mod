@@ -1,6 +1,6 @@
 module quorate.test/prometheus
 
-go 1.26.8
+go 1.27
 
 require (
 	github.com/prometheus/common v0.39.0

@@ -1,6 +1,6 @@
 module quorate.test/vitess
 
-go 1.26.8
+go 1.27
 
 require vitess.io/vitess v0.24.4
 

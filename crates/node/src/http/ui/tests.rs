@@ -32,6 +32,8 @@ fn scripts() -> impl Iterator<Item = (&'static str, &'static str)> {
 fn the_binary_carries_every_file_of_the_page() {
     let mut files = BTreeMap::new();
     written(Path::new("src/http/ui/page"), "", &mut files);
+    // Only the type checker reads declarations.
+    files.retain(|name, _| !name.ends_with(".d.ts"));
     let carried: Vec<&str> = FILES.iter().map(|(name, _)| *name).collect();
     assert_eq!(files.keys().collect::<Vec<_>>(), carried);
 }
