@@ -1,7 +1,7 @@
 # The image of quorate. Build it in the root of the repository:
 #
 #   docker build -f deploy/Dockerfile -t quorate .
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
 COPY . .
 # RUSTFLAGS leaves out the flags of the simulator, and --package leaves out the features of the tests.

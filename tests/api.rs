@@ -135,9 +135,11 @@ impl Runner {
 }
 
 impl goldenscript::Runner for Runner {
-    fn run(&mut self, command: &Command) -> Result {
+    type Command = Command;
+
+    fn run(&mut self, command: &Command, context: &goldenscript::Context) -> Result {
         if command.name != "unexercised" {
-            return goldenscript::Runner::run(&mut self.0, command);
+            return goldenscript::Runner::run(&mut self.0, command, context);
         }
         let names = DOCUMENT.operations.keys().map(String::as_str);
         Ok(names.filter(|name| !self.0.target.exercised.contains(*name)).collect::<Vec<_>>().join("\n"))

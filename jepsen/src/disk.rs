@@ -14,10 +14,10 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, SystemTime};
 
 use fuser::{
-    BackgroundSession, BsdFileFlags, Config, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
-    INodeNo, LockOwner, MountOption, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
-    ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyStatx, ReplyWrite, Request, StatxAttr, StatxMask, TimeOrNow,
-    WriteFlags,
+    BackgroundSession, Config, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
+    LockOwner, Mode, MountOption, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
+    ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyStatx, ReplyWrite, Request, SecurityContext, SetAttr,
+    StatxAttr, StatxMask, WriteFlags,
 };
 use quorate::world::{Disk as _, File as _, OpenMode, Sleep};
 use quorate_sim::world::disk::{Inode, Mounted, OpenFile, SimDisk, moved};
@@ -197,7 +197,7 @@ impl Filesystem for Files {
     }
 
     /// The product compares the time at which a file was created, and so notices a copied data directory.
-    fn statx(&self, _: &Request, inode: INodeNo, _: Option<FileHandle>, _: u32, _: StatxMask, reply: ReplyStatx) {
+    fn statx(&self, _: &Request, inode: INodeNo, _: Option<FileHandle>, _: StatxMask, reply: ReplyStatx) {
         match self.attributes(inode) {
             Ok(found) => reply.statx(&FORGET, &StatxAttr { btime: Some(found.crtime), ..found.into() }),
             Err(error) => reply.error(number(&error)),
@@ -205,33 +205,25 @@ impl Filesystem for Files {
     }
 
     /// Changes the size. Rights and times always stay the same.
-    fn setattr(
-        &self,
-        _: &Request,
-        inode: INodeNo,
-        _mode: Option<u32>,
-        _user: Option<u32>,
-        _group: Option<u32>,
-        size: Option<u64>,
-        _read: Option<TimeOrNow>,
-        _written: Option<TimeOrNow>,
-        _changed: Option<SystemTime>,
-        _: Option<FileHandle>,
-        _created: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
-        _: bool,
-        reply: ReplyAttr,
-    ) {
-        let resized = size.map_or(Ok(()), |size| self.file(inode)?.resize(size));
+    fn setattr(&self, _: &Request, inode: INodeNo, changes: SetAttr, _: Option<FileHandle>, _: bool, reply: ReplyAttr) {
+        let resized = changes.size.map_or(Ok(()), |size| self.file(inode)?.resize(size));
         match resized.and_then(|()| self.attributes(inode)) {
             Ok(found) => reply.attr(&FORGET, &found),
             Err(error) => reply.error(number(&error)),
         }
     }
 
-    fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, _: u32, _: u32, _: Owner, reply: ReplyEntry) {
+    fn mkdir(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        _: Mode,
+        _: Mode,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
         let made = self.path(parent, name).and_then(|path| {
             self.mounted().create_dir(&path)?;
             self.entry(&path)
@@ -277,11 +269,12 @@ impl Filesystem for Files {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        _: u32,
-        _: u32,
-        _: i32,
+        _: Mode,
+        _: Mode,
+        _: OpenFlags,
         _: bool,
         _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let created = self.path(parent, name).and_then(|path| {

@@ -11,6 +11,7 @@ use super::context::{Context, SharedWriter};
 use super::run;
 use crate::cli::fake::{Fake, Fault, block_on};
 use crate::world::{OpenMode, World};
+use quorate_testkit::script::split;
 
 #[derive(Clone, Default)]
 pub(super) struct Page(Arc<Mutex<Vec<u8>>>);
@@ -86,11 +87,13 @@ impl Terminal {
 }
 
 impl goldenscript::Runner for Terminal {
+    type Command = goldenscript::Command;
+
     /// `kv …` and other names run commands. `input`, `file`, `env`, `fail` and `requests` prepare their surroundings.
-    fn run(&mut self, command: &goldenscript::Command) -> Result<String, Box<dyn Error>> {
-        let typed = |arg: &goldenscript::Argument| match &arg.key {
-            Some(key) => format!("{key}={}", arg.value),
-            None => arg.value.clone(),
+    fn run(&mut self, command: &goldenscript::Command, _: &goldenscript::Context) -> Result<String, Box<dyn Error>> {
+        let typed = |arg: &goldenscript::Argument| match split(arg) {
+            (Some(key), value) => format!("{key}={value}"),
+            (None, word) => word.to_owned(),
         };
         let args: Vec<String> = command.args.iter().map(typed).collect();
         match command.name.as_str() {
@@ -266,7 +269,7 @@ fn every_command_sends_the_token() {
         "txn []",
         "watch -type=key -key=k",
     ] {
-        terminal.run(&command.split(' ').collect::<Vec<_>>());
+        let _ = terminal.run(&command.split(' ').collect::<Vec<_>>());
         let requests = terminal.fake.requests();
         let without = requests.iter().filter(|request| !request.ends_with(" token=t1")).count();
         assert!(without == 0 && !requests.is_empty(), "{command}: {requests:?}");
@@ -328,7 +331,7 @@ fn a_closed_pipe_is_no_news() {
         err: SharedWriter::new(err.clone()),
         ..Context::real(Fake::default().world())
     };
-    block_on(run(&mut cx, vec!["quorate".into(), "version".into()]));
+    let _ = block_on(run(&mut cx, vec!["quorate".into(), "version".into()]));
     assert_eq!(err.text(), "");
 }
 

@@ -9,6 +9,7 @@ pub mod disk;
 pub mod machine;
 pub mod memory;
 pub mod rng;
+pub mod script;
 pub mod time;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

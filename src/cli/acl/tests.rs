@@ -4,6 +4,7 @@ use std::error::Error;
 use std::sync::Arc;
 
 use goldenscript::Runner;
+use quorate_testkit::script::split;
 
 use crate::cli::fake::scripted::Scripted;
 use crate::cli::tests::Terminal;
@@ -15,14 +16,20 @@ struct Script {
 }
 
 impl Runner for Script {
+    type Command = goldenscript::Command;
+
     /// `answer` sets the agent's next answer, and `requests` prints what the agent received. All else is a command
     /// line.
-    fn run(&mut self, command: &goldenscript::Command) -> Result<String, Box<dyn Error>> {
-        let arg = |number: usize| command.args.get(number).map(|arg| arg.value.as_str()).unwrap_or_default();
+    fn run(
+        &mut self,
+        command: &goldenscript::Command,
+        context: &goldenscript::Context,
+    ) -> Result<String, Box<dyn Error>> {
+        let arg = |number: usize| command.args.get(number).map(|arg| split(arg).1).unwrap_or_default();
         match command.name.as_str() {
             "answer" => self.agent.then_answer(arg(0).parse()?, "", arg(1)),
             "requests" => return Ok(self.agent.requests().join("\n")),
-            _ => return Runner::run(&mut self.terminal, command),
+            _ => return Runner::run(&mut self.terminal, command, context),
         }
         Ok(String::new())
     }

@@ -24,6 +24,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use goldenscript::Command as Line;
+use quorate_testkit::script::{Arguments, split};
 use serde::Deserialize;
 
 use super::files::States;
@@ -79,14 +80,16 @@ fn status(word: &str) -> Status {
 }
 
 impl goldenscript::Runner for Runner {
-    fn run(&mut self, line: &Line) -> Output {
+    type Command = Line;
+
+    fn run(&mut self, line: &Line, _: &goldenscript::Context) -> Output {
         let mut args = line.consume_args();
-        if line.args.iter().any(|arg| arg.value.starts_with('{'))
-            && let Err(why) = readable(&line.name, &line.args[0].value)
+        if line.args.iter().any(|arg| split(arg).1.starts_with('{'))
+            && let Err(why) = readable(&line.name, split(&line.args[0]).1)
         {
             return Ok(format!("unreadable: {why}\n"));
         }
-        let mut word = || args.next_pos().map(|word| word.value.clone());
+        let mut word = || args.next_pos().map(str::to_owned);
         let (first, second, third) = (word().unwrap_or_default(), word(), word());
         let (now, local) = (self.now, &mut self.local);
         let mut lines = String::new();
@@ -97,7 +100,7 @@ impl goldenscript::Runner for Runner {
                 local.reload(self.rules, Vec::new(), Vec::new(), now)
             }
             "register" => {
-                let replace = args.lookup_parse("replace-checks")?.unwrap_or(false);
+                let replace = args.parse_key("replace-checks")?.unwrap_or(false);
                 local.register(json(&first)?, Source::Program, replace, now)
             }
             "deregister" => local.deregister(&first, now),
@@ -105,7 +108,7 @@ impl goldenscript::Runner for Runner {
             "drop-check" => local.deregister_check(&first, now),
             name @ ("pass" | "warn" | "fail") => local.report(&first, status(name), &second.unwrap_or_default(), now),
             "maintain" => {
-                let reason = args.lookup("reason").map(|arg| arg.value.clone()).unwrap_or_default();
+                let reason = args.take_key("reason").map(str::to_owned).unwrap_or_default();
                 local.maintain(Some(first.as_str()).filter(|id| !id.is_empty()), Some(&reason), now)
             }
             "end-maintenance" => local.maintain(Some(first.as_str()).filter(|id| !id.is_empty()), None, now),
@@ -172,7 +175,7 @@ impl goldenscript::Runner for Runner {
             "told" => Ok(()),
             other => return Err(format!("no command {other}").into()),
         };
-        args.reject_rest()?;
+        args.reject_next()?;
         match done {
             Ok(()) => {}
             Err(Refused::Invalid(why)) => writeln!(lines, "invalid: {why}")?,

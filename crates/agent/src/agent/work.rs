@@ -114,7 +114,7 @@ impl Work {
 fn targets(check: &CheckDefinition) -> Vec<Target> {
     let tls = || Tls { server_name: check.tls_server_name.clone(), skip_verify: check.tls_skip_verify };
     let words = command_line(check);
-    let named = |text: &str, target: fn(String) -> Target| Some(target(text.into())).filter(|_| !text.is_empty());
+    let named = |text: &str, target: fn(String) -> Target| (!text.is_empty()).then(|| target(text.into()));
     let http = (!check.http.is_empty()).then(|| Target::Http {
         url: check.http.clone(),
         method: if check.method.is_empty() { "GET".into() } else { check.method.clone() },

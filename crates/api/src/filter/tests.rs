@@ -57,9 +57,17 @@ fn members() -> Value {
 struct Asked;
 
 impl goldenscript::Runner for Asked {
+    type Command = goldenscript::Command;
+
     /// `nodes FILTER` and similar commands print the selected rows.
-    fn run(&mut self, command: &goldenscript::Command) -> Result<String, Box<dyn std::error::Error>> {
-        let text = command.args.iter().map(|arg| arg.value.as_str()).collect::<Vec<_>>().join(" ");
+    fn run(
+        &mut self,
+        command: &goldenscript::Command,
+        _: &goldenscript::Context,
+    ) -> Result<String, Box<dyn std::error::Error>> {
+        let mut args = command.consume_args();
+        let text = std::iter::from_fn(|| args.next_pos()).collect::<Vec<_>>().join(" ");
+        args.reject_next()?;
         Ok(match command.name.as_str() {
             "nodes" => wanted(&text, nodes(), |row: &Node| row.node.clone()),
             "services" => wanted(&text, services(), |row: &Service| row.id.clone()),

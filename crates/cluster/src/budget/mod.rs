@@ -402,7 +402,7 @@ impl Account {
             _ => limits::CONNECTION_ALLOWANCE_BYTES,
         };
         let add = |used: usize| used.checked_add(amount).filter(|sum| *sum <= allowance);
-        self.connection.allowed[resource as usize].fetch_update(Relaxed, Relaxed, add).ok()?;
+        self.connection.allowed[resource as usize].try_update(Relaxed, Relaxed, add).ok()?;
         Some(self.permit(resource, Charge::Allowance(amount)))
     }
 

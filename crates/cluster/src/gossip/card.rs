@@ -68,7 +68,7 @@ impl From<Card> for Packed {
     fn from(card: Card) -> Packed {
         let Card { id, issue, address, server_port, gone, name, datacenter, version, run_id } = card;
         let fields: Fields = ((id.as_u128(), issue, address, server_port, gone, name, datacenter, version), run_id);
-        Packed(postcard::to_allocvec(&fields).expect("numbers and texts can be written"))
+        Packed(postcard::to_vec(&fields).expect("numbers and texts can be written"))
     }
 }
 

@@ -124,8 +124,9 @@ impl Inner {
     }
 
     async fn say(&self, word: &Word, to: SocketAddr, run_id: u64) {
-        let word = postcard::to_extend(word, vec![MARK]).expect("numbers can be written");
-        self.send_sealed(&word, to, run_id).await;
+        let mut datagram = vec![MARK];
+        postcard::to_extend(word, &mut datagram).expect("numbers can be written");
+        self.send_sealed(&datagram, to, run_id).await;
     }
 }
 

@@ -118,7 +118,7 @@ impl Heard {
 
 /// Encodes an event. `None` if it is too large.
 pub fn write(event: &Event) -> Option<Vec<u8>> {
-    postcard::to_allocvec(event).ok().filter(|bytes| bytes.len() <= limits::EVENT_BYTES)
+    postcard::to_vec(event).ok().filter(|bytes| bytes.len() <= limits::EVENT_BYTES)
 }
 
 /// Decodes an event. `None` if it is invalid or from a later version.

@@ -71,7 +71,7 @@ impl Knowledge {
 }
 
 pub(super) fn write(knowledge: &impl Serialize) -> Bytes {
-    postcard::to_allocvec(knowledge).expect("numbers and texts can be written").into()
+    postcard::to_vec(knowledge).expect("numbers and texts can be written").into()
 }
 
 /// Ignores fields that later versions add at the end.
@@ -79,7 +79,7 @@ pub(super) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     postcard::take_from_bytes::<T>(bytes).map(|(message, _)| message).map_err(unreadable)
 }
 
-fn unreadable(error: postcard::Error) -> Error {
+fn unreadable(error: impl std::fmt::Display) -> Error {
     Error::Request(format!("cannot read its gossip: {error}"))
 }
 

@@ -149,7 +149,7 @@ impl Drop for Server {
 
 impl Node {
     async fn accept(self: Arc<Self>, listener: BoxListener) {
-        for number in 0.. {
+        for number in 0..=u64::MAX {
             match listener.accept().await {
                 Ok((stream, addr)) => {
                     self.make_room_for(number);

@@ -24,6 +24,7 @@ use domain::base::opt::ClientSubnet;
 use domain::base::{Message, MessageBuilder};
 use domain::rdata::ZoneRecordData;
 use proptest::prelude::*;
+use quorate_testkit::script::Arguments;
 
 use super::answer::{Aliases, Better, Facts, answer};
 use super::names;
@@ -110,9 +111,11 @@ fn message(name: &str, kind: Rtype, datagram: Option<u16>, subnet: Option<Client
 }
 
 impl goldenscript::Runner for Runner {
-    fn run(&mut self, line: &goldenscript::Command) -> Output {
+    type Command = goldenscript::Command;
+
+    fn run(&mut self, line: &goldenscript::Command, _: &goldenscript::Context) -> Output {
         let mut args = line.consume_args();
-        let mut next = |what: &str| args.next_pos().map(|word| word.value.clone()).ok_or(format!("{what}?"));
+        let mut next = |what: &str| args.next_pos().map(str::to_owned).ok_or(format!("{what}?"));
         match line.name.as_str() {
             "configure" => {
                 self.settings = settings(&next("what")?)?;
@@ -126,12 +129,12 @@ impl goldenscript::Runner for Runner {
             }
             "service" => {
                 let (node, name) = (next("node")?, next("name")?);
-                let id = args.lookup("as").map_or(name.clone(), |id| id.value.clone());
-                let port = args.lookup_parse("port")?.unwrap_or(80);
-                let address = args.lookup("address").map_or(String::new(), |address| address.value.clone());
+                let id = args.take_key("as").map_or(name.clone(), str::to_owned);
+                let port = args.parse_key("port")?.unwrap_or(80);
+                let address = args.take_key("address").map_or(String::new(), str::to_owned);
                 let list = |text: &str| text.split(',').map(str::to_owned).collect::<Vec<String>>();
-                let tags = args.lookup("tags").map_or(Vec::new(), |tags| list(&tags.value));
-                let weights = match args.lookup("weights").map(|weights| list(&weights.value)).as_deref() {
+                let tags = args.take_key("tags").map_or(Vec::new(), list);
+                let weights = match args.take_key("weights").map(list).as_deref() {
                     Some([passing, warning]) => Weights { passing: passing.parse()?, warning: warning.parse()? },
                     _ => Weights::default(),
                 };
@@ -149,7 +152,7 @@ impl goldenscript::Runner for Runner {
                     "critical" => Status::Critical,
                     other => return Err(format!("{other}?").into()),
                 };
-                let service_id = args.lookup("service").map_or(String::new(), |id| id.value.clone());
+                let service_id = args.take_key("service").map_or(String::new(), str::to_owned);
                 self.apply(on(node, None, vec![Check { id, status, service_id, ..Check::default() }]))
             }
             "query" => {
@@ -158,10 +161,10 @@ impl goldenscript::Runner for Runner {
                 self.apply(Command::QuerySet { id, new: true, query: query.into() })
             }
             "place" => {
-                let at = |pair: &goldenscript::Argument| {
+                let at = |(node, distance): (&str, &str)| {
                     let mut at = Coordinate::default();
-                    at.point[0] = pair.value.parse::<f64>().ok()? / 1000.0;
-                    Some((pair.key.clone()?, at))
+                    at.point[0] = distance.parse::<f64>().ok()? / 1000.0;
+                    Some((node.to_owned(), at))
                 };
                 let places = args.rest_key().into_iter().map(at).collect::<Option<_>>();
                 self.apply(Command::Places(places.ok_or("where?")?))
@@ -177,14 +180,14 @@ impl goldenscript::Runner for Runner {
             }
             "ask" => {
                 let name = next("name")?;
-                let words: Vec<String> = args.rest_pos().iter().map(|word| word.value.clone()).collect();
+                let words: Vec<String> = args.rest_pos().into_iter().map(str::to_owned).collect();
                 let has = |wanted: &str| words.iter().any(|word| word == wanted);
                 let way = if has("tcp") { Way::Tcp } else { Way::Udp };
                 let kind = words.iter().find(|word| !["tcp", "count"].contains(&word.as_str()));
                 let kind = kind.map_or(Ok(Rtype::A), |kind| kind.parse().map_err(|_| format!("{kind}?")))?;
-                let subnet = args.lookup_parse("subnet")?.map(|client| ClientSubnet::new(32, 0, client));
-                let message = message(&name, kind, args.lookup_parse("edns")?, subnet);
-                args.reject_rest()?;
+                let subnet = args.parse_key("subnet")?.map(|client| ClientSubnet::new(32, 0, client));
+                let message = message(&name, kind, args.parse_key("edns")?, subnet);
+                args.reject_next()?;
                 let (reply, better) = self.respond(&message, way, 1).ok_or("silence")?;
                 let mut output = show(&reply, has("count"))?;
                 match better {
@@ -211,7 +214,7 @@ type Pairs = BTreeMap<String, String>;
 
 /// Separates the tagged addresses from the other pairs.
 fn pairs(args: &mut goldenscript::ArgumentConsumer<'_>) -> (Pairs, Pairs) {
-    let pairs = args.rest_key().into_iter().map(|pair| (pair.key.clone().unwrap_or_default(), pair.value.clone()));
+    let pairs = args.rest_key().into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
     let (tagged, others): (Pairs, Pairs) = pairs.partition(|(key, _)| key.starts_with("lan_"));
     (tagged, others)
 }

@@ -74,7 +74,7 @@ pub(super) struct Base64Encoded<T>(pub T);
 
 impl<T: Serialize> Serialize for Base64Encoded<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let bytes = postcard::to_allocvec(&self.0).map_err(serde::ser::Error::custom)?;
+        let bytes = postcard::to_vec(&self.0).map_err(serde::ser::Error::custom)?;
         serializer.serialize_str(&STANDARD.encode(bytes))
     }
 }

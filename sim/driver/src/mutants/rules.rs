@@ -119,9 +119,9 @@ impl Visit<'_> for Finder<'_> {
         visit::visit_expr_if(self, branch);
     }
 
-    fn visit_arm(&mut self, arm: &syn::Arm) {
-        arm.guard.iter().for_each(|(_, guard)| self.force(guard, &[true, false]));
-        visit::visit_arm(self, arm);
+    fn visit_pat_guard(&mut self, guarded: &syn::PatGuard) {
+        self.force(&guarded.guard, &[true, false]);
+        visit::visit_pat_guard(self, guarded);
     }
 
     fn visit_expr_binary(&mut self, both: &syn::ExprBinary) {

@@ -23,10 +23,7 @@ impl Draw<'_> {
             self.use_token("token");
         }
         let users = USERS.into_iter().filter(|_| self.chance(50)).map(|(secret, own)| (secret.into(), own.into()));
-        Login {
-            token: Some(self.request.token.clone()).filter(|_| !self.management.is_empty()),
-            users: users.collect(),
-        }
+        Login { token: (!self.management.is_empty()).then(|| self.request.token.clone()), users: users.collect() }
     }
 
     /// A server does not know which watches a client has had, so any will do.

@@ -263,12 +263,12 @@ fn execute(
                 "mod_revision": revision,
             });
             keys.insert(key, row.into());
-            Ok(json!({"prev_kv": Some(old).filter(|_| wants_old)}))
+            Ok(json!({"prev_kv": wants_old.then_some(old)}))
         }
         "delete_range" => {
             let old = Vec::from_iter(within(keys, asked).into_iter().cloned());
             old.iter().for_each(|row| drop(keys.remove(&decoded(&row["key"]))));
-            Ok(json!({"deleted": old.len(), "prev_kvs": Some(old).filter(|_| wants_old)}))
+            Ok(json!({"deleted": old.len(), "prev_kvs": wants_old.then_some(old)}))
         }
         _ => {
             let succeeded = list(&asked["compare"]).iter().all(|compare| holds(before, compare));

@@ -93,13 +93,13 @@ impl Model {
         let etcd = |status, code| Expected { status, body: Some(json!({"code": code})), ..Expected::default() };
         let (unknown, refusal) =
             if request.is_etcd() { (etcd(401, 16), etcd(403, 7)) } else { (status(403), status(403)) };
-        let filtered = Some(Cell::new(false)).filter(|_| request.token != ANONYMOUS);
+        let filtered = (request.token != ANONYMOUS).then(|| Cell::new(false));
         let mut rights = Rights { rules: None, refusal, filtered };
         if self.setup.management.as_ref().is_none_or(|secret| *secret == request.token) {
             return Ok(rights);
         }
         // Nobody gives the anonymous token a right.
-        let anonymous = Some(&Value::Null).filter(|_| request.token == ANONYMOUS);
+        let anonymous = (request.token == ANONYMOUS).then_some(&Value::Null);
         let own = &self.token_with(&request.token).or(anonymous).ok_or(unknown)?["Links"];
         let roles = list(&own["Roles"]).iter().filter_map(|id| self.tables.roles.get(text(id)));
         let rules = rights.rules.insert(Vec::new());

@@ -170,7 +170,7 @@ fn on_catalog(model: &mut Model, kind: &str, verb: &str, fields: &Value) -> Refu
         ("set" | "cas", "Service") => model.put_service(&node, row)?,
         ("set" | "cas", _) => model.put_check(&node, row)?,
         _ => {
-            model.deregister(&node, Some(id).filter(|_| kind == "Service"), Some(id).filter(|_| kind == "Check"));
+            model.deregister(&node, (kind == "Service").then_some(id), (kind == "Check").then_some(id));
             return Ok(Vec::new());
         }
     }

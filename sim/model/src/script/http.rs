@@ -15,6 +15,7 @@ use std::fmt::Write as _;
 use std::io::{self, Read};
 
 use goldenscript::Command;
+use quorate_testkit::script::split;
 
 use super::Result;
 use super::response::{Records, Response};
@@ -299,12 +300,14 @@ impl<T: Target> HttpRunner<T> {
 }
 
 impl<T: Target> goldenscript::Runner for HttpRunner<T> {
-    fn run(&mut self, command: &Command) -> Result {
+    type Command = Command;
+
+    fn run(&mut self, command: &Command, _: &goldenscript::Context) -> Result {
         let (mut words, mut options) = (Vec::new(), Options::default());
         for argument in &command.args {
-            match &argument.key {
-                Some(key) => options.set(key, argument.value.clone())?,
-                None => words.push(argument.value.as_str()),
+            match split(argument) {
+                (Some(key), value) => options.set(key, value.to_owned())?,
+                (None, word) => words.push(word),
             }
         }
         self.execute(&command.name, &words, &options)

@@ -7,13 +7,14 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use goldenscript::{Command, Runner};
+use goldenscript::{Command, Context, Runner};
 use quorate_cluster::internal::StoreExt;
 use quorate_node::codec;
 use quorate_node::state::folder::Stamp;
 use quorate_node::state::{self, Origin, migration};
 use quorate_node::world::OpenMode;
 use quorate_testkit::machine::Link;
+use quorate_testkit::script::{Arguments, split};
 use regex::Regex;
 
 use super::filter::Filter;
@@ -102,10 +103,9 @@ impl Player {
 
     fn repetition(&mut self, command: &Command, repetition: usize) -> Result {
         let (mut words, mut named) = (Vec::new(), Named(Vec::new()));
-        for argument in &command.args {
-            let value =
-                Scope { variables: &self.variables, repetition, item: 0 }.expand(&self.http.meant(&argument.value)?);
-            match argument.key.as_deref() {
+        for (key, value) in command.args.iter().map(split) {
+            let value = Scope { variables: &self.variables, repetition, item: 0 }.expand(&self.http.meant(value)?);
+            match key {
                 None => words.push(value),
                 Some("times") => {}
                 Some(key) => named.0.push((key.into(), value)),
@@ -228,11 +228,14 @@ impl Player {
 }
 
 impl Runner for Player {
-    fn run(&mut self, command: &Command) -> Result {
-        self.http.target.is_judged = !command.silent;
+    type Command = Command;
+
+    fn run(&mut self, command: &Command, context: &Context) -> Result {
+        self.http.target.is_judged = !context.silent;
         let mut output = String::new();
-        for repetition in 0..command.consume_args().lookup_parse("times")?.unwrap_or(1) {
-            output = if self.is_plain { self.http.run(command)? } else { self.repetition(command, repetition)? };
+        for repetition in 0..command.consume_args().parse_key("times")?.unwrap_or(1) {
+            output =
+                if self.is_plain { self.http.run(command, context)? } else { self.repetition(command, repetition)? };
         }
         self.nodes.sleep(PAUSE);
         Ok(output + &self.nodes.exits.take())

@@ -55,7 +55,7 @@ impl Endorsements {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_allocvec(self).expect("numbers and bytes can be written")
+        postcard::to_vec(self).expect("numbers and bytes can be written")
     }
 
     /// Bytes that are invalid endorse nobody.

@@ -77,7 +77,7 @@ pub async fn invite_host(
     host: SocketAddr,
     servers: &[SocketAddr],
 ) -> Result<(), String> {
-    let invitation = postcard::to_allocvec(servers).map_err(|error| error.to_string())?;
+    let invitation = postcard::to_vec(servers).map_err(|error| error.to_string())?;
     // An invitation has no secret, so anybody may get it.
     enroll_host(world, (own, (Fingerprint::default(), "quorate")), (host, &|_| Ok(())), &invitation).await.map(drop)
 }

@@ -89,7 +89,7 @@ pub struct Position {
 }
 
 pub fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(message).expect("every sequence has a length")
+    postcard::to_vec(message).expect("every sequence has a length")
 }
 
 impl PollRequest {

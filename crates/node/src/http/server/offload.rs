@@ -149,7 +149,7 @@ impl Offload {
         };
         let (result, spent) = self.pool.world.blocking(piece).await.map_err(|lost| Error::Retry(lost.to_string()))?;
         if let Some(left) = &self.steps {
-            let _ = left.fetch_update(Relaxed, Relaxed, |left| Some(left.saturating_sub(spent)));
+            let _ = left.try_update(Relaxed, Relaxed, |left| Some(left.saturating_sub(spent)));
         }
         result.ok_or_else(exhausted)
     }

@@ -45,7 +45,7 @@ pub enum Audience {
 impl Audience {
     pub fn of(authorizer: &Authorizer) -> Audience {
         // Cryptographic, so that nobody can write a policy with the hash of another.
-        let encoded = || postcard::to_allocvec(&authorizer.rights().permissions()).expect("every map has a length");
+        let encoded = || postcard::to_vec(&authorizer.rights().permissions()).expect("every map has a length");
         Audience::Any((!authorizer.is_open()).then(|| Sha256::digest(encoded()).into()))
     }
 }

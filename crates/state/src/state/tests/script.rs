@@ -45,6 +45,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use goldenscript::Command as Line;
+use quorate_testkit::script::Arguments;
 use uuid::Uuid;
 
 use super::*;
@@ -64,7 +65,9 @@ struct Runner {
 }
 
 impl goldenscript::Runner for Runner {
-    fn run(&mut self, line: &Line) -> Output {
+    type Command = Line;
+
+    fn run(&mut self, line: &Line, _: &goldenscript::Context) -> Output {
         let mut args = line.consume_args();
         let output = match line.name.as_str() {
             "versions" | "drafts" | "reports" | "folder" => folder::read(&self.state, &line.name, &mut args)?,
@@ -78,7 +81,7 @@ impl goldenscript::Runner for Runner {
                     (Some((stamp, expire)), command) => command.annotated(stamp, expire)?,
                     (None, command) => command,
                 };
-                args.reject_rest()?;
+                args.reject_next()?;
                 return self.write(request, command);
             }
             "backup" => {
@@ -88,12 +91,12 @@ impl goldenscript::Runner for Runner {
             }
             "stage" => {
                 let (id, stage) = (id_of(&next(&mut args)?), self.stage(&mut args)?);
-                args.reject_rest()?;
+                args.reject_next()?;
                 return self.write(None, Command::Restore { id, stage });
             }
             "restore" => {
-                let foreign = args.next_pos().is_some_and(|word| word.value == "foreign");
-                args.reject_rest()?;
+                let foreign = args.next_pos() == Some("foreign");
+                args.reject_next()?;
                 return self.restore(foreign);
             }
             "recover" => self.state.recover().map(|()| format!("revision {}", self.state.revision()))?,
@@ -112,11 +115,11 @@ impl goldenscript::Runner for Runner {
                 }
             }
             "term" => {
-                self.term = args.next_pos().ok_or("which term?")?.value.parse()?;
+                self.term = args.next_pos().ok_or("which term?")?.parse()?;
                 String::new()
             }
             "queue" => {
-                let lock = Key::from(&*args.next_pos().ok_or("of what?")?.value);
+                let lock = Key::from(args.next_pos().ok_or("of what?")?);
                 let show = |(place, waiter): (u64, &std::sync::Arc<queue::Waiter>)| {
                     format!("{} at {place} until {} ms\n", name_of(waiter.session), waiter.until.0)
                 };
@@ -125,7 +128,7 @@ impl goldenscript::Runner for Runner {
             "history" => show_history(&self.state, &mut args)?,
             "at" => {
                 let revision: u64 = args.next_pos().ok_or("when?")?.parse()?;
-                let prefix = args.next_pos().map_or("", |prefix| &prefix.value).as_bytes();
+                let prefix = args.next_pos().unwrap_or("").as_bytes();
                 let then = self.state.kv().as_of(revision, prefix);
                 then.prefix(prefix).map(|(key, row)| format!("{key} = {}\n", show(row))).collect()
             }
@@ -153,13 +156,13 @@ impl goldenscript::Runner for Runner {
                 format!("min_quorum {} created {create_index} modified {modify_index}", config.min_quorum)
             }),
             "answers" => {
-                let name = &args.next_pos().ok_or("for what?")?.value;
+                let name = args.next_pos().ok_or("for what?")?;
                 self.state.queries().named(name).map_or("nobody".into(), |(id, _)| name_of(id))
             }
-            "standing" => format!("{:?}", self.state.standing(id_of(&args.next_pos().ok_or("of whom?")?.value))),
+            "standing" => format!("{:?}", self.state.standing(id_of(args.next_pos().ok_or("of whom?")?))),
             "catalog" => show_catalog(self.state.catalog()),
             "instances" => {
-                let name = &args.next_pos().ok_or("of what?")?.value;
+                let name = args.next_pos().ok_or("of what?")?;
                 let show =
                     |row: &std::sync::Arc<catalog::ServiceRow>| format!("{} {}\n", row.node_name, row.service.id);
                 self.state.catalog().instances(name).map(show).collect()
@@ -176,14 +179,14 @@ impl goldenscript::Runner for Runner {
                 [Kv, Session, Node, NodeServices, Service, Check].map(show).join(", ")
             }
             "get" => {
-                let key = &args.next_pos().ok_or("which key?")?.value;
+                let key = args.next_pos().ok_or("which key?")?;
                 let row = self.state.kv().get(key.as_bytes());
                 let index = self.state.kv().key_index(key.as_bytes());
                 format!("{}, index {index}", row.map_or("absent".into(), |row| show(row)))
             }
             "list" => {
-                let after = args.lookup("after").map(|after| after.value.as_str());
-                let prefix = args.next_pos().map_or("", |prefix| &prefix.value).as_bytes();
+                let after = args.take_key("after");
+                let prefix = args.next_pos().unwrap_or("").as_bytes();
                 let kv = self.state.kv();
                 let list = |rows: &mut dyn Iterator<Item = (&Key, &std::sync::Arc<KvRow>)>| {
                     rows.map(|(key, row)| format!("{key} = {}\n", show(row))).collect::<String>()
@@ -195,7 +198,7 @@ impl goldenscript::Runner for Runner {
                 format!("{rows}index {}", kv.prefix_index(prefix))
             }
             "index" => match args.next_pos() {
-                Some(prefix) => self.state.kv().prefix_index(prefix.value.as_bytes()).to_string(),
+                Some(prefix) => self.state.kv().prefix_index(prefix.as_bytes()).to_string(),
                 None => self.state.kv().index().to_string(),
             },
             "wait" => {
@@ -226,11 +229,11 @@ impl goldenscript::Runner for Runner {
             }
             name => return Err(format!("unknown command {name}").into()),
         };
-        args.reject_rest()?;
+        args.reject_next()?;
         Ok(output)
     }
 
-    fn end_command(&mut self, _: &Line) -> Output {
+    fn end_command(&mut self, _: &Line, _: &goldenscript::Context) -> Output {
         load(rows(&self.state))?;
         Ok(String::new())
     }
@@ -239,12 +242,12 @@ impl goldenscript::Runner for Runner {
 impl Runner {
     fn stage(&self, args: Args<'_, '_>) -> Parsed<Stage> {
         Ok(match &*next(args)? {
-            "begin" => Stage::Begin { foreign: args.next_pos().is_some_and(|word| word.value == "foreign") },
+            "begin" => Stage::Begin { foreign: args.next_pos() == Some("foreign") },
             "part" => {
                 let number = next(args)?.parse()?;
                 Stage::Part { number, rows: self.backup.get(number as usize).cloned().unwrap_or_default() }
             }
-            "seal" => Stage::Seal { parts: args.lookup_parse("parts")?.unwrap_or(self.backup.len() as u32) },
+            "seal" => Stage::Seal { parts: args.parse_key("parts")?.unwrap_or(self.backup.len() as u32) },
             "switch" => Stage::Switch,
             "abandon" => Stage::Abandon,
             "again" => Stage::Again,
@@ -305,14 +308,14 @@ impl Runner {
 }
 
 fn request(args: &mut goldenscript::ArgumentConsumer<'_>) -> std::result::Result<Option<RequestId>, Box<dyn Error>> {
-    let Some(name) = args.lookup("id") else { return Ok(None) };
+    let Some(name) = args.take_key("id") else { return Ok(None) };
     let mut bytes = [0; 16];
-    bytes[..name.value.len()].copy_from_slice(name.value.as_bytes());
+    bytes[..name.len()].copy_from_slice(name.as_bytes());
     Ok(Some(RequestId {
         incarnation: Uuid::from_bytes(bytes),
-        born: args.lookup_parse("born")?.unwrap_or(0),
-        sequence: args.lookup_parse("seq")?.ok_or("which seq?")?,
-        acknowledged_below: args.lookup_parse("ack")?.unwrap_or(1),
+        born: args.parse_key("born")?.unwrap_or(0),
+        sequence: args.parse_key("seq")?.ok_or("which seq?")?,
+        acknowledged_below: args.parse_key("ack")?.unwrap_or(1),
     }))
 }
 
@@ -331,35 +334,33 @@ type Args<'a, 'b> = &'a mut goldenscript::ArgumentConsumer<'b>;
 type Parsed<T> = std::result::Result<T, Box<dyn Error>>;
 
 fn next(args: Args<'_, '_>) -> Parsed<String> {
-    Ok(args.next_pos().ok_or("an argument is missing")?.value.clone())
+    Ok(args.next_pos().ok_or("an argument is missing")?.to_owned())
 }
 
 fn value(args: Args<'_, '_>) -> bytes::Bytes {
-    args.next_pos().map_or("", |value| &value.value).to_owned().into()
+    args.next_pos().unwrap_or("").to_owned().into()
 }
 
 /// The parts of `name=A/B/…`.
 fn list(args: Args<'_, '_>, name: &str) -> Vec<String> {
-    args.lookup(name).map_or_else(Vec::new, |list| list.value.split('/').map(str::to_owned).collect())
+    args.take_key(name).map_or_else(Vec::new, |list| list.split('/').map(str::to_owned).collect())
 }
 
 fn seconds(args: Args<'_, '_>, name: &str) -> Parsed<Duration> {
-    Ok(Duration::from_secs_f64(args.lookup_parse(name)?.unwrap_or(0.0)))
+    Ok(Duration::from_secs_f64(args.parse_key(name)?.unwrap_or(0.0)))
 }
 
 fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
-    let cas = args.lookup_parse("cas")?;
-    let flags = args.lookup_parse("flags")?.unwrap_or(0);
+    let cas = args.parse_key("cas")?;
+    let flags = args.parse_key("flags")?.unwrap_or(0);
     Ok(match name {
         _ if folder::WRITES.contains(&name) => folder::change(name, args)?,
         "put" => {
-            let key = Key::from(args.next_pos().map_or("", |key| key.value.as_str()));
+            let key = Key::from(args.next_pos().unwrap_or(""));
             Command::KvSet { key, value: value(args), flags, cas }
         }
         "delete" => Command::KvDelete { key: Key::from(&*next(args)?), cas },
-        "delete-tree" => {
-            Command::KvDeleteTree { prefix: Key::from(args.next_pos().map_or("", |key| key.value.as_str())) }
-        }
+        "delete-tree" => Command::KvDeleteTree { prefix: Key::from(args.next_pos().unwrap_or("")) },
         "fenced" => {
             let (lock, fence) = (Key::from(&*next(args)?), next(args)?.parse()?);
             let txn::Operation::Kv { key, verb } = operation(&next(args)?)? else { return Err("of no key".into()) };
@@ -371,37 +372,37 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
         }
         "call-off" => {
             let (lock, session) = (Key::from(&*next(args)?), id_of(&next(args)?));
-            Command::LockCallOff { lock, session, asked: args.lookup_parse("asked")?.ok_or("which request?")? }
+            Command::LockCallOff { lock, session, asked: args.parse_key("asked")?.ok_or("which request?")? }
         }
         "let-go" => {
             let (lock, session) = (Key::from(&*next(args)?), id_of(&next(args)?));
-            Command::LockRelease { lock, session, fence: args.lookup_parse("fence")? }
+            Command::LockRelease { lock, session, fence: args.parse_key("fence")? }
         }
         "pass" => Command::LockPass,
         "keep-history" => {
-            let revisions = args.lookup_parse("revisions")?.ok_or("how many?")?;
-            Command::KeepHistory(history::Bounds { revisions, bytes: args.lookup_parse("bytes")?.unwrap_or(1 << 20) })
+            let revisions = args.parse_key("revisions")?.ok_or("how many?")?;
+            Command::KeepHistory(history::Bounds { revisions, bytes: args.parse_key("bytes")?.unwrap_or(1 << 20) })
         }
         "acquire" => {
             let (key, session) = (Key::from(&*next(args)?), id_of(&next(args)?));
             Command::KvAcquire { key, session, value: value(args), flags }
         }
         "release" => {
-            let (key, session, fence) = (Key::from(&*next(args)?), id_of(&next(args)?), args.lookup_parse("fence")?);
+            let (key, session, fence) = (Key::from(&*next(args)?), id_of(&next(args)?), args.parse_key("fence")?);
             Command::KvRelease { key, session, value: value(args), flags, fence }
         }
         "session" => {
             let (ttl, lock_delay) = (seconds(args, "ttl")?, seconds(args, "delay")?);
-            let deletes = args.lookup("behavior").is_some_and(|behavior| behavior.value == "delete");
+            let deletes = args.take_key("behavior") == Some("delete");
             let behavior = if deletes { session::Behavior::Delete } else { session::Behavior::Release };
-            let node = args.lookup("node").map_or("n", |node| &node.value).to_string();
+            let node = args.take_key("node").unwrap_or("n").to_string();
             let node_checks = list(args, "checks");
             let service_checks = list(args, "service-checks");
             let name = String::new();
-            let exact = args.lookup_parse("exact")?.unwrap_or(false);
+            let exact = args.parse_key("exact")?.unwrap_or(false);
             let session = Session { name, node, lock_delay, behavior, ttl, node_checks, service_checks, exact };
             let id = id_of(&next(args)?);
-            match (args.lookup_parse("client")?, args.lookup_parse("most")?) {
+            match (args.parse_key("client")?, args.parse_key("most")?) {
                 (Some(client), Some(sessions)) => {
                     Command::SessionCreateWithin { id, session: session.into(), quota: Quota { client, sessions } }
                 }
@@ -411,39 +412,39 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
         "query" | "requery" => {
             let id = id_of(&next(args)?);
             let query = Query {
-                name: args.next_pos().map_or("", |name| &name.value).into(),
-                template: args.lookup_parse("template")?.unwrap_or(false),
-                session: args.lookup("session").map(|session| id_of(&session.value)),
-                definition: args.lookup("asks").map_or("", |asks| &asks.value).into(),
+                name: args.next_pos().unwrap_or("").into(),
+                template: args.parse_key("template")?.unwrap_or(false),
+                session: args.take_key("session").map(id_of),
+                definition: args.take_key("asks").unwrap_or("").into(),
             };
             Command::QuerySet { id, new: name == "query", query: query.into() }
         }
         "autopilot" => {
-            let min_quorum = args.lookup_parse("min_quorum")?.ok_or("which min_quorum?")?;
+            let min_quorum = args.parse_key("min_quorum")?.ok_or("which min_quorum?")?;
             let config = AutopilotConfig { min_quorum, ..format::autopilot() };
             Command::AutopilotSet { config, cas }
         }
         "upgrade" => Command::Cluster(ClusterChange::Upgrade {
             version: next(args)?.parse()?,
-            new: args.lookup_parse("new")?.unwrap_or(false),
+            new: args.parse_key("new")?.unwrap_or(false),
         }),
         "configure" => Command::Cluster(ClusterChange::Configure {
-            enforce_agent_tokens: args.lookup_parse("enforce")?,
-            lock_delay: args.lookup_parse("delay")?.map(Duration::from_secs),
-            quota: args.lookup_parse("quota")?,
+            enforce_agent_tokens: args.parse_key("enforce")?,
+            lock_delay: args.parse_key("delay")?.map(Duration::from_secs),
+            quota: args.parse_key("quota")?,
         }),
         "place" => {
-            let at = |pair: &goldenscript::Argument| -> Parsed<(String, Coordinate)> {
+            let at = |(node, distance): (&str, &str)| -> Parsed<(String, Coordinate)> {
                 let mut at = Coordinate::default();
-                at.point[0] = pair.value.parse::<f64>()? / 1000.0;
-                Ok((pair.key.clone().ok_or("where?")?, at))
+                at.point[0] = distance.parse::<f64>()? / 1000.0;
+                Ok((node.to_owned(), at))
             };
             Command::Places(args.rest_key().into_iter().map(at).collect::<Parsed<_>>()?)
         }
         "drop-query" => Command::QueryDelete { id: id_of(&next(args)?) },
         "destroy" => Command::SessionDestroy { id: id_of(&next(args)?) },
         "expire" => {
-            let term = args.lookup_parse("term")?.ok_or("which term?")?;
+            let term = args.parse_key("term")?.ok_or("which term?")?;
             Command::SessionExpire { id: id_of(&next(args)?), term }
         }
         "node" => Command::Register(Registration { node: node(args)?, ..Default::default() }.into()),
@@ -458,7 +459,7 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
             Command::Register(Registration { node, skip_node: true, service: None, checks: vec![check] }.into())
         }
         "deregister" => {
-            let text = |args: Args<'_, '_>, name| args.lookup(name).map(|found| found.value.clone());
+            let text = |args: Args<'_, '_>, name| args.take_key(name).map(str::to_owned);
             let (service, check) = (text(args, "service"), text(args, "check"));
             Command::Deregister { node: next(args)?, service, check }
         }
@@ -467,36 +468,35 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
 }
 
 fn node(args: Args<'_, '_>) -> Parsed<catalog::Node> {
-    let id = args.lookup("uuid").map(|id| id_of(&id.value));
-    let address = args.lookup("address").map_or("10.0.0.1", |address| &address.value).to_string();
+    let id = args.take_key("uuid").map(id_of);
+    let address = args.take_key("address").unwrap_or("10.0.0.1").to_string();
     let name = next(args)?;
-    let meta =
-        args.rest_key().into_iter().map(|pair| (pair.key.clone().unwrap_or_default(), pair.value.clone())).collect();
+    let meta = args.rest_key().into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
     Ok(catalog::Node { id, name, address, meta, ..Default::default() })
 }
 
 fn service(args: Args<'_, '_>) -> Parsed<catalog::Service> {
     let name = next(args)?;
-    let id = args.lookup("as").map_or(&name, |id| &id.value).clone();
+    let id = args.take_key("as").unwrap_or(&name).to_owned();
     let tags = list(args, "tags");
-    let port = args.lookup_parse("port")?.unwrap_or(80);
+    let port = args.parse_key("port")?.unwrap_or(80);
     Ok(catalog::Service { id, name, tags, port, ..Default::default() })
 }
 
 fn check(args: Args<'_, '_>) -> Parsed<catalog::Check> {
-    let status = match args.lookup("status").map(|status| status.value.as_str()) {
+    let status = match args.take_key("status") {
         Some("passing") => catalog::Status::Passing,
         Some("warning") => catalog::Status::Warning,
         _ => catalog::Status::Critical,
     };
-    let service_id = args.lookup("service").map_or("", |id| &id.value).to_string();
-    let output = args.lookup("output").map_or("", |text| &text.value).to_string();
+    let service_id = args.take_key("service").unwrap_or("").to_string();
+    let output = args.take_key("output").unwrap_or("").to_string();
     Ok(catalog::Check { id: next(args)?, status, service_id, output, ..Default::default() })
 }
 
 /// Each argument is `VERB KEY [VALUE] [NUMBER]`. The number is an index, a fence or flags.
 fn operations(args: Args<'_, '_>) -> Parsed<Vec<txn::Operation>> {
-    args.rest_pos().into_iter().map(|operation| self::operation(&operation.value)).collect()
+    args.rest_pos().into_iter().map(self::operation).collect()
 }
 
 fn operation(text: &str) -> Parsed<txn::Operation> {

@@ -4,6 +4,7 @@ use std::error::Error as StdError;
 use std::fmt::Write as _;
 
 use goldenscript::{Command, Runner};
+use quorate_testkit::script::Arguments;
 use tokio::runtime::Runtime;
 
 use super::super::Vote;
@@ -22,19 +23,21 @@ struct Script {
 type Outcome = Result<String, Box<dyn StdError>>;
 
 impl Runner for Script {
-    fn run(&mut self, command: &Command) -> Outcome {
+    type Command = Command;
+
+    fn run(&mut self, command: &Command, _: &goldenscript::Context) -> Outcome {
         let mut args = command.consume_args();
         let output = match command.name.as_str() {
             "open" => {
-                args.reject_rest()?;
+                args.reject_next()?;
                 let disk = self.disk.clone();
                 self.wal = Some(self.runtime.block_on(open(&disk))?);
                 self.rest();
                 self.status()
             }
             "append" => {
-                let term = args.lookup_parse("term")?.unwrap_or(1);
-                let size: usize = args.lookup_parse("size")?.unwrap_or(3);
+                let term = args.parse_key("term")?.unwrap_or(1);
+                let size: usize = args.parse_key("size")?.unwrap_or(3);
                 let indexes: Vec<u64> = args.rest_pos().iter().map(|arg| arg.parse()).collect::<Result<_, _>>()?;
                 let entries = indexes.iter().map(|index| entry(term, *index, vec![b'x'; size])).collect();
                 self.runtime.block_on(append(self.wal(), entries))?;
@@ -46,7 +49,7 @@ impl Runner for Script {
                 String::new()
             }
             "purge" => {
-                let term = args.lookup_parse("term")?.unwrap_or(1);
+                let term = args.parse_key("term")?.unwrap_or(1);
                 let upto = args.next_pos().ok_or("purge what?")?.parse()?;
                 self.runtime.block_on(purge(self.wal(), position(term, upto)))?;
                 String::new()
@@ -69,10 +72,10 @@ impl Runner for Script {
             "power-loss" => self.down(FaultyDisk::power_loss),
             "flip" => self.tamper(args.next_pos().ok_or("which frame?")?.parse()?, |frame| frame[45] ^= 1)?,
             "wipe" => self.tamper(args.next_pos().ok_or("which frame?")?.parse()?, |frame| frame.fill(0))?,
-            "remove" => self.change_file(&args.next_pos().ok_or("which file?")?.value, None),
-            "leave" => self.change_file(&args.next_pos().ok_or("which file?")?.value, Some(b"left by a crash")),
+            "remove" => self.change_file(args.next_pos().ok_or("which file?")?, None),
+            "leave" => self.change_file(args.next_pos().ok_or("which file?")?, Some(b"left by a crash")),
             "newer" => {
-                let path = dir().join(&args.next_pos().ok_or("which file?")?.value);
+                let path = dir().join(args.next_pos().ok_or("which file?")?);
                 self.disk.tamper(&path, |bytes| {
                     bytes[12] = 9;
                     let sum = crc32c::crc32c(&bytes[12..40]);
@@ -82,7 +85,7 @@ impl Runner for Script {
             }
             name => return Err(format!("no command {name}").into()),
         };
-        args.reject_rest()?;
+        args.reject_next()?;
         self.rest();
         Ok(output)
     }

@@ -14,6 +14,7 @@ use super::*;
 use crate::state::folder::{
     Commit, Content, Edit, Erasure, FolderChange, Format, NewDraft, Report, Rule, Stamp, Value,
 };
+use quorate_testkit::script::Arguments;
 
 pub const WRITES: [&str; 9] = ["merge", "rule", "drop-rule", "erase", "push", "upload", "publish", "discard", "report"];
 
@@ -22,22 +23,21 @@ pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
     let prefix = Key::from(&*first);
     let change = match name {
         "rule" => {
-            let (versions, review) = (args.lookup_parse("versions")?.unwrap_or(0), args.lookup("review").is_some());
-            let format =
-                args.lookup("format").and_then(|arg| Format::ALL.into_iter().find(|it| it.name() == arg.value));
+            let (versions, review) = (args.parse_key("versions")?.unwrap_or(0), args.take_key("review").is_some());
+            let format = args.take_key("format").and_then(|arg| Format::ALL.into_iter().find(|it| it.name() == arg));
             FolderChange::SetRule { prefix, rule: Some(Rule { versions, review, format, ..Rule::default() }) }
         }
         "drop-rule" => FolderChange::SetRule { prefix, rule: None },
         "erase" => {
-            let (versions, history) = (vec![(prefix.clone(), next(args)?.parse()?)], args.lookup_parse("history")?);
+            let (versions, history) = (vec![(prefix.clone(), next(args)?.parse()?)], args.parse_key("history")?);
             let erasure = Erasure { drafts: versions.clone(), versions, history: history.unwrap_or(0) };
             FolderChange::Erase { prefix, recurse: false, erasure }
         }
         "push" => FolderChange::Commit(Commit {
             prefix,
-            base: args.lookup_parse("base")?,
-            upload: args.lookup_parse("parts")?.map(|parts| (upload, parts)),
-            draft: args.lookup_parse("draft")?.map(|name| NewDraft { name, canary: String::new(), cas: None }),
+            base: args.parse_key("base")?,
+            upload: args.parse_key("parts")?.map(|parts| (upload, parts)),
+            draft: args.parse_key("draft")?.map(|name| NewDraft { name, canary: String::new(), cas: None }),
             edits: edits(args),
         }),
         "upload" => FolderChange::Stage { upload, part: first.parse()?, edits: edits(args) },
@@ -47,8 +47,8 @@ pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
             revision: next(args)?.parse()?,
             merged: Commit {
                 prefix,
-                base: args.lookup_parse("base")?,
-                upload: args.lookup_parse("parts")?.map(|parts| (upload, parts)),
+                base: args.parse_key("base")?,
+                upload: args.parse_key("parts")?.map(|parts| (upload, parts)),
                 edits: edits(args),
                 draft: None,
             },
@@ -57,13 +57,13 @@ pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
         _ => {
             let (host, revision) = (next(args)?, args.next_pos().map(|revision| revision.parse()).transpose()?);
             let report = revision.map(|revision| Report { revision, ..Report::default() });
-            match args.lookup_parse("instance")? {
+            match args.parse_key("instance")? {
                 None => FolderChange::Report { prefix, host, report },
                 Some(instance) => FolderChange::InstanceReport {
                     prefix,
                     host,
                     instance,
-                    previous: args.lookup_parse("previous")?,
+                    previous: args.parse_key("previous")?,
                     report,
                 },
             }
@@ -77,19 +77,19 @@ fn edits(args: Args<'_, '_>) -> Vec<Edit> {
         Some((key, value)) => Edit { key: key.into(), value: Some(Value { bytes: value.to_owned().into(), flags: 0 }) },
         None => Edit { key: text.into(), value: None },
     };
-    args.rest_pos().into_iter().map(|arg| edit(&arg.value)).collect()
+    args.rest_pos().into_iter().map(edit).collect()
 }
 
 /// The stamp and the expiry of a write, if it has one of them.
 pub fn annotation(args: Args<'_, '_>) -> Parsed<Option<(Stamp, Option<Duration>)>> {
-    let (author, message) = (args.lookup_parse::<String>("by")?, args.lookup_parse("message")?.unwrap_or_default());
-    let expire = args.lookup_parse("expire")?.map(Duration::from_secs);
+    let (author, message) = (args.parse_key::<String>("by")?, args.parse_key("message")?.unwrap_or_default());
+    let expire = args.parse_key("expire")?.map(Duration::from_secs);
     let is_annotated = author.is_some() || expire.is_some();
     Ok(is_annotated.then(|| (Stamp { author: author.unwrap_or_default(), message, ..Stamp::default() }, expire)))
 }
 
 pub fn read(state: &State, name: &str, args: Args<'_, '_>) -> Output {
-    let prefix = args.next_pos().map_or("", |prefix| &prefix.value).as_bytes();
+    let prefix = args.next_pos().unwrap_or("").as_bytes();
     let mut shown = String::new();
     match name {
         "versions" => {
@@ -112,7 +112,7 @@ pub fn read(state: &State, name: &str, args: Args<'_, '_>) -> Output {
         "reports" => {
             state.reports(prefix).try_for_each(|(host, row)| writeln!(shown, "{host} {}", row.report.revision))?
         }
-        _ => match (args.lookup_parse("at")?, args.lookup_parse("since")?) {
+        _ => match (args.parse_key("at")?, args.parse_key("since")?) {
             (Some(at), _) => match state.keys_at(prefix, true, at) {
                 Ok(then) => {
                     then.prefix(prefix).try_for_each(|(key, row)| writeln!(shown, "{key} = {:?}", row.value))?
