@@ -8,7 +8,7 @@ use crate::acl::{self, Access, Authorizer, Resource};
 use crate::api::rollout::{HostState, Rollout, RolloutHost};
 use crate::http::server::document::Document;
 use crate::http::server::reply::Failure;
-use crate::http::server_call::{Reuse, seen};
+use crate::http::server_call::Reuse;
 use crate::http::{Outcome, ServerCall};
 use crate::state::folder::{ExpectedHost, FolderChange};
 use crate::state::{Key, State};
@@ -73,19 +73,19 @@ pub async fn check_canaries(call: &ServerCall, prefix: &Key, name: &str) -> Resu
         return Ok(());
     }
     let has_canary = |state: &State| state.draft(prefix, name).is_some_and(|draft| !draft.canary.is_empty());
-    let look = |state: &State, sight: &Authorizer| Ok::<_, Failure>(has_canary(state).then(|| seen(state, sight)));
+    let look = |state: &State, sight: &Authorizer| Ok::<_, Failure>(has_canary(state).then(|| sight.clone()));
     let looked = Box::pin(call.store.glance(&call.caller, &ReadOptions::default(), look)).await?;
-    let Some(seen) = looked.value.flatten() else { return Ok(()) };
-    let (prefix, name) = (prefix.clone(), name.to_owned());
-    // It visits the report of every host.
+    let Some(authorizer) = looked.value.flatten() else { return Ok(()) };
+    let (store, prefix, name) = (call.store.clone(), prefix.clone(), name.to_owned());
+    // It visits the report of every host, also those that have arrived while it waited for its turn.
     let check = move || {
-        let (state, authorizer) = &*seen;
+        let state = store.unchecked().here(State::clone);
         let Some(draft) = state.draft(&prefix, &name) else { return Ok(()) };
         let canaries = state.draft_rollout(draft, &|_| false);
         let Some(failed) = canaries.into_iter().find(|host| host.state == HostState::Failed) else { return Ok(()) };
         let publish = FolderChange::Publish { prefix, name: name.clone(), revision: draft.revision };
-        acl::permit(state, authorizer.rights(), &publish.into())?;
-        let RolloutHost { host, error, .. } = encode(failed, authorizer);
+        acl::permit(&state, authorizer.rights(), &publish.into())?;
+        let RolloutHost { host, error, .. } = encode(failed, &authorizer);
         let cure = "Correct the draft, or publish it with -force (?force)";
         Err(Failure::new(
             StatusCode::CONFLICT,
