@@ -6,7 +6,7 @@ use crate::support::{Agent, quorate, stderr};
 fn what_is_closed_stays_closed_and_every_answer_has_the_operators_headers() {
     let hcl = r#"http_config {
         block_endpoints = ["/v1/kv/secret", "/v1/event/"]
-        response_headers = { "X-Frame-Options" = "DENY", "Content-Type" = "text/html" }
+        response_headers = { "X-Frame-Options" = "DENY", "Content-Type" = "text/html", "X-Site" = "Zürich" }
     }"#;
     let agent = Agent::start(&["-dev", &format!("-hcl={hcl}")]);
     for (method, path, status) in [
@@ -22,6 +22,7 @@ fn what_is_closed_stays_closed_and_every_answer_has_the_operators_headers() {
         assert_eq!(answer.header("X-Frame-Options"), Some("DENY"), "{method} {path}");
     }
     assert_eq!(agent.get("/v1/kv/open").header("Content-Type"), Some("application/json"), "what it says itself counts");
+    assert_eq!(agent.get("/v1/kv/open").header("X-Site"), Some("Zürich"));
 }
 
 #[test]

@@ -39,8 +39,8 @@ impl Token {
 }
 
 fn header(secret: &str) -> Result<HeaderValue> {
-    let mut value =
-        HeaderValue::from_str(secret).map_err(|_| Error::Request("the token contains invalid characters".into()))?;
+    let mut value = HeaderValue::from_bytes(secret.as_bytes())
+        .map_err(|_| Error::Request("the token contains invalid characters".into()))?;
     value.set_sensitive(true);
     Ok(value)
 }

@@ -68,7 +68,7 @@ impl HttpFallback {
         body: Vec<u8>,
         token: &Secret,
     ) -> Result<Response<Bytes>, SyncError> {
-        let mut token = HeaderValue::try_from(&token.0)
+        let mut token = HeaderValue::from_bytes(token.0.as_bytes())
             .map_err(|_| SyncError::Denied("ACL not found: the token has a control character".into()))?;
         token.set_sensitive(true);
         let request =

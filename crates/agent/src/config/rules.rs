@@ -430,7 +430,8 @@ fn http_rules(read: &Read) -> Result<HttpRules> {
         }
         headers.insert(
             key,
-            HeaderValue::try_from(value).map_err(|_| wrong("contains characters that a header cannot contain"))?,
+            HeaderValue::from_bytes(value.as_bytes())
+                .map_err(|_| wrong("contains characters that a header cannot contain"))?,
         );
     }
     let cached = read.flag("http_config.use_cache", true);

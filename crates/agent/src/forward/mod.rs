@@ -246,7 +246,7 @@ impl Forwarder {
             world: world.clone(),
             identity: identity.clone(),
             node: name.into(),
-            name: HeaderValue::from_str(name).unwrap_or_else(|_| HeaderValue::from_static("agent")),
+            name: HeaderValue::from_bytes(name.as_bytes()).unwrap_or_else(|_| HeaderValue::from_static("agent")),
             pool: Pool::new(world, identity),
             members,
             links: Mutex::default(),

@@ -193,7 +193,7 @@ impl Fallback {
 
 fn moved(head: &Parts, path: &str) -> Response {
     let query = head.uri.query().map_or(String::new(), |query| format!("?{query}"));
-    let location = HeaderValue::try_from(format!("{path}{query}"));
+    let location = HeaderValue::from_bytes(format!("{path}{query}").as_bytes());
     let headers = location.into_iter().map(|location| (LOCATION, location)).collect();
     reply::empty(StatusCode::MOVED_PERMANENTLY, headers)
 }

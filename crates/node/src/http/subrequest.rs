@@ -29,7 +29,7 @@ impl Call {
         let (place, route) = route.ok_or_else(|| Failure::internal("bug: a subrequest has no route"))?;
         let request = Request::builder().method(method).uri(target).body(());
         let (mut head, ()) = request.map_err(|_| Failure::bad_request("The name is too long"))?.into_parts();
-        let token = HeaderValue::try_from(self.caller.token());
+        let token = HeaderValue::from_bytes(self.caller.token().as_bytes());
         head.headers.insert(TOKEN, token.map_err(|_| Failure::new(StatusCode::FORBIDDEN, "ACL not found"))?);
         let source = Source { peer: self.peer, connection: self.edge.budgets.forwarded(), is_charged: true };
         let incoming = Incoming::parse(route, head, source)?;

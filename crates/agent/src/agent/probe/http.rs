@@ -262,7 +262,7 @@ impl Message {
             let name = HeaderName::try_from(name).map_err(|_| wrong())?;
             // The check does not decide how the body is sent.
             if ![CONTENT_LENGTH, TRANSFER_ENCODING, TRAILER].contains(&name) {
-                headers.append(name, HeaderValue::try_from(value).map_err(|_| wrong())?);
+                headers.append(name, HeaderValue::from_bytes(value.as_bytes()).map_err(|_| wrong())?);
             }
         }
         for (name, value) in DEFAULTS {
@@ -289,7 +289,7 @@ impl Message {
         if self.body.is_empty() && [Method::POST, Method::PUT, Method::PATCH].contains(&self.method) {
             request.headers_mut().insert(CONTENT_LENGTH, 0.into());
         }
-        let host = HeaderValue::from_str(host).map_err(io::Error::other)?;
+        let host = HeaderValue::from_bytes(host.as_bytes()).map_err(io::Error::other)?;
         request.headers_mut().entry(HOST).or_insert(host);
         if let Some(user) = user {
             request.headers_mut().entry(AUTHORIZATION).or_insert(basic(user)?);

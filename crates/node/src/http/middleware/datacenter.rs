@@ -172,7 +172,7 @@ async fn forward(edge: &Edge, target: &str, mut incoming: Incoming, body: Body) 
     if wan.is_local_token(&edge.access, &gate::token(edge, query, &head.headers)) {
         remove_token(head)?;
     }
-    let text = |text: &str| HeaderValue::from_str(text).map_err(|error| Error::Bug(error.to_string()));
+    let text = |text: &str| HeaderValue::from_bytes(text.as_bytes()).map_err(|error| Error::Bug(error.to_string()));
     head.headers.entry(AGENT).or_insert(text(&edge.identity.name)?);
     head.headers.append(ORIGIN, text(&edge.identity.datacenter)?);
     let mut response = gate::carry(edge, &link, incoming, body).await;

@@ -206,7 +206,7 @@ pub fn add_default_token(edge: &Edge, head: &mut Parts) {
     if !named
         && !head.headers.contains_key(forward::AGENT)
         && borne(&head.headers).is_none()
-        && let Ok(token) = HeaderValue::try_from(edge.tokens.get(Purpose::Default))
+        && let Ok(token) = HeaderValue::from_bytes(edge.tokens.get(Purpose::Default).as_bytes())
     {
         head.headers.insert(TOKEN, token);
     }

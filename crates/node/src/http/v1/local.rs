@@ -422,7 +422,7 @@ fn health_answer(call: &Call, status: StatusCode, reason: String, body: &impl se
     let query = &call.query;
     let accepts = call.head.headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
     let text = query.text("format").is_some_and(|format| format == "text") || accepts.starts_with("text/plain");
-    let header = HeaderValue::try_from(&reason).unwrap_or_else(|_| HeaderValue::from_static("unknown"));
+    let header = HeaderValue::from_bytes(reason.as_bytes()).unwrap_or_else(|_| HeaderValue::from_static("unknown"));
     let mut response = match text {
         true => reply::text(status, reason),
         false => reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(body, call.style())),

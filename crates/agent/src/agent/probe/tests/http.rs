@@ -92,7 +92,8 @@ fn a_request_says_what_the_check_says() {
         let (address, heard) = answering(&world, &[("/", "HTTP/1.1 200 OK\r\n\r\n")]).await;
         let (status, output) = see(&world, get(&format!("http://joe:s%20e@{address}"))).await;
         assert_eq!((status, output), (Status::Passing, format!("HTTP GET http://joe:@{address}: 200 OK Output: ")));
-        let headers = [("X-A", "1"), ("x-a", "2"), ("Host", "web"), ("user-agent", "me"), ("content-length", "99")];
+        let headers =
+            [("X-A", "1"), ("x-a", "Zürich"), ("Host", "web"), ("user-agent", "me"), ("content-length", "99")];
         let asked = Target::Http {
             url: format!("http://{address}/?x=%20"),
             method: "PUT".into(),
@@ -116,7 +117,7 @@ fn a_request_says_what_the_check_says() {
         );
         // Names keep the spelling of the check.
         let second = format!(
-            "PUT /?x=%20 HTTP/1.1\n{common}\nConnection: close\nHost: web\nX-A: 1\nX-A: 2\ncontent-length: 10\n\
+            "PUT /?x=%20 HTTP/1.1\n{common}\nConnection: close\nHost: web\nX-A: 1\nX-A: Zürich\ncontent-length: 10\n\
              user-agent: me\n\nby a check"
         );
         assert_eq!(requests, [first, second]);
