@@ -198,9 +198,12 @@ fn as_http1(request: Request<Incoming>, ignores_authority: bool) -> Request<Body
 
 #[cfg(test)]
 mod tests {
+    use std::io;
+    use std::pin::Pin;
+    use std::task::Context;
     use std::time::Duration;
 
-    use tokio::io::AsyncWriteExt;
+    use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 
     use super::*;
     use crate::budget::Budgets;
@@ -256,20 +259,32 @@ mod tests {
         run.unwrap();
     }
 
+    /// Has nothing for so many reads, and then ends.
+    struct EndsAfter(u8);
+
+    impl AsyncRead for EndsAfter {
+        fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, _: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+            let Some(reads) = self.0.checked_sub(1) else { return Poll::Ready(Ok(())) };
+            self.0 = reads;
+            cx.waker().wake_by_ref();
+            Poll::Pending
+        }
+    }
+
     #[test]
     fn a_stream_that_is_accepted_as_its_connection_ends_is_freed() {
         let run = block_on(async |world| {
-            let ((mut near, far), (_stop, stopping)) = (tokio::io::duplex(1_000), watch::channel(false));
-            let headers = |id: u8, block: &[u8]| [&[0, 0, block.len() as u8, 1, 4, 0, 0, 0, id], block].concat();
             let (preface, settings) = (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", [0, 0, 0, 4, 0, 0, 0, 0, 0]);
-            // hyper ends the connection at a CONNECT with a content length.
-            let (get, connect) =
-                (headers(1, b"\x82\x86\x84\x01\x01a"), headers(3, b"\x02\x07CONNECT\x01\x01a\x5c\x011"));
-            near.write_all(&[&preface[..], &settings, &get, &connect].concat()).await.unwrap();
-            let (router, client) = (Arc::new(Large), client(&world));
-            let served = Box::pin(serve(world.clone(), router.clone(), stopping, client, Box::new(far), None));
-            world.timeout(Duration::from_secs(60), served).await.unwrap();
-            assert_eq!(Arc::strong_count(&router), 1);
+            let get = b"\0\0\x06\x01\x04\0\0\0\x01\x82\x86\x84\x01\x01a";
+            // With one of these, hyper meets the end in the poll in which it has accepted the stream.
+            for reads in 0..4 {
+                let sent = io::Cursor::new([&preface[..], &settings, get].concat()).chain(EndsAfter(reads));
+                let stream = Box::new(tokio::io::join(sent, tokio::io::sink()));
+                let (router, (_stop, stopping)) = (Arc::new(Large), watch::channel(false));
+                let served = Box::pin(serve(world.clone(), router.clone(), stopping, client(&world), stream, None));
+                world.timeout(Duration::from_secs(60), served).await.unwrap();
+                assert_eq!(Arc::strong_count(&router), 1, "after {reads} reads");
+            }
         });
         run.unwrap();
     }
