@@ -213,7 +213,8 @@ fn an_operator_sees_moves_the_lead_and_removes_a_server_from_any_server() {
     };
     let moved = agent.run(&["operator", "raft", "transfer-leader", &format!("-id={}", id(follower))]);
     assert!(moved.status.success(), "{}", support::stderr(&moved));
-    assert_eq!(cluster.leader(), follower);
+    // The new leader has answered, and the old one may not have heard of it yet.
+    wait_until("the old leader to follow", || cluster.leader() == follower);
     assert_eq!(
         agent.request("POST", "/v1/operator/raft/transfer-leader?id=00000000-0000-0000-0000-000000000001", b"").status,
         500
