@@ -2,11 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 import { promisify } from 'node:util';
 
 import { Agent } from './agent.js';
 import { Browser, until } from './browser.js';
+import { after, before } from './hooks.js';
 
 let browser;
 let server;

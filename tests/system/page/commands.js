@@ -5,10 +5,11 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
 import { Agent, session } from './agent.js';
 import { Browser, until } from './browser.js';
+import { after, before } from './hooks.js';
 
 let browser;
 let east;

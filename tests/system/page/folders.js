@@ -4,10 +4,11 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
 import { Agent } from './agent.js';
 import { Browser, until } from './browser.js';
+import { after, before } from './hooks.js';
 
 const EVIL = '<img src=x onerror="window.hacked=1">';
 /** A number of JavaScript would round these flags. */

@@ -5,10 +5,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
 import { Agent, freePort } from './agent.js';
 import { Browser, until } from './browser.js';
+import { after, before } from './hooks.js';
 import { PASSWORD, Vault } from './vault.js';
 
 const ROOT = '10000000-0000-4000-8000-000000000001';

@@ -1,10 +1,11 @@
 // The page changes only what its user has seen and meant. It loses no data, no rights and no typed text.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
 import { Agent, session } from './agent.js';
 import { Browser, until } from './browser.js';
+import { after, before } from './hooks.js';
 
 const TOKEN = '10000000-0000-4000-8000-000000000001';
 const AS_DRAFT = 'Store the change as a draft to publish later';

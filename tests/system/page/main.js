@@ -4,10 +4,11 @@
 // Every change must pass the tests whose names begin with "quick". `run` explains how to run only these.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
 import { Agent, fill, session } from './agent.js';
 import { Browser, sleep, until } from './browser.js';
+import { after, before } from './hooks.js';
 
 let browser;
 let agent;

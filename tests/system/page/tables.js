@@ -1,10 +1,11 @@
 // The tables with many rows: their order, filter and pages, and the worst failures first.
 
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { test } from 'node:test';
 
 import { Agent } from './agent.js';
 import { Browser, until } from './browser.js';
+import { after, before } from './hooks.js';
 
 let browser;
 let agent;
