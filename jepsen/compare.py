@@ -267,7 +267,7 @@ def measure(program, kind, span, directory):
                     # All kinds of locks get the same stops. The other clients go on until the last stop is over.
                     stops, end = (random.Random(counter), until) if number == 0 else (None, until + LONGEST_STOP)
                     own = (lock(ADDRESSES[(counter + number) % 3]), f"{place}/{counter}", stops, end, log)
-                    clients.append(multiprocessing.Process(target=client, args=own))
+                    clients.append(multiprocessing.get_context("fork").Process(target=client, args=own))
                     clients[-1].start()
         for process in clients:
             process.join()

@@ -7,7 +7,7 @@
     <dependency>
       <groupId>org.apache.dubbo</groupId>
       <artifactId>dubbo</artifactId>
-      <version>3.3.5</version>
+      <version>3.3.8</version>
     </dependency>
     <dependency>
       <groupId>org.apache.curator</groupId>
