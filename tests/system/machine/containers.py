@@ -9,7 +9,8 @@ import json
 import shutil
 from pathlib import Path
 
-from guest import ROOT, Guest
+from guest import ROOT, TIMEOUT, Guest
+from harness import wait_until
 from host import commands
 from image import build_image, image_files
 
@@ -55,7 +56,8 @@ def run_secure_cluster(guest: Guest) -> None:
     # The new network gets the next free range of addresses.
     guest.run(f"docker network create occupant && {up}")
     guest.wait_for(f"{status} | grep 'Everything is well' -A 2", "3 of 3 voters")
-    assert len(after := peers(guest, curl)) == 3 and not before & after, (before, after)
+    # The cluster serves before the membership has each new address.
+    wait_until("the new addresses", lambda: len(peers(guest, curl) - before) == 3, TIMEOUT, pause=2)
     assert guest.run(f"{SECURE} exec server3 quorate kv get greeting") == "hello"
     guest.run(f"{SECURE} down --volumes")
     print("after down and up, it is well again, with its data and three new addresses")
