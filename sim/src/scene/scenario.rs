@@ -73,6 +73,7 @@ pub const JEPSEN: &str = "jepsen";
 /// More scenarios with the same pace.
 const REPAIRS: &str = "repairs";
 const UPGRADES: &str = "upgrades";
+const MANAGED_UPGRADES: &str = "managed-upgrades";
 const TWO_DATACENTERS: &str = "two-datacenters";
 const HEALTHY_MAJORITY: &str = "healthy-majority";
 
@@ -668,6 +669,21 @@ pub const SCENARIOS: &[Scenario] = &[
         weight: 0,
     },
     Scenario {
+        name: MANAGED_UPGRADES,
+        about: "for `cargo jepsen`: the same upgrade in a cluster of init and join tokens, with the errands of `managed`",
+        nodes: Some(3),
+        features: &["agents"],
+        faults: &[Kind::Power, Kind::Kill, Kind::Partition, Kind::Transfer, Kind::Clock],
+        only: &["registers", "locks", "revocations"],
+        shape: |scene| {
+            real_processes(scene);
+            managed::shape(scene);
+            scene.agents = 2;
+        },
+        aim: patterns::upgrades,
+        weight: 0,
+    },
+    Scenario {
         name: TWO_DATACENTERS,
         about: "for `cargo jepsen`: a second datacenter with replicated keys and tokens, whose link is cut",
         nodes: Some(3),
@@ -776,7 +792,7 @@ impl Scenario {
 
     /// Whether its faults come more often than in a run without a name.
     pub fn is_focused(&self) -> bool {
-        let real = [JEPSEN, REPAIRS, UPGRADES, TWO_DATACENTERS, HEALTHY_MAJORITY];
+        let real = [JEPSEN, REPAIRS, UPGRADES, MANAGED_UPGRADES, TWO_DATACENTERS, HEALTHY_MAJORITY];
         !real.contains(&self.name)
             && ![SPEED, example::NAME, model::UNDER_FAULTS, managed::NAME, drills::NAME].contains(&self.name)
     }
