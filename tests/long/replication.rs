@@ -61,7 +61,8 @@ fn gap(cluster: &mut Cluster, witness: &Witness, number: usize) -> Duration {
 /// 1,000,000 keys, and a follower that is away until the leader has deleted the log that it needs.
 #[test]
 fn a_follower_that_was_away_catches_up_by_snapshot_while_writes_go_on() {
-    let mut cluster = Cluster::found();
+    // Without this setting, the leader keeps a log of half the data's size for a follower that is away.
+    let mut cluster = Cluster::found_with(&["-hcl=raft_trailing_logs = 100000"]);
     let leader = cluster.http(cluster.leader());
     let load = |clients: &str, keys: &str, count: &str, reads: &str| {
         let bench = Command::new(program())
@@ -76,7 +77,7 @@ fn a_follower_that_was_away_catches_up_by_snapshot_while_writes_go_on() {
     load("-clients=64", "-keys=1000000", "-count=1", "-reads=1");
     let away = cluster.follower();
     cluster.kill(away);
-    // Twice as much log as the leader keeps for a follower, and at least one checkpoint.
+    // Three times as much log as the leader keeps for a follower, and at least one checkpoint.
     load("-clients=64", "-keys=100000", "-count=300000", "-reads=0");
     let live: Vec<_> = cluster.agents.values().map(|agent| agent.http).collect();
 
