@@ -13,6 +13,7 @@ pub mod lasting;
 mod managed;
 mod model;
 mod patterns;
+mod real;
 pub mod scenario;
 mod script;
 mod shapes;

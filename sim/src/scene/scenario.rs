@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use quorate::limits;
 
-use super::shapes::{crowd, new_servers, real_processes};
-use super::{Scene, drills, etcd, example, imports, lasting, managed, model, patterns, small};
+pub use super::real::JEPSEN;
+use super::shapes::{crowd, new_servers};
+use super::{Scene, drills, etcd, example, imports, managed, model, patterns, real, small};
 use crate::nemesis::Kind;
 use crate::rng::Rng;
 use crate::workload::counters::Counters;
 use crate::workload::crowd::Crowd;
-use crate::workload::datacenters::{Datacenters, Procedures};
 use crate::workload::freshness::Freshness;
 use crate::workload::generated::Generated;
 use crate::workload::locks::Locks;
@@ -55,11 +55,8 @@ pub struct Scenario {
 /// Every workload plays, also those to come.
 const ALL: &[&str] = &[];
 
-/// The workloads that need nothing but HTTP and DNS of real processes.
-const REAL: &[&str] = &["registers", "locks", "watchers", "readers", "counters", "services", "members", "freshness"];
-
 /// The faults happen as they were drawn.
-const AS_DRAWN: fn(&mut Scene) = |_| {};
+pub(super) const AS_DRAWN: fn(&mut Scene) = |_| {};
 
 /// Faults of networks and machines that are over soon.
 const USUAL: &[Kind] =
@@ -67,15 +64,6 @@ const USUAL: &[Kind] =
 
 /// The scenario for measuring the simulator, at the pace of a run without a name.
 const SPEED: &str = "speed";
-
-/// The scenario of `cargo jepsen`. A real process needs some time between two faults.
-pub const JEPSEN: &str = "jepsen";
-/// More scenarios with the same pace.
-const REPAIRS: &str = "repairs";
-const UPGRADES: &str = "upgrades";
-const MANAGED_UPGRADES: &str = "managed-upgrades";
-const TWO_DATACENTERS: &str = "two-datacenters";
-const HEALTHY_MAJORITY: &str = "healthy-majority";
 
 /// Who plays where many nodes gossip: as few others as possible.
 const CROWD: &[&str] = &["registers", "crowd"];
@@ -601,114 +589,12 @@ pub const SCENARIOS: &[Scenario] = &[
         aim: AS_DRAWN,
         weight: 0,
     },
-    Scenario {
-        name: JEPSEN,
-        about: "the runs of `cargo jepsen`: three servers and a client agent, clients of Consul's API, and many faults",
-        nodes: Some(3),
-        features: &["agents"],
-        faults: &[
-            Kind::Power,
-            Kind::Kill,
-            Kind::Restart,
-            Kind::Leave,
-            Kind::Pause,
-            Kind::Partition,
-            Kind::Latency,
-            Kind::Loss,
-            Kind::Hold,
-            Kind::Trickle,
-            Kind::Freeze,
-            Kind::Sync,
-            Kind::Full,
-            Kind::Transfer,
-            Kind::Clock,
-        ],
-        only: REAL,
-        shape: real_processes,
-        aim: AS_DRAWN,
-        weight: 0,
-    },
-    Scenario {
-        name: REPAIRS,
-        about: "for `cargo jepsen`: disks fail and return wrong bytes, servers are replaced, and backups are restored",
-        nodes: Some(3),
-        features: &["agents"],
-        faults: &[
-            Kind::Power,
-            Kind::Brownout,
-            Kind::Outage,
-            Kind::Partition,
-            Kind::Stuck,
-            Kind::Fsync,
-            Kind::Eio,
-            Kind::Rot,
-            Kind::Misdirect,
-            Kind::Replace,
-            Kind::Destroy,
-            Kind::Move,
-            Kind::Grow,
-            Kind::Restore,
-        ],
-        only: REAL,
-        shape: |scene| {
-            real_processes(scene);
-            scene.spare = 1;
-        },
-        aim: AS_DRAWN,
-        weight: 0,
-    },
-    Scenario {
-        name: UPGRADES,
-        about: "for `cargo jepsen`: all nodes begin with the program in QUORATE_OLD, and are upgraded one by one",
-        nodes: Some(3),
-        features: &["agents"],
-        faults: &[Kind::Power, Kind::Kill, Kind::Partition, Kind::Transfer, Kind::Clock],
-        only: REAL,
-        shape: real_processes,
-        aim: patterns::upgrades,
-        weight: 0,
-    },
-    Scenario {
-        name: MANAGED_UPGRADES,
-        about: "for `cargo jepsen`: the same upgrade in a cluster of init and join tokens, with the errands of `managed`",
-        nodes: Some(3),
-        features: &["agents"],
-        faults: &[Kind::Power, Kind::Kill, Kind::Partition, Kind::Transfer, Kind::Clock],
-        only: &["registers", "locks", "revocations"],
-        shape: |scene| {
-            real_processes(scene);
-            managed::shape(scene);
-            scene.agents = 2;
-        },
-        aim: patterns::upgrades,
-        weight: 0,
-    },
-    Scenario {
-        name: TWO_DATACENTERS,
-        about: "for `cargo jepsen`: a second datacenter with replicated keys and tokens, whose link is cut",
-        nodes: Some(3),
-        features: &["agents", "acl", "datacenters"],
-        faults: &[Kind::Power, Kind::Kill, Kind::Pause, Kind::Partition, Kind::Latency, Kind::Loss, Kind::Transfer],
-        only: &["registers", "locks"],
-        shape: |scene| {
-            real_processes(scene);
-            let datacenters = scene.the::<Datacenters>();
-            (datacenters.others, datacenters.procedures) = (1, Procedures::default());
-        },
-        aim: AS_DRAWN,
-        weight: 0,
-    },
-    Scenario {
-        name: HEALTHY_MAJORITY,
-        about: "also for `cargo jepsen`: one server has a fault that never ends, and the other two must serve",
-        nodes: Some(3),
-        features: &["agents", lasting::FEATURE],
-        faults: &[Kind::Kill],
-        only: &["registers", "locks"],
-        shape: real_processes,
-        aim: AS_DRAWN,
-        weight: 0,
-    },
+    real::DEFAULT,
+    real::REPAIRS,
+    real::UPGRADES,
+    real::MANAGED_UPGRADES,
+    real::TWO_DATACENTERS,
+    real::HEALTHY_MAJORITY,
     Scenario {
         name: "encrypted",
         about: "servers share a key, and encrypt what they say to each other",
@@ -792,8 +678,7 @@ impl Scenario {
 
     /// Whether its faults come more often than in a run without a name.
     pub fn is_focused(&self) -> bool {
-        let real = [JEPSEN, REPAIRS, UPGRADES, MANAGED_UPGRADES, TWO_DATACENTERS, HEALTHY_MAJORITY];
-        !real.contains(&self.name)
+        !real::SCENARIOS.contains(self)
             && ![SPEED, example::NAME, model::UNDER_FAULTS, managed::NAME, drills::NAME].contains(&self.name)
     }
 

@@ -4,12 +4,8 @@ use std::time::Duration;
 
 use super::Scene;
 use crate::rng::Rng;
-use crate::workload::counters::Counters;
 use crate::workload::crowd::Crowd;
-use crate::workload::members::Members;
-use crate::workload::readers::Readers;
 use crate::workload::registers::Registers;
-use crate::workload::services::Services;
 use crate::world::entropy::Limits;
 
 /// So many nodes gossip, on a few hosts: an engine looks at each pair of hosts in every step.
@@ -26,17 +22,4 @@ pub fn crowd(scene: &mut Scene, nodes: u32) {
 pub fn new_servers(scene: &mut Scene) {
     scene.spare = if Rng::named(scene.seed, "two spares").chance(300) { 2 } else { 1 };
     scene.span = scene.span.max(Duration::from_secs(22));
-}
-
-/// A cluster and clients that one machine can run in real time.
-pub fn real_processes(scene: &mut Scene) {
-    (scene.agents, scene.the::<Members>().clients) = (1, 1);
-    scene.the::<Registers>().padding = 0;
-    scene.the::<Counters>().clients = 3;
-    scene.the::<Readers>().clients = 2;
-    scene.limits = Limits::Real;
-    scene.the::<Services>().programs = 2;
-    // fjall needs more time for a checkpoint than the simulated store.
-    scene.setup.checkpoint_every = scene.setup.checkpoint_every.max(Duration::from_secs(1));
-    (scene.spare, scene.jitter, scene.latency) = (0, 0, Duration::from_millis(5));
 }
