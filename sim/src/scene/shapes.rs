@@ -6,7 +6,6 @@ use super::Scene;
 use crate::rng::Rng;
 use crate::workload::crowd::Crowd;
 use crate::workload::registers::Registers;
-use crate::world::entropy::Limits;
 
 /// So many nodes gossip, on a few hosts: an engine looks at each pair of hosts in every step.
 pub fn crowd(scene: &mut Scene, nodes: u32) {
