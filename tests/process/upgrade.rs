@@ -3,6 +3,7 @@
 
 mod checkpoints;
 mod datacenters;
+mod drill;
 mod managed;
 
 use std::fs::{self, File};
@@ -18,8 +19,15 @@ use tempfile::TempDir;
 use crate::support::{Agent, free_port, request, stderr, stdout, value_of, wait_until};
 
 /// The releases, each with the format of its state.
-const VERSIONS: &[(&str, u8)] =
-    &[("d675fcd", 6), ("6d5a829", 7), ("58f2a5b", 8), ("1e0523f", 9), ("6f931a25", 10), ("96a0d3cc", 11)];
+const VERSIONS: &[(&str, u8)] = &[
+    ("d675fcd", 6),
+    ("6d5a829", 7),
+    ("58f2a5b", 8),
+    ("1e0523f", 9),
+    ("6f931a25", 10),
+    ("96a0d3cc", 11),
+    ("0.5.0", 12),
+];
 
 /// Access control as in `tests/upgrade/make`.
 const ACL: &str = r#"-hcl=acl { enabled = true, tokens {

@@ -31,12 +31,14 @@ def in_the_past() -> dict[str, str]:
 
 
 class Agent:
-    """It takes three ports from `port` on. Agents remember them, so they are below those that tests get."""
+    """It takes three ports from `port` on. Agents remember them, so they are below those that tests get.
 
-    def __init__(self, name: str, port: int, *flags: str, environment: dict[str, str] | None = None) -> None:
+    `name` is that of its directory, and of its node unless `node` says otherwise."""
+
+    def __init__(self, name: str, port: int, *flags: str, node: str = "", environment: dict[str, str] | None = None) -> None:
         self.dir, self.address, self.token = WORK / name, f"127.0.0.1:{port}", ""
         ports = f"http = {port}, server = {port + 1}, serf_lan = {port + 2}, dns = -1, https = -1, etcd = -1, zookeeper = -1"
-        common = [f"-node={name}", f"-data-dir={self.dir}", "-bind=127.0.0.1", f"-hcl=ports {{ {ports} }}, {SETTINGS}"]
+        common = [f"-node={node or name}", f"-data-dir={self.dir}", "-bind=127.0.0.1", f"-hcl=ports {{ {ports} }}, {SETTINGS}"]
         self.process = spawn(WORK / f"{name}.log", QUORATE, "agent", *common, *flags, env=environment)
 
     def call(self, method: str, path: str, body: object = None):
@@ -168,6 +170,45 @@ def write_two_datacenters() -> None:
     pack("datacenters", *(host.dir.name for host in hosts), *files)
 
 
+def write_followed_drill() -> None:
+    """A drill was recovered from the only server of dc1, and declared. A client agent and dc2 have followed it."""
+    past, checkpoints = in_the_past(), '-hcl=raft_snapshot_interval = "5s"'
+    original = Agent("original", 11900, "-init", "-serf-wan-port=11903", checkpoints, environment=past)
+    original.load_admin_token()
+
+    def join(name: str, port: int, kind: list[str], *flags: str) -> Agent:
+        join_token = original.run("join-token", "create", *kind).split()[0]
+        agent = Agent(name, port, f"-join-token={join_token}", *flags, environment=past)
+        agent.token = original.token
+        wait_until(f"the node {name}", lambda: agent.call("GET", f"health/node/{name}"))
+        return agent
+
+    neighbour = join("neighbour", 11910, ["-server", "-datacenter=dc2"], "-serf-wan-port=11913", checkpoints)
+    follower = join("follower", 11920, [])
+    # The label of this token stays, because nobody uses the token.
+    original.run("join-token", "create", "-server", "-datacenter=dc3")
+    wait_until("the key", lambda: neighbour.call("PUT", "kv/cluster?dc=dc1", b"original"))
+    wait_until("the stored members", (follower.dir / "gossip").read_text)
+    original.wait_for_checkpoint()
+    original.kill()
+
+    shutil.copytree(original.dir, WORK / "drill")
+    run(QUORATE, "operator", "raft", "recover", f"-data-dir={WORK / 'drill'}", "-keep=original", env=past)
+    drill = Agent("drill", 11930, "-serf-wan-port=11933", checkpoints, node="original", environment=past)
+    drill.token = original.token
+    wait_until("the recovery", lambda: drill.call("PUT", "kv/cluster", b"drill"))
+    drill.run("operator", "declare-successor")
+    for host in neighbour, follower:
+        url, headers = f"http://{host.address}/v1/kv/cluster?raw&dc=dc1", {"X-Consul-Token": drill.token}
+        wait_until(f"{host.dir.name} to follow", lambda url=url, headers=headers: send("GET", url, None, headers)[0] == b"drill")
+    wait_until("the way back", (follower.dir / "former-cluster").exists)
+    for server in drill, neighbour:
+        server.wait_for_checkpoint()
+    for host in drill, neighbour, follower:
+        host.kill()
+    pack("drill", "original", "drill", "neighbour", "follower")
+
+
 def write_evicted_request_id() -> None:
     """The first writer has set a key that has changed since. So many writers follow that only a hash of its id remains."""
     server = Agent("flooded", 11760, "-server", "-bootstrap", '-hcl=raft_snapshot_interval = "30s"')
@@ -196,7 +237,9 @@ def write_interrupted_restore() -> None:
     source.run("snapshot", "save", WORK / "large.snap")
     source.kill()
 
-    server = Agent("restoring", 11750, "-server", "-bootstrap", '-hcl=raft_snapshot_interval = "100ms"')
+    # A test replays the whole log.
+    settings = '-hcl=raft_snapshot_interval = "100ms", raft_trailing_logs = 1000'
+    server = Agent("restoring", 11750, "-server", "-bootstrap", settings)
     wait_until("the key", lambda: server.call("PUT", "kv/before", b"value"))
     wait_until("its own node", lambda: server.call("GET", "health/service/consul"))
     # Fewer entries than these prepare the restore.
@@ -212,5 +255,6 @@ def write_interrupted_restore() -> None:
 
 write_managed_cluster()
 write_two_datacenters()
+write_followed_drill()
 write_evicted_request_id()
 write_interrupted_restore()

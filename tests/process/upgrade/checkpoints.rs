@@ -52,6 +52,9 @@ fn the_checkpoints_of_a_release_have_rows_in_every_table() {
         if format >= 11 {
             archives.extend([("datacenters.tar.gz", "primary"), ("flooded.tar.gz", "flooded")]);
         }
+        if format >= 12 {
+            archives.extend([("drill.tar.gz", "drill"), ("drill.tar.gz", "neighbour")]);
+        }
         let filled = BTreeSet::from_iter(archives.into_iter().flat_map(|(ending, dir)| tables(version, ending, dir)));
         // A newer format has tables that the release did not know.
         if format == STATE_FORMAT {
