@@ -8,6 +8,7 @@ use quorate_model::{list, ok, status};
 use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
+use crate::replicas::WAN;
 use crate::testbed::{THREE, Testbed};
 use crate::{Checked, ensure};
 
@@ -238,4 +239,21 @@ pub async fn streamed_bodies(t: &Testbed) -> Checked {
     }
     statuses.sort_unstable();
     ensure!(statuses[0] == 200 && statuses[2] == 504, "restores through an agent get {statuses:?}")
+}
+
+/// An idle client agent probes less often. A server must not, whenever between two probes the link is cut (D2).
+pub async fn silent_datacenter_after_a_quiet_time(t: &Testbed) -> Checked {
+    const READ: &str = "GET /v1/catalog/nodes?dc=dc2";
+    const REMOTE: [&str; 3] = ["t1", "t2", "t3"];
+    t.found(&["s1"], &[WAN]).await?;
+    t.found(&REMOTE, &[]).await?;
+    for quiet in [20.0, 20.5, 21.0, 21.5] {
+        t.at("s1").soon(120.0, READ, status(200)).await?;
+        t.sleep(quiet).await;
+        t.cut(&["s1"], &REMOTE);
+        t.sleep(4.0).await;
+        t.at("s1").within(0.0, READ, Value::Null, status(500)).await?;
+        t.heal();
+    }
+    Ok(())
 }

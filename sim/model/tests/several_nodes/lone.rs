@@ -11,6 +11,7 @@ use futures_util::future::{join, join_all};
 use quorate_model::{Connection, Request, status};
 use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::testbed::{THREE, Testbed, ip};
 use crate::{Checked, ensure};
@@ -213,6 +214,26 @@ pub async fn new_etcd_watch_begins_after_acknowledged_writes(t: &Testbed) -> Che
     let events = messages.as_array().into_iter().flatten().filter_map(|message| message["result"]["events"].as_array());
     let revisions = Vec::from_iter(events.flatten().map(|event| &event["kv"]["mod_revision"]));
     ensure!(revisions == [&later["header"]["revision"]], "a new watch gets {messages}")
+}
+
+/// With a round trip for each, the last of many watches would miss the writes that its client has sent meanwhile.
+pub async fn etcd_watches_of_one_stream_catch_up_once(t: &Testbed) -> Checked {
+    const WATCHES: usize = 20;
+    t.found(&THREE, &["ports { etcd = 2379 }"]).await?;
+    let [leader, follower, _] = t.roles().await?;
+    t.set_links(&[leader], &[follower], Link::Slow(Duration::from_millis(10)));
+    let body = json!({"create_request": {"key": "YQ=="}}).to_string().repeat(WATCHES);
+    let head = format!("POST /v3/watch HTTP/1.1\r\nHost: {}\r\nContent-Length: {}", ip(follower), body.len());
+    let mut stream = t.world.net.connect(SocketAddr::new(ip(follower), 2379)).await.unwrap();
+
+    let (sent, mut response) = (t.now(), Vec::new());
+    stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
+    while String::from_utf8_lossy(&response).matches(r#""created":true"#).count() < WATCHES {
+        let read = stream.read_buf(&mut response).await.unwrap();
+        ensure!(read > 0, "the stream ends with {}", String::from_utf8_lossy(&response))?;
+    }
+    let took = t.now().since(sent);
+    ensure!((10..=30).contains(&took.as_millis()), "{WATCHES} watches begin after {took:?}")
 }
 
 /// `docs/internals/agents.md` lists the messages. A segment here is a write, so TCP's acknowledgements do not count.

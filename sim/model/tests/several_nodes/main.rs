@@ -142,7 +142,7 @@ cases! {
         rebuild_keeps_its_revocations_and_its_name;
     forward: requests_leave_a_bad_server lost_responses rolling_restart queries_survive_crashes
         relayed_requests relayed_waits
-        streamed_bodies;
+        streamed_bodies silent_datacenter_after_a_quiet_time;
     health: alias_of_a_dead_host maintenance_in_a_new_catalog registrations_over_an_outage;
     heavy: renewals_beside_a_heavy_entry lease_ends_behind_a_heavy_entry renewal_that_waits_for_a_heavy_entry;
     in_place: moves_that_are_refused move_with_crashes_and_restores;
@@ -154,7 +154,8 @@ cases! {
         lease_that_followed_the_backup lease_of_a_lost_cluster lease_after_a_recovery kubernetes_after_a_rebuild;
     locks: queue_of_a_lock many_leases leases_and_leaders remote_sessions;
     lone: lone_requests commits_reach_waiting_clients_at_once spare_follower_steps_in routine_renewals_cause_no_round
-        new_etcd_watch_begins_after_acknowledged_writes packets_of_an_idle_host idle_host_talks_to_one_server;
+        new_etcd_watch_begins_after_acknowledged_writes etcd_watches_of_one_stream_catch_up_once
+        packets_of_an_idle_host idle_host_talks_to_one_server;
     managed: join_tokens_that_admit_nobody certificate_of_a_client_agent init_replaces_no_cluster power_loss_during_init
         power_loss_during_a_join host_that_missed_a_new_key_and_the_first_server hosts_after_a_restore_and_a_rebuild
         init_beside_signs_of_a_cluster revoked_credentials_never_return absent_hosts_expire;
@@ -201,7 +202,7 @@ cases! {
     upgrade: features_wait_for_their_version backups_of_releases;
     views: views_have_the_bytes_of_servers watchers_share_a_delta delayed_deltas permissions_in_a_view
         views_change_their_server watchers_of_unchanged_rows queries_without_a_view;
-    writes: transactions_of_one_verb writes_without_a_change;
+    writes: transactions_of_one_verb writes_without_a_change canary_fails_while_a_publish_waits;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore
         events_between_pings watches_before_credentials
         watches_without_the_primary rights_of_open_connections default_token_at_a_server_that_lags;

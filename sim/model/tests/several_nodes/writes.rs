@@ -1,5 +1,6 @@
 //! A write has its effect by itself, and rules also judge one that changes no value.
 
+use futures_util::future::join;
 use quorate_model::{ok, status};
 use serde_json::{Value, json};
 
@@ -55,4 +56,21 @@ pub async fn writes_without_a_change(t: &Testbed) -> Checked {
 
     // A draft writes no key yet, but it takes none that could not be published.
     client.refuses("PUT /v1/folder/content/", json!({"Draft": "d", "Set": [{"Key": ""}]}), "key").await
+}
+
+/// The check of the canaries is background work, which can wait for seconds.
+pub async fn canary_fails_while_a_publish_waits(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    let (client, machine) = (t.at("s1"), t.machine("s1"));
+    let draft = json!({"Draft": "d", "Canary": "Host == h", "Set": [{"Key": "f/a", "Value": "MQ=="}]});
+    let revision = client.put("/v1/folder/content/f/", draft).await?["Revision"].clone();
+    let publish = format!("PUT /v1/folder/draft/f/?name=d&revision={revision}");
+    let report = machine.with_busy_threads(async {
+        t.sleep(1.0).await;
+        client
+            .put("/v1/folder/report/f/", json!({"Host": "h", "Revision": revision, "Draft": "d", "Error": "no"}))
+            .await
+    });
+    let (reported, refused) = join(report, client.refuses(&publish, Value::Null, "has failed on")).await;
+    reported.and(refused)
 }

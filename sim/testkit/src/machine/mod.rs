@@ -46,7 +46,11 @@ pub struct Machine {
     tasks: Mutex<Vec<AbortHandle>>,
     /// While polls are recorded: where the task of each one was spawned.
     polls: Arc<Mutex<Option<Vec<Arc<Backtrace>>>>>,
+    /// While its threads for blocking work are busy: the work that waits for them.
+    backlog: Mutex<Option<Vec<BlockingWork>>>,
 }
+
+type BlockingWork = Box<dyn FnOnce() + Send>;
 
 impl Site {
     /// A site without machines, and the runtime that moves its clock.
@@ -70,8 +74,9 @@ impl Site {
 
     /// A machine with an empty disk.
     pub fn machine(self: &Arc<Self>, ip: IpAddr) -> (Arc<Machine>, World) {
-        let (clock_offset, memory_used, resumes, tasks, polls) = Default::default();
-        let own = Arc::new(Machine { site: self.clone(), ip, clock_offset, memory_used, resumes, tasks, polls });
+        let (clock_offset, memory_used, resumes, tasks, polls, backlog) = Default::default();
+        let site = self.clone();
+        let own = Arc::new(Machine { site, ip, clock_offset, memory_used, resumes, tasks, polls, backlog });
         let (clock, net, entropy, spawn) = (own.clone(), own.clone(), self.entropy.clone(), own.clone());
         (own, World { clock, net, disk: Arc::new(MemoryDisk::default()), entropy, spawn })
     }
@@ -118,6 +123,15 @@ impl Site {
 impl Machine {
     pub fn pause(&self, time: Duration) {
         self.resumes.store((self.now() + time).0, Relaxed);
+    }
+
+    /// Lets its blocking work wait until `meanwhile` has ended. Its tasks go on.
+    pub async fn with_busy_threads<T>(&self, meanwhile: impl Future<Output = T>) -> T {
+        *hold(&self.backlog) = Some(Vec::new());
+        let result = meanwhile.await;
+        let backlog = hold(&self.backlog).take();
+        backlog.into_iter().flatten().for_each(|work| work());
+        result
     }
 
     pub fn record_polls(&self) {
@@ -204,7 +218,10 @@ impl Spawn for Machine {
         Box::new(Spawned(task))
     }
 
-    fn blocking(&self, work: Box<dyn FnOnce() + Send>) {
+    fn blocking(&self, work: BlockingWork) {
+        if let Some(backlog) = &mut *hold(&self.backlog) {
+            return backlog.push(work);
+        }
         work();
     }
 
