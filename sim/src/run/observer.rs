@@ -35,6 +35,8 @@ const TOGETHER: Duration = Duration::from_secs(60);
 
 /// Queries that wait at an idle server: each agent waits for changes of its services and of its checks.
 const AGENT_WAITS: u64 = 2;
+/// One query can have two waits. For example, a match of intentions waits for its destination, and for `*`.
+const WAITS_FOR_CACHED: usize = 2;
 /// Every server has a task for changes of rights, because its cluster can turn access control on.
 const FOLLOWS_RIGHTS: usize = 1;
 /// Tasks that a server has when nobody asks it for anything; for gossip, for each other server, and for each client agent, which waits
@@ -215,7 +217,9 @@ async fn let_go(world: &World, nodes: &[Arc<Node>], cached: usize) -> Result<(),
         // First the queries, because asking for them takes a connection. The agents of hosts without a server wait at servers.
         while node.is_server() {
             let waits = blocked(world, node).await;
-            let others = AGENT_WAITS as usize * agents + usize::from(node.setup.access || node.setup.managed) + cached;
+            let others = AGENT_WAITS as usize * agents
+                + usize::from(node.setup.access || node.setup.managed)
+                + WAITS_FOR_CACHED * cached;
             if waits.is_some_and(|waits| waits <= AGENT_WAITS + others as u64) {
                 break;
             }
