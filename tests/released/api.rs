@@ -308,13 +308,14 @@ released! {
         UNKNOWN_SERVICE name_taken no_config_entry no_ttl nothing_to_delete }
     items [quorate_api::api::problem, quorate::api::problem, quorate_client::api::problem, quorate_node::api::problem,
         quorate::client::api::problem, quorate_node::client::api::problem] { BackupFile CertificateExpiry Diagnosis
-        NodeDetails Problem ScheduledBackups }
+        NodeDetails Problem RunningRotation ScheduledBackups }
     fields [quorate_api::api::problem::BackupFile] { name size time }
     fields [quorate_api::api::problem::CertificateExpiry] { expiration_time name renewed }
     fields [quorate_api::api::problem::Diagnosis] { details nodes omitted problems }
-    fields [quorate_api::api::problem::NodeDetails] { backups certificates node }
+    fields [quorate_api::api::problem::NodeDetails] { backups certificates node rotation }
     fields [quorate_api::api::problem::Problem] { age_seconds cause cure kind node severity subject summary transient }
-    fields [quorate_api::api::problem::ScheduledBackups] { directory encrypted files interval }
+    fields [quorate_api::api::problem::RunningRotation] { hosts hosts_done waiting_for }
+    fields [quorate_api::api::problem::ScheduledBackups] { directory encrypted files interval outdated }
     items [quorate_api::api::query, quorate::api::query, quorate_client::api::query, quorate_node::api::query,
         quorate::client::api::query, quorate_node::client::api::query] { Created Dns Execution Explanation Failover
         NAME_PREFIX Origin Query Service Target Template }
@@ -354,13 +355,14 @@ released! {
     fields [quorate_api::api::rollout::RolloutHost] { draft error host prefix revision state time }
     items [quorate_api::api::rotation, quorate::api::rotation, quorate_client::api::rotation,
         quorate_node::api::rotation, quorate::client::api::rotation, quorate_node::client::api::rotation] { AdminToken
-        RotatedSecret RotationRequest RotationStatus RotationStep }
+        FormerCaStatus RotatedSecret RotationRequest RotationStatus RotationStep }
     fields [quorate_api::api::rotation::AdminToken] { accessor_id replaces_caller secret_id }
+    fields [quorate_api::api::rotation::FormerCaStatus] { fingerprint name overlap_end rejected_by root_rejected_by }
     variants [quorate_api::api::rotation::RotatedSecret] { Ca Gossip Hosts Mesh }
     fields [quorate_api::api::rotation::RotationRequest] { certificate compromised dry_run key overlap secrets
         self_signed }
-    fields [quorate_api::api::rotation::RotationStatus] { ca compromised hosts hosts_done id leaked locked_out
-        overlap_end primary remaining secrets step waiting_for }
+    fields [quorate_api::api::rotation::RotationStatus] { admin_tokens ca compromised datacenters former_cas hosts
+        hosts_done id leaked locked_out overlap_end primary remaining root_rejected_by secrets step waiting_for }
     variants [quorate_api::api::rotation::RotationStep] { Done Retire Trust Use }
     items [quorate_api::api::session, quorate::api::session, quorate_client::api::session, quorate_node::api::session,
         quorate::client::api::session, quorate_node::client::api::session] { Behavior Created NewSession SERF_HEALTH

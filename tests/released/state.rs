@@ -285,8 +285,8 @@ released! {
     items [quorate_state::state::enrollment, quorate_node::state::enrollment] { CaRow Change HostRow JoinTokenRow
         NewHost SecretHash }
     all_fields [quorate_state::state::enrollment::CaRow] { admin certificate key }
-    variants [quorate_state::state::enrollment::Change] { CreateToken ExpireHost Init Join RevokeHost RevokeToken Roll
-        Rotate }
+    variants [quorate_state::state::enrollment::Change] { CreateToken ExpireHost Init Internal Join RevokeHost
+        RevokeToken Roll Rotate }
     unchecked_all_fields [quorate_state::state::enrollment::Change::CreateToken] { now token }
     unchecked_all_fields [quorate_state::state::enrollment::Change::ExpireHost] { accessor name }
     unchecked_all_fields [quorate_state::state::enrollment::Change::Join] { host replaces token }

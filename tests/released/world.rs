@@ -73,7 +73,7 @@ released! {
         read_all read_link remove remove_dir rename symlink sync_dir }
     unchecked_members [quorate_world::world::Entropy] { below call_fault computation_time fault_at fill portion timeout
         u64 uuid }
-    variants [quorate_world::world::FaultPoint] { AuthorizedWrite CacheRefresh DnsResponse EtcdLockWait
+    variants [quorate_world::world::FaultPoint] { AuthorizedWrite Budget CacheRefresh DnsResponse EtcdLockWait
         ForwardedResponse HeavyEntry LeaderProposal LeaderProposalResult LeaderResponse LeafCertificate LockWait
         Proposal ProposalResult PushPart QueryRegistration QueryWait ReadRound Renewal ReplicaBatch ReplicaResult
         SharedList SharedQuery SnapshotInstall SnapshotResult StreamWait Subscription SyncComparison SyncResult
@@ -95,13 +95,13 @@ released! {
     all_variants [quorate_world::world::OpenMode] { Create Read Write }
     all_variants [quorate_world::world::Pool] { Background Workers }
     fields [quorate_world::world::Problem] { age cause is_transient kind reports subject }
-    variants [quorate_world::world::ProblemKind] { AwaitingRestore BackupFailed CertificateExpired CertificateExpiring
-        CertificateUnusable ClockSkew ConnectionClosed ConnectionRejected DataDiffers DiskLow DnsDenied HandshakeFailed
-        HostMissing IdConflict ImportStalled ImportUnfinished JoinFailed LimitNear LimitReached LocksDelayed LoginsFail
-        MemberFailed MemberSilent MetricsFailed MoveUnfinished NoLeader NoServer NotAdmitted Overloaded PeerRefused
-        RenewalFailed ReplicationFailed RolloutFailed SecretsLost ServerLags ServerUnreachable SettingConflict
-        SyncRefused TaskFailing UdpBlocked UnknownToken UnsafeSetting UpgradeUnfinished WriteFailed WritesFail
-        WrongPassword }
+    variants [quorate_world::world::ProblemKind] { AnonymousDenied AwaitingRestore BackupFailed CertificateExpired
+        CertificateExpiring CertificateUnusable ClockSkew ClusterChanged ConnectionClosed ConnectionRejected DataDiffers
+        DiskLow DnsDenied HandshakeFailed HostMissing IdConflict ImportStalled ImportUnfinished JoinFailed LimitNear
+        LimitReached LocksDelayed LoginsFail MemberFailed MemberSilent MetricsFailed MoveUnfinished NoLeader NoServer
+        NotAdmitted Overloaded PeerRefused PermissionDenied ReloadFailed RenewalFailed ReplicationFailed RolloutFailed
+        SecretsLost ServerLags ServerUnreachable SettingConflict SyncRefused TaskFailing UdpBlocked UnknownToken
+        UnsafeSetting UpgradeUnfinished WriteFailed WritesFail WrongPassword }
     members [quorate_world::world::ProblemKind] { ALL cure name severity summary }
     members [quorate_world::world::Problems] { list sweep }
     unchecked_members [quorate_world::world::Problems] { observe replace report resolve }
