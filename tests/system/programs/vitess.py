@@ -1,5 +1,7 @@
 """Vitess's suite for topology servers passes with each of its drivers: for Consul, etcd and ZooKeeper, on one cluster.
 
+QUORATE should name an optimized program.
+
 Sources: vitess
 Build: go vet -C vitess
 Build: go test -C vitess -vet=off -c -o "$BUILT/tests"
