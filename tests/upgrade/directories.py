@@ -39,6 +39,7 @@ class Agent:
         self.dir, self.address, self.token = WORK / name, f"127.0.0.1:{port}", ""
         ports = f"http = {port}, server = {port + 1}, serf_lan = {port + 2}, dns = -1, https = -1, etcd = -1, zookeeper = -1"
         common = [f"-node={node or name}", f"-data-dir={self.dir}", "-bind=127.0.0.1", f"-hcl=ports {{ {ports} }}, {SETTINGS}"]
+        self.environment = environment
         self.process = spawn(WORK / f"{name}.log", QUORATE, "agent", *common, *flags, env=environment)
 
     def call(self, method: str, path: str, body: object = None):
@@ -60,6 +61,14 @@ class Agent:
 
     def load_admin_token(self) -> None:
         self.token = re.search("TOKEN='(.*)'", wait_until("admin.env", (self.dir / "admin.env").read_text))[1]
+
+    def admit(self, name: str, port: int, kind: list[str], *flags: str) -> "Agent":
+        """Starts a host with the clock of this server, and a new join token. `kind` has the flags of that token."""
+        join_token = self.run("join-token", "create", *kind).split()[0]
+        agent = Agent(name, port, f"-join-token={join_token}", *flags, environment=self.environment)
+        agent.token = self.token
+        wait_until(f"the node {name}", lambda: agent.call("GET", f"health/node/{name}"))
+        return agent
 
     def kill(self) -> None:
         self.process.kill()
@@ -110,20 +119,13 @@ def write_two_datacenters() -> None:
     primary = Agent("primary", 11800, "-init", "-serf-wan-port=11803", "-https-port=11804", checkpoints, environment=past)
     primary.load_admin_token()
 
-    def join(name: str, port: int, kind: list[str], *flags: str) -> Agent:
-        join_token = primary.run("join-token", "create", *kind).split()[0]
-        agent = Agent(name, port, f"-join-token={join_token}", *flags, environment=past)
-        agent.token = primary.token
-        wait_until(f"the node {name}", lambda: agent.call("GET", f"health/node/{name}"))
-        return agent
-
     def context(*arguments: object) -> None:
         run(QUORATE, "context", *arguments, env=os.environ | {"QUORATE_CONTEXTS": str(WORK / "contexts.json")})
 
-    secondary = join("secondary", 11810, ["-server", "-datacenter=dc2"], "-serf-wan-port=11813", checkpoints)
-    member = join("member", 11820, [])
-    revoked_client = join("revoked-client", 11830, [])
-    revoked_server = join("revoked-server", 11840, ["-server"], "-serf-wan-port=11843")
+    secondary = primary.admit("secondary", 11810, ["-server", "-datacenter=dc2"], "-serf-wan-port=11813", checkpoints)
+    member = primary.admit("member", 11820, [])
+    revoked_client = primary.admit("revoked-client", 11830, [])
+    revoked_server = primary.admit("revoked-server", 11840, ["-server"], "-serf-wan-port=11843")
 
     # The hosts that will be revoked take part in the rotations, so only the roll can keep them out.
     shutil.copy(primary.dir / "tls/ca.pem", WORK / "first-ca.pem")
@@ -176,15 +178,8 @@ def write_followed_drill() -> None:
     original = Agent("original", 11900, "-init", "-serf-wan-port=11903", checkpoints, environment=past)
     original.load_admin_token()
 
-    def join(name: str, port: int, kind: list[str], *flags: str) -> Agent:
-        join_token = original.run("join-token", "create", *kind).split()[0]
-        agent = Agent(name, port, f"-join-token={join_token}", *flags, environment=past)
-        agent.token = original.token
-        wait_until(f"the node {name}", lambda: agent.call("GET", f"health/node/{name}"))
-        return agent
-
-    neighbour = join("neighbour", 11910, ["-server", "-datacenter=dc2"], "-serf-wan-port=11913", checkpoints)
-    follower = join("follower", 11920, [])
+    neighbour = original.admit("neighbour", 11910, ["-server", "-datacenter=dc2"], "-serf-wan-port=11913", checkpoints)
+    follower = original.admit("follower", 11920, [])
     # The label of this token stays, because nobody uses the token.
     original.run("join-token", "create", "-server", "-datacenter=dc3")
     wait_until("the key", lambda: neighbour.call("PUT", "kv/cluster?dc=dc1", b"original"))
