@@ -9,10 +9,11 @@ use std::alloc::{GlobalAlloc, Layout};
 use std::ffi::{c_int, c_long, c_void};
 use std::ptr;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use mimalloc::MiMalloc;
-use quorate_world::internal::{Heap, reserve_heap};
+use quorate_world::world::real::heap::{Heap, reserve_heap};
 
 /// The options of mimalloc for a [`Heap`], by their numbers in `mi_option_e`.
 const HEAP_OPTIONS: [(c_int, c_long); 3] = [

@@ -5,10 +5,7 @@
 
 #[doc(hidden)]
 pub mod cli;
-mod compat;
-mod internals;
-#[doc(hidden)]
-pub mod limits;
+mod limits;
 mod proxy;
 
 pub use quorate_api::api;
@@ -34,6 +31,3 @@ pub mod config {
 pub mod node {
     pub use quorate_node::node::{Ask, Event, Node, OpenCheckpoint, check, start, start_with};
 }
-
-#[doc(hidden)]
-pub use {compat::*, internals::*};

@@ -13,15 +13,16 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use faulty_checkpoint::{Checkpoint, Platter, SimCheckpoint};
 use proptest::prelude::*;
 use quorate::error::{Error, Result};
-use quorate::storage::checkpoint::{CheckpointRow, FjallCheckpoint, MemoryCheckpoint};
-use quorate::storage::{CURE, CheckpointStore};
 use quorate::world::{World, real};
+use quorate_cluster::storage::checkpoint::{CheckpointRow, FjallCheckpoint, MemoryCheckpoint};
+use quorate_cluster::storage::{CURE, CheckpointStore};
 use quorate_testkit::rng::Rng;
 use quorate_testkit::time::Yielding;
 use tempfile::TempDir;
+
+use faulty_checkpoint::{Checkpoint, Platter, SimCheckpoint};
 
 // --- The contract ----------------------------------------------------------------------------------------------------
 

@@ -5,6 +5,5 @@ mod checkpoint;
 mod locks;
 mod openapi;
 mod process;
-mod released;
 mod support;
 mod tidy;

@@ -29,15 +29,11 @@ const LAYERS: &[(&str, &[&str])] = &[
             "visits",
             "opaque",
             "probe",
-            "internal",
         ],
     ),
-    ("crates/world", &["limits", "world", "tls", "internal"]),
-    ("crates/api", &["limits", "text", "steps", "pattern", "hcl", "api", "filter", "validate", "internal", "compat"]),
-    (
-        "crates/state",
-        &["limits", "state", "archive", "convert", "prepared_query", "acl", "import", "internal", "compat"],
-    ),
+    ("crates/world", &["limits", "world", "tls"]),
+    ("crates/api", &["limits", "text", "steps", "pattern", "hcl", "api", "filter", "validate"]),
+    ("crates/state", &["limits", "state", "archive", "convert", "prepared_query", "acl", "import"]),
     (
         "crates/cluster",
         &[
@@ -53,8 +49,6 @@ const LAYERS: &[(&str, &[&str])] = &[
             "validation",
             "store",
             "backstop",
-            "internal",
-            "compat",
         ],
     ),
     (
@@ -71,49 +65,14 @@ const LAYERS: &[(&str, &[&str])] = &[
             "login",
             "backup",
             "replication",
-            "internal",
-            "compat",
         ],
     ),
-    (
-        "crates/node",
-        &[
-            "limits",
-            "lineage",
-            "serve",
-            "dns",
-            "http",
-            "etcd",
-            "zookeeper",
-            "enrollment",
-            "fork",
-            "node",
-            "internal",
-            "compat",
-        ],
-    ),
-    (".", &["allocator", "internals", "limits", "proxy", "cli", "compat", "main"]),
+    ("crates/node", &["limits", "lineage", "serve", "dns", "http", "etcd", "zookeeper", "enrollment", "fork", "node"]),
+    (".", &["allocator", "limits", "proxy", "cli", "main"]),
 ];
 
 /// The modules of `crates/node` that are no protocol.
-const AROUND_PROTOCOLS: &[&str] = &["limits", "lineage", "serve", "enrollment", "fork", "node", "internal", "compat"];
-
-/// The modules of `src/compat.rs`, which are for other programs.
-const MOVED: &[&str] = &[
-    "access",
-    "agent",
-    "carry",
-    "dns",
-    "exec",
-    "http",
-    "queries",
-    "registration",
-    "rights",
-    "shown",
-    "telemetry",
-    "ui",
-    "watches",
-];
+const AROUND_PROTOCOLS: &[&str] = &["limits", "lineage", "serve", "enrollment", "fork", "node"];
 
 /// The folders with the sources of the product.
 const PRODUCT: [&str; 2] = ["src", "crates"];
@@ -194,8 +153,8 @@ fn imports_point_one_way() {
                 wrong.push(format!("{file}: module `{module}` is not in LAYERS"));
                 continue;
             };
-            let above = [&layers[level + 1..], if *folder == "." { MOVED } else { &[] }].concat();
-            wrong.extend(imports(&text, &above).iter().map(|name| format!("{file}: must not import `{name}`")));
+            let above = &layers[level + 1..];
+            wrong.extend(imports(&text, above).iter().map(|name| format!("{file}: must not import `{name}`")));
         }
     }
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
@@ -328,27 +287,6 @@ fn the_binary_codec_is_named_in_one_file() {
         .map(|(file, _)| file)
         .collect();
     assert_eq!(named, ["crates/base/src/codec.rs"]);
-}
-
-/// A function that replaces a released one gets a name of its own, and not the old name with a suffix.
-#[test]
-fn only_adapters_end_in_typed_or_guarded() {
-    let mut wrong = Vec::new();
-    for (file, text) in product_files() {
-        if module(&file) == Some("compat") || file.contains("/tests") {
-            continue;
-        }
-        let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or("");
-        for (number, line) in product.lines().enumerate() {
-            let code = line.split("//").next().unwrap_or("");
-            for name in code.split(|c: char| !c.is_alphanumeric() && c != '_') {
-                if (name.ends_with("_typed") || name.ends_with("_guarded")) && !name.starts_with("is_") {
-                    wrong.push(format!("{file}:{}: {name}", number + 1));
-                }
-            }
-        }
-    }
-    assert!(wrong.is_empty(), "use a plain name, private or in `internal`:\n{}", wrong.join("\n"));
 }
 
 /// The libraries that cargo builds for these kinds of dependencies, each with its features.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group};
-use quorate::state::{Command, Entry, Key, LogTime, State};
+use quorate_state::state::{Command, Entry, Key, LogTime, State};
 
 fn set(key: u64, value: &Bytes) -> Entry {
     let key = Key::from(format!("bench/{key:012}").as_str());

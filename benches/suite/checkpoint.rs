@@ -1,9 +1,9 @@
 //! Measures the checkpoint in fjall: writing changed rows, and loading all rows.
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group};
-use quorate::storage::CheckpointStore;
-use quorate::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
 use quorate::world::real;
+use quorate_cluster::storage::CheckpointStore;
+use quorate_cluster::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
 
 const META: &[u8] = b"meta";
 

@@ -5,7 +5,7 @@
 use libfuzzer_sys::fuzz_target;
 use quorate::codec;
 use quorate::config::JoinToken;
-use quorate_agent::internal::InitFile;
+use quorate_agent::config::enrollment::init_file::InitFile;
 
 fuzz_target!(|bytes: &[u8]| {
     let _bound = quorate_fuzz::Bound::CODEC.enforce(bytes.len());

@@ -24,10 +24,11 @@ use quorate::world::World;
 use tokio::sync::Notify;
 use uuid::Uuid;
 
-pub use self::setup::{Autopilot, Edit, KEY, MANAGEMENT, Setup, Timeouts, WAN_TIMING, apply_edits};
 use crate::event;
 use crate::world::primitives::{Primitives, Time};
 use crate::world::{Image, Machine, hold};
+
+pub use self::setup::{Autopilot, Edit, KEY, MANAGEMENT, Setup, Timeouts, WAN_TIMING, apply_edits};
 
 /// Where nodes keep everything.
 pub const DATA: &str = "/data";
@@ -99,7 +100,7 @@ impl Preparation {
                 let written = small::replace(world, &Path::new(DATA).join(path), |_| bytes).await;
                 written.map_err(|error| Error::io(format!("cannot write {path}"), &error))
             }
-            Preparation::Unfollow => quorate::internal::unfollow(world, Path::new(DATA)).await.map(drop),
+            Preparation::Unfollow => quorate::fork::former::unfollow(world, Path::new(DATA)).await.map(drop),
         }
     }
 }

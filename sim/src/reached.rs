@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use quorate::world::FaultPoint;
-use quorate_base::internal::Probe;
+use quorate_base::probe::Probe;
 use quorate_model::obligations::{self, Counts, Item, Kind, Origin};
 
 // The probes that the simulator asks for by name.

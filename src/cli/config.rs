@@ -4,13 +4,13 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::{Args, Subcommand};
+use quorate_api::hcl;
 use serde_json::{Value, json};
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
 use super::output::API_INDENT;
 use crate::api::config_entry::ConfigEntry;
-use crate::hcl;
 
 /// Manages config entries, the cluster-wide settings of the service mesh
 #[derive(Subcommand)]

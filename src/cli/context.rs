@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use quorate_api::text;
 use quorate_base::sync::MutexExt;
 use quorate_client::hidden::HiddenResults;
-use quorate_world::internal::systemd::is_journal;
+use quorate_world::world::real::systemd::is_journal;
 
 use super::agent::JOIN_TOKEN;
 use super::journal::Prioritized;

@@ -11,6 +11,8 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use hyper::{Method, StatusCode};
 use indicatif::ProgressBar;
+use quorate_agent::telemetry::log::timestamp;
+use quorate_cluster::storage::small;
 use serde_json::json;
 
 use super::context::Context;
@@ -18,8 +20,6 @@ use super::http_flags::HttpFlags;
 use crate::api::duration::GoDuration;
 use crate::client::http::{Http, Request};
 use crate::limits;
-use crate::storage::small;
-use quorate_agent::telemetry::log::timestamp;
 
 /// Records an agent's settings, metrics and log in an archive for a bug report
 ///

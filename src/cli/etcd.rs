@@ -6,11 +6,11 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use quorate_state::state::migration::Protocol;
+use quorate_world::tls::Files;
 
 use super::context::Context;
 use super::migration::{self, Endpoint, EtcdSource, Flags, Login};
 use crate::client::address::Address;
-use crate::tls::Files;
 
 #[derive(Subcommand)]
 pub enum Etcd {

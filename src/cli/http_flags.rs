@@ -9,7 +9,8 @@ use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use clap::Args;
-use quorate_client::internal::HttpExt;
+use quorate_world::tls;
+use quorate_world::tls::{Certificates, Files, Trust};
 
 use super::context::Context;
 use super::contexts::file::{self, Chosen, Saved};
@@ -17,7 +18,6 @@ use super::target::{Effect, Scope};
 use crate::client::address::Address;
 use crate::client::http::Http;
 use crate::client::kv::{Consistency, ReadOptions};
-use crate::tls::{self, Certificates, Files, Trust};
 
 pub(super) const DEFAULT_ADDRESS: &str = "127.0.0.1:8500";
 pub(super) const CONTEXT_VARIABLE: &str = "QUORATE_CONTEXT";

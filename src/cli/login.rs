@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
+use quorate_cluster::storage::small;
 use serde_json::json;
 
 use super::context::Context;
@@ -18,7 +19,6 @@ use crate::api::login as api;
 use crate::api::phrase::ACL_NOT_FOUND;
 use crate::client::acl::Client;
 use crate::error::Error;
-use crate::storage::small;
 
 /// Logs in with a JWT or in a browser, and writes the new ACL token to a file or a context
 #[derive(Args)]

@@ -4,13 +4,13 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use quorate_base::coordinate::Coordinate;
 use serde_json::json;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
 use crate::api::coordinate::{Datacenter, Place};
 use crate::client::path::Path;
-use crate::coordinate::Coordinate;
 
 /// Estimates the round-trip time between two nodes
 ///

@@ -5,7 +5,7 @@
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
-use quorate_agent::internal::push_escaped;
+use quorate_agent::telemetry::escape::push_escaped;
 
 use super::context::{Context, SharedWriter};
 

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use quorate_world::tls::issue::{Issued, Wanted};
+use quorate_world::tls::{certificates, issue, key};
 use serde_json::json;
 
 use super::context::Context;
-use crate::tls::issue::{self, Issued, Wanted};
-use crate::tls::{certificates, key};
 use crate::world::OpenMode;
 
 /// Creates a certificate authority (CA) and TLS certificates

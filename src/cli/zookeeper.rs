@@ -6,12 +6,12 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use quorate_state::state::migration::Protocol;
+use quorate_state::state::zookeeper::path;
+use quorate_world::tls::Files;
 
 use super::context::Context;
 use super::migration::{self, Endpoint, Flags, Login, ZooKeeperSource};
 use crate::client::address::Address;
-use crate::state::zookeeper::path;
-use crate::tls::Files;
 
 #[derive(Subcommand)]
 pub enum ZooKeeper {

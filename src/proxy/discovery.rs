@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use quorate_base::sync::MutexExt;
+use quorate_base::sync::{Mutex, MutexExt, MutexGuard};
 use serde::Deserialize;
 
 use super::limit::Destination;
@@ -17,7 +17,6 @@ use crate::api::sidecar::PROXY;
 use crate::client::http::{Http, Reply};
 use crate::client::path::Path;
 use crate::error::Error;
-use crate::sync::{Mutex, MutexGuard};
 
 #[derive(PartialEq)]
 pub(super) struct Endpoint {

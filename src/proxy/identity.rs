@@ -1,5 +1,6 @@
 //! The certificate of the proxy's service, and the roots that it trusts. New connections use the newest of both.
 
+use quorate_world::tls::mesh::{MeshTls, ServiceId};
 use tokio::sync::watch::{Receiver, Sender};
 
 use super::watch::{self, changed, newest};
@@ -7,7 +8,6 @@ use crate::api::ca::{Leaf, Roots};
 use crate::client::http::Http;
 use crate::client::path::Path;
 use crate::error::{Error, Result};
-use crate::tls::mesh::{MeshTls, ServiceId};
 use crate::world::World;
 
 #[derive(Clone)]

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use quorate_base::sync::MutexExt;
-
-use crate::sync::{Mutex, MutexGuard};
+use quorate_base::sync::{Mutex, MutexExt, MutexGuard};
 
 /// Where a connection leads.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::{FutureExt, TryFutureExt};
+use quorate_base::seats::affordable;
 use tokio::sync::{Semaphore, oneshot};
 
 use self::discovery::Discoveries;
@@ -31,12 +32,12 @@ use self::identity::Identity;
 use self::limit::OpenConnections;
 use self::port::{OpenPort, Port};
 use self::settings::Settings;
-pub(crate) use self::settings::{Source, find_sidecar};
 use crate::client::http::Http;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::seats::affordable;
 use crate::world::{Connection, Listener, World};
+
+pub(crate) use self::settings::{Source, find_sidecar};
 
 /// What all connections share.
 struct Proxy {

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use base64::Engine;
 use bytes::Bytes;
-use quorate::rpc::{Client, Identity, Own};
-use quorate::tls::{Credential, Files};
 use quorate::world::{World, real};
+use quorate_cluster::rpc::{Client, Identity, Own};
+use quorate_world::tls::{Credential, Files};
 use uuid::Uuid;
 
 use crate::support::cluster::{Cluster, get, put};
@@ -154,7 +154,7 @@ fn the_key_is_replaced_while_everybody_works() {
     let listed = keyring(&host, "-list");
     assert!(listed.contains(&format!("{OTHER} [4/4]")) && !listed.contains(KEY), "{listed}");
     // Longer than old connections may continue.
-    thread::sleep(quorate::limits::OLD_KEY_GRACE + Duration::from_secs(2));
+    thread::sleep(quorate_cluster::limits::OLD_KEY_GRACE + Duration::from_secs(2));
     witness.wait_for(200);
     let seen = witness.finish();
     assert!(seen.contains(" 0 of unknown outcome"), "no answer was lost: {seen}");

@@ -100,7 +100,7 @@ fn a_secondary_gets_its_replication_token_from_an_operator_and_never_stores_a_se
     assert_eq!(secondary.get(&format!("/v1/acl/token/self?token={secret}")).json()["SecretID"], secret);
 
     let backup = secondary.get(&format!("/v1/snapshot?token={secret}")).body;
-    let state = quorate::archive::read(&mut &backup[..]).unwrap().state;
+    let state = quorate_state::archive::read(&mut &backup[..]).unwrap().state;
     assert!(state.acl().all_tokens().count() == 3 && state.acl().all_tokens().all(|(_, row)| row.token.is_hashed()));
 }
 

@@ -2,9 +2,10 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quorate::archive::{self, Archive, Origin};
-use quorate::state::acl::{Change, Token};
-use quorate::state::{Command, Entry};
+use quorate_state::archive;
+use quorate_state::archive::{Archive, Origin};
+use quorate_state::state::acl::{Change, Token};
+use quorate_state::state::{Command, Entry};
 use uuid::Uuid;
 
 use crate::support::datacenter::{Datacenter, ROOT, wait_for};

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use quorate::state::{Command as Write, Entry, LogTime, State, StoredRow};
-use quorate::storage::CheckpointStore;
-use quorate::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
 use quorate::world::real;
+use quorate_cluster::storage::CheckpointStore;
+use quorate_cluster::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
+use quorate_state::state::{Command as Write, Entry, LogTime, State, StoredRow};
 
 use crate::support::cluster::{Cluster, get, put, stat};
 use crate::support::{stderr, wait_until};

@@ -7,9 +7,9 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use quorate::error::{Error, Result};
-use quorate::storage::CheckpointStore;
-use quorate::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
 use quorate::world::{World, real};
+use quorate_cluster::storage::CheckpointStore;
+use quorate_cluster::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
 
 use crate::Mounted;
 

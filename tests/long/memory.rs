@@ -4,12 +4,15 @@
 use std::net::SocketAddr;
 use std::process::Command;
 use std::sync::Barrier;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::Duration;
 
-use quorate::http::routes::{self, Content};
-use quorate::limits::{MAX_BODY, MAX_ETCD_REQUEST};
+use quorate_agent::limits::MAX_BODY;
+use quorate_node::http::routes;
+use quorate_node::http::routes::Content;
+use quorate_state::limits::MAX_ETCD_REQUEST;
 use serde_json::json;
 
 use crate::support::grpc::{Grpc, field};

@@ -66,6 +66,6 @@ fn a_command_without_output_is_waited_for_and_a_long_script_is_refused() {
     let (agent, http) = start(&["-hcl=disable_remote_exec=false"]);
     let done = quorate(&["exec", &http, "-wait=5s", "exec >/dev/null 2>&1; sleep 7"]);
     assert!(stdout(&done).contains("finished with exit code 0"), "{}{}", stdout(&done), stderr(&done));
-    let script = vec![b'\n'; quorate::limits::MAX_VALUE + 1];
+    let script = vec![b'\n'; quorate_agent::limits::MAX_VALUE + 1];
     assert!(stderr(&agent.run_with(&["exec", "-"], &script)).contains("the script has more than"));
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use quorate::rpc;
 use quorate::world::real;
+use quorate_cluster::rpc;
 use serde_json::json;
 use uuid::Uuid;
 

@@ -1,16 +1,15 @@
 //! HTTPS with certificates from `quorate tls`: the checks on both sides, and new certificates while clients are
 //! connected.
 
-use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::mpsc;
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
-use quorate::tls::issue::{Wanted, authority};
+use quorate_world::tls::issue::{Wanted, authority};
 use serde_json::json;
 
 use crate::support::{Agent, HANG, free_port, program, stderr, stdout, value_of, wait_until};

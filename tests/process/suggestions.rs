@@ -8,7 +8,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use quorate::world::{ProblemKind, real};
-use quorate_world::internal::Cures;
+use quorate_world::world::problems::Cures;
 use regex::Regex;
 
 use super::encrypted_backups::{RECIPIENTS, SECRETS};

@@ -5,7 +5,8 @@ use std::net::TcpListener;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
-use quorate::http::routes::{self, By, Content, Route};
+use quorate_node::http::routes;
+use quorate_node::http::routes::{By, Content, Route};
 use serde_json::json;
 use tempfile::TempDir;
 

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quorate::state::STATE_FORMAT;
+use quorate_state::state::STATE_FORMAT;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -80,7 +80,7 @@ fn unpack(version: &str, ending: &str) -> TempDir {
 
 /// An upgrade keeps the directory in place. With its mark the server would notice the copy, and raise all indexes.
 fn keep_in_place(dir: &Path) {
-    let mark = quorate::storage::original::file(&dir.join("raft/wal"));
+    let mark = quorate_cluster::storage::original::file(&dir.join("raft/wal"));
     if mark.exists() {
         fs::remove_file(mark).unwrap();
     }
@@ -270,7 +270,7 @@ fn a_backup_of_an_earlier_version_is_restored() {
             // The backup is from before the second rotation.
             let then = &answers(version)[ROOTS]["Roots"];
             assert_eq!(&call(&agent, etcd, ROOTS)["ActiveRootID"], &then[1]["ID"]);
-            let backup = quorate::archive::read(&mut File::open(kept(version, "snap")).unwrap()).unwrap();
+            let backup = quorate_state::archive::read(&mut File::open(kept(version, "snap")).unwrap()).unwrap();
             assert_eq!(backup.state.authority().row().retired.len(), 1, "only the leader removes it");
             let changed = call(&agent, etcd, r#"/v3/kv/range {"key": "Y2hlY2twb2ludC9jaGFuZ2Vk"}"#);
             assert_eq!(changed["kvs"][0]["value"], "c2Vjb25k", "checkpoint/changed is second");

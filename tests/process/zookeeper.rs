@@ -7,8 +7,8 @@ mod users;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
-use quorate::state::zookeeper::{Acl, Code, EventKind, Grant, Identity};
 use quorate_node::zookeeper::wire::{EVENT, Hello, Reader, Writer, opcode};
+use quorate_state::state::zookeeper::{Acl, Code, EventKind, Grant, Identity};
 use serde_json::json;
 
 use super::etcd::ACL;

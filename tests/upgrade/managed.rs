@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use quorate::state::STATE_FORMAT;
+use quorate_state::state::STATE_FORMAT;
 
 use crate::support::datacenter::{retry, wait_for};
 use crate::support::{Agent, free_port, program, request, stderr, stdout, wait_until};

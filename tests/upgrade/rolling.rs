@@ -12,9 +12,10 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use quorate::state::STATE_FORMAT;
-use refused::RefusedWrites;
+use quorate_state::state::STATE_FORMAT;
 use serde_json::Value;
+
+use refused::RefusedWrites;
 use support::cluster::Cluster;
 use support::witness::Witness;
 use support::{Agent, free_port, program, request, stderr, wait_until};

@@ -31,7 +31,7 @@ struct Parts {
     issued: Named,
     configured: Named,
     given: Named,
-    /// See [`ext::TokensExt::prefer_own`].
+    /// See [`Tokens::prefer_own`].
     prefers_own: bool,
 }
 
@@ -145,6 +145,11 @@ impl Tokens {
         self.changes.send_replace(());
         parts.given.clone()
     }
+
+    /// Keeps the issued token from replacing the default token, and from showing more names in DNS.
+    pub fn prefer_own(&self) {
+        self.change(|parts| parts.prefers_own = true);
+    }
 }
 
 impl Parts {
@@ -159,20 +164,6 @@ impl Parts {
         together.extend(own);
         together.retain(|_, secret| !secret.0.is_empty());
         together
-    }
-}
-
-pub(crate) mod ext {
-    /// The methods of [`Tokens`](super::Tokens) that only quorate's own crates call.
-    pub trait TokensExt {
-        /// Keeps the issued token from replacing the default token, and from showing more names in DNS.
-        fn prefer_own(&self);
-    }
-
-    impl TokensExt for super::Tokens {
-        fn prefer_own(&self) {
-            self.change(|parts| parts.prefers_own = true);
-        }
     }
 }
 

@@ -1,16 +1,16 @@
 //! The formats that users write and read: JSON bodies of the HTTP API, filter expressions, patterns, and HCL.
 //!
 //! Servers and clients share these types. Nothing here does I/O.
+//!
+//! This crate is a part of quorate, and any release can change its names. Programs use [`api`] through the
+//! crate `quorate`.
 
 pub mod api;
-mod compat;
 pub mod filter;
 pub mod hcl;
-#[doc(hidden)]
-pub mod internal;
 pub mod limits;
 pub mod pattern;
-mod steps;
+pub mod steps;
 pub mod text;
 mod validate;
 

@@ -29,7 +29,7 @@ pub(crate) const PATTERN_GROUP_BYTES: usize = 8 * MIB;
 /// User-facing: Steps that the patterns and the filter of one request may take, a few seconds of a background thread. A
 /// step is one instruction of a pattern at one character. An ordinary pattern over 170,000 texts of 100 bytes takes
 /// less than half.
-pub(crate) const REQUEST_STEPS: u64 = 500_000_000;
+pub const REQUEST_STEPS: u64 = 500_000_000;
 
 // --- Autopilot -------------------------------------------------------------------------------------------------------
 

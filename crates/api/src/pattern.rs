@@ -2,12 +2,13 @@
 //!
 //! Use [`Pattern`] for what stays in memory, and [`compile`] for one search that needs the groups.
 
-pub(crate) mod metered;
+pub mod metered;
 mod program;
 
 use regex::{Regex, RegexBuilder};
 
 use crate::{limits, steps};
+
 pub use program::Pattern;
 
 /// What the parser's trees take for a byte of a pattern, and for a class that it fills from the tables of Unicode.

@@ -18,9 +18,11 @@ mod grown;
 
 use bincode::enc::write::Writer;
 use bincode::error::EncodeError;
-use serde::{Serialize, de::DeserializeOwned};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::limits;
+
 use grown::Older;
 
 pub use grown::Grown;
@@ -56,7 +58,6 @@ pub trait Stored: Serialize + DeserializeOwned {
 }
 
 /// Implements [`Stored`] for a type without grown structs, as in `stored!(Ballot, "vote message", version 1)`.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! stored {
     ($type:ty, $name:literal, version $version:expr) => {
@@ -135,7 +136,7 @@ fn is_empty<T: Serialize + ?Sized>(value: &T) -> bool {
 }
 
 /// The length of a value's encoding, without a head.
-pub(crate) fn size(value: &impl Serialize) -> usize {
+pub fn size(value: &impl Serialize) -> usize {
     let mut size = 0;
     // Sealing the value reports the error.
     let _ = value.write_to(Output::Count(&mut size));
@@ -246,8 +247,9 @@ fn checksum(version: u8, body: &[u8]) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde::Deserialize;
+
+    use super::*;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Sample {

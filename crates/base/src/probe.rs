@@ -5,6 +5,8 @@
 
 use std::cell::Cell;
 
+pub use inventory::submit as register;
+
 /// A branch that the simulator's default sweep must reach.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Probe {
@@ -58,17 +60,16 @@ pub fn expensive_check(assertions: impl FnOnce()) {
 
 /// Marks a rare branch: `probe!("a follower truncates its log")`, or `probe!(removed > 0, "…")` without a branch of its own.
 /// Only the simulator evaluates the condition.
-#[doc(hidden)]
 #[macro_export]
-macro_rules! internal_probe {
+macro_rules! probe {
     ($name:literal) => {
-        $crate::internal::probe!(true, $name)
+        $crate::probe!(true, $name)
     };
     ($condition:expr, $name:literal) => {{
-        const PROBE: $crate::internal::Probe = $crate::internal::Probe { module: module_path!(), name: $name };
+        const PROBE: $crate::probe::Probe = $crate::probe::Probe { module: module_path!(), name: $name };
         #[cfg(debug_assertions)]
-        $crate::internal::register!(PROBE);
-        if $crate::internal::is_observed() && $condition {
+        $crate::probe::register!(PROBE);
+        if $crate::probe::is_observed() && $condition {
             PROBE.pass();
         }
     }};
@@ -79,7 +80,6 @@ mod tests {
     use std::cell::RefCell;
 
     use super::*;
-    use crate::internal_probe as probe;
 
     thread_local! {
         static SEEN: RefCell<Vec<&'static str>> = const { RefCell::new(Vec::new()) };

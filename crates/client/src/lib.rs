@@ -103,8 +103,6 @@ pub mod health;
 #[doc(hidden)]
 pub mod hidden;
 pub mod http;
-#[doc(hidden)]
-pub mod internal;
 pub mod keeper;
 pub mod kv;
 #[doc(hidden)]

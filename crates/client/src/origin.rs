@@ -6,25 +6,16 @@ use hyper::header::HeaderValue;
 use crate::error::Result;
 use crate::http::Http;
 
-/// The methods of [`Http`] that only quorate's own crates call.
-pub trait HttpExt {
+#[doc(hidden)]
+impl Http {
     /// Adds these sentences to the error of each failed connection.
-    fn with_origin(self, origin: &str) -> Http;
-
-    /// Sends `USER:PASSWORD`, or a user without a password, by HTTP's basic authentication.
-    fn with_basic_auth(self, credentials: Option<&str>) -> Http;
-
-    /// A client without a token that takes the same way to the agent.
-    fn anonymous(&self) -> Result<Http>;
-}
-
-impl HttpExt for Http {
-    fn with_origin(mut self, origin: &str) -> Http {
+    pub fn with_origin(mut self, origin: &str) -> Http {
         self.origin = Some(origin.into());
         self
     }
 
-    fn with_basic_auth(mut self, credentials: Option<&str>) -> Http {
+    /// Sends `USER:PASSWORD`, or a user without a password, by HTTP's basic authentication.
+    pub fn with_basic_auth(mut self, credentials: Option<&str>) -> Http {
         self.basic_auth = credentials.map(|credentials| {
             let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
             let encoded = BASE64_STANDARD.encode(format!("{user}:{password}"));
@@ -35,7 +26,8 @@ impl HttpExt for Http {
         self
     }
 
-    fn anonymous(&self) -> Result<Http> {
+    /// A client without a token that takes the same way to the agent.
+    pub fn anonymous(&self) -> Result<Http> {
         let mut http = Http::new(self.world().clone(), self.address().clone(), None)?;
         http.basic_auth.clone_from(&self.basic_auth);
         Ok(http)

@@ -1,6 +1,7 @@
 //! Backups of the whole cluster.
 
-pub(crate) mod reported;
+#[doc(hidden)]
+pub mod reported;
 
 use std::convert::Infallible;
 use std::pin::Pin;

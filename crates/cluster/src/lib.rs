@@ -2,21 +2,20 @@
 //!
 //! This crate knows no protocol of clients. They all use [`store::AuthorizedStore`], which checks
 //! their rights and calls [`store::Store`]; start there.
+//!
+//! This crate is a part of quorate, and any release can change its names.
 
-mod backstop;
+pub mod backstop;
 pub mod budget;
-mod busy;
-mod compat;
+pub mod busy;
 pub mod gossip;
-#[doc(hidden)]
-pub mod internal;
 pub mod leader;
 pub mod limits;
 pub mod raft;
 pub mod rpc;
 pub mod storage;
 pub mod store;
-mod turns;
+pub mod turns;
 pub mod validation;
 
 use quorate_api::api;

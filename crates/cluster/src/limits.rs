@@ -578,7 +578,7 @@ pub(crate) const DIAGNOSIS_BYTES: usize = MIB;
 pub(crate) const DIAGNOSIS_PROBLEMS: usize = 20_000;
 /// The certificates and the backups that the details of one member list.
 pub(crate) const DETAIL_CERTIFICATES: usize = 8;
-pub(crate) const DETAIL_BACKUPS: usize = 10;
+pub const DETAIL_BACKUPS: usize = 10;
 /// The hosts that the details name as holding up a rotation.
 pub(crate) const DETAIL_HOSTS: usize = 3;
 /// Bytes of each text in these details. A longer path is cut.

@@ -1,7 +1,7 @@
 //! Hands the CAs of the state to the code that reads certificates.
 
-use quorate_state::internal::enrollment::OtherCas;
-use quorate_world::internal::enrollment::{Lineage, Predecessor};
+use crate::state::enrollment::rotation::OtherCas;
+use crate::tls::enrollment::lineage::{Lineage, Predecessor};
 
 pub(crate) fn lineage<'a>(present: &'a str, others: &'a OtherCas) -> Lineage<'a> {
     let former = others.former.iter().map(|former| Predecessor {

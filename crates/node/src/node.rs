@@ -5,7 +5,7 @@
 //!
 //! Start with [`start`].
 
-pub(crate) mod address;
+pub mod address;
 mod auto_encrypt;
 mod certificate_files;
 mod consul;
@@ -15,7 +15,7 @@ mod edges;
 mod mesh;
 mod monitor;
 mod obstacles;
-pub(crate) mod preflight;
+pub mod preflight;
 mod protection;
 mod recovery;
 mod server;
@@ -29,9 +29,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
-use quorate_agent::internal::is_in_place;
-use quorate_cluster::internal::run_backstop;
-use quorate_world::internal::Cures;
+use quorate_cluster::backstop;
 use tokio::sync::{Mutex, mpsc, watch};
 use uuid::Uuid;
 
@@ -40,6 +38,7 @@ use crate::agent::exec::Exec;
 use crate::agent::watches::{self, Watches};
 use crate::agent::{Agent, Defined};
 use crate::config::Config;
+use crate::config::enrollment::in_place::is_in_place;
 use crate::context::{Backend, Context, Stop};
 use crate::enrollment::Host;
 use crate::error::{Error, Result};
@@ -48,16 +47,16 @@ use crate::gossip::{self, Gossip, Keyring};
 use crate::http::ui::Ui;
 use crate::identity::{Identity, VERSION};
 use crate::leader::Nodes;
-use crate::limits;
 use crate::raft::{Cluster, Member, Observer};
-use crate::rpc;
 use crate::serve::Protocol;
 use crate::storage::checkpoint::{CheckpointStore, FjallCheckpoint, MemoryCheckpoint};
 use crate::store::Store;
 use crate::telemetry::audit::Audit;
 use crate::tls::Certificates;
 use crate::wan::Wan;
+use crate::world::problems::Cures;
 use crate::world::{Lock, MemoryDisk, Pool, ProblemKind, Task, World};
+use crate::{limits, rpc};
 
 use edges::Joined;
 use protection::Protection;
@@ -130,7 +129,7 @@ pub fn start(world: World, config: Config) -> BoxFuture<'static, Result<Node>> {
 }
 
 /// Like [`start`], in a world that has its register of problems already, so that the caller can follow the start.
-pub(crate) fn start_in(world: World, config: Config) -> BoxFuture<'static, Result<Node>> {
+pub fn start_in(world: World, config: Config) -> BoxFuture<'static, Result<Node>> {
     let open: OpenCheckpoint = if config.data_dir.is_some() {
         Box::new(|world, dir| {
             Box::pin(
@@ -304,7 +303,7 @@ async fn serve_on(world: &World, workers: World, config: Config, joined: Joined)
         Backend::Server(store) => Some(store.clone()),
         Backend::Client(_) => None,
     };
-    node.backstop = Some(Stopping(world.spawn(run_backstop(world.clone(), budgets, store))));
+    node.backstop = Some(Stopping(world.spawn(backstop::run(world.clone(), budgets, store))));
     Ok(node)
 }
 
@@ -540,5 +539,11 @@ impl Node {
         if let Some(gossip) = self.gossip {
             gossip.shutdown().await;
         }
+    }
+
+    /// The node's register, for the problems of the program around it.
+    #[doc(hidden)]
+    pub fn problems(&self) -> crate::world::Problems {
+        self.context.world.problems()
     }
 }

@@ -2,14 +2,13 @@
 //!
 //! This crate cannot reach a clock, a disk or the network, so all servers compute the same. Start with
 //! [`state`].
+//!
+//! This crate is a part of quorate, and any release can change its names.
 
 pub mod acl;
 pub mod archive;
-mod compat;
 pub mod convert;
 pub mod import;
-#[doc(hidden)]
-pub mod internal;
 pub mod limits;
 pub mod prepared_query;
 pub mod state;

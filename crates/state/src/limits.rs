@@ -341,9 +341,9 @@ pub(crate) const MAX_TICKETS: usize = 64;
 /// The present and former tokens of `admin.env` that a cluster remembers, so that no restore changes them.
 pub(crate) const MAX_ADMIN_TOKENS: usize = 256;
 /// User-facing: Former CAs whose clients still work. Hosts send all of them in each handshake.
-pub(crate) const MAX_FORMER_CAS: usize = 3;
+pub const MAX_FORMER_CAS: usize = 3;
 /// Hosts that a rotation names as slow, or as locked out.
-pub(crate) const ROTATION_NAMES: usize = 50;
+pub const ROTATION_NAMES: usize = 50;
 
 // --- Recovery from a lost quorum -------------------------------------------------------------------------------------
 

@@ -13,7 +13,8 @@ mod credential;
 mod curves;
 mod der;
 mod distinguished;
-pub(crate) mod enrollment;
+#[doc(hidden)]
+pub mod enrollment;
 pub mod expiry;
 mod explain;
 mod files;
@@ -27,10 +28,9 @@ mod subject;
 mod testing;
 mod verifier;
 
-use std::fmt;
-use std::io;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
+use std::{fmt, io};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WantsClientCert};

@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use quorate_base::internal::Probe;
+use quorate_base::probe::Probe;
 
 use super::{Fault, Kind};
 use crate::rng::Rng;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate::limits;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use crate::event;
 use crate::nemesis::{Fault, Host, Kind, Nemesis, Planned, Revoked, Size, Step};

@@ -22,14 +22,13 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join_all};
 use quorate::api::operator::RaftConfiguration;
 use quorate::state::{FACTS_VERSION, SETTINGS_VERSION};
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use quorate_model::ISOLATION_VERSION;
 use serde_json::{Value, json};
 
 use self::tenant::Tenant;
-use crate::event;
-use crate::trace;
 use crate::workload::{Calm, Client};
+use crate::{event, trace};
 
 /// This long after a fault, the nodes have given up the connections that it broke.
 const AFTERMATH: Duration = Duration::from_secs(10);

@@ -23,21 +23,20 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_base::internal::Probe;
+use quorate_base::probe::Probe;
 use quorate_model::readable;
 
 use self::cluster::Happening;
 use self::engine::Engine;
 use self::stage::Stage;
-use crate::check;
 use crate::nemesis::Kind;
 use crate::reached::{self, Reached};
 use crate::record::evidence::{Alarm, Evidence};
 use crate::record::progress::Step;
 use crate::record::views::NodeView;
 use crate::scene::{Options, Scene};
-use crate::trace;
 use crate::world::{hold, syscall, traps};
+use crate::{check, trace};
 
 /// Stack of a run's thread, in bytes: the futures of a whole server are polled on it.
 const STACK: usize = 16 << 20;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate::limits;
-use quorate_base::internal::Probe;
+use quorate_base::probe::Probe;
 
 use super::Scene;
 use crate::nemesis::{Fault, Kind, Planned, Trap};

@@ -21,7 +21,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use hyper::Method;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::operator::managed::{Admin, admin_token};

@@ -15,17 +15,15 @@ use async_trait::async_trait;
 use futures_util::future::{join, join_all};
 use hyper::Method;
 use quorate::state::State;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::http::Reply;
 use super::{About, Calm, Client, Shared, Workload, dns};
-use crate::event;
 use crate::node::Setup;
-use crate::reached;
 use crate::rng::Rng;
-use crate::trace;
 use crate::world::hold;
+use crate::{event, reached, trace};
 
 /// Of the workload, the node and the service.
 const NAME: &str = "freshness";

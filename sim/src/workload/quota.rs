@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyper::Method;
 use quorate::state::{FACTS_VERSION, QUOTA_EXCEEDED, State};
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::semaphores::Semaphore;

@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use hyper::Method;
 use quorate::limits;
 use quorate::state::FACTS_VERSION;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::http::Reply;

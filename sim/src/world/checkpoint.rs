@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use quorate::error::{Error, Result};
-use quorate::raft::checkpoint_index;
-use quorate::storage::CheckpointStore;
-use quorate::storage::checkpoint::{CheckpointRow, Rows};
+use quorate_cluster::raft::checkpoint_index;
+use quorate_cluster::storage::CheckpointStore;
+use quorate_cluster::storage::checkpoint::{CheckpointRow, Rows};
 use quorate_testkit::hold;
 use quorate_testkit::rng::Rng;
 use quorate_testkit::time::Time;

@@ -19,9 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use quorate::world::World;
-use quorate_base::internal::probe;
-pub use quorate_testkit::disk;
-pub(crate) use quorate_testkit::hold;
+use quorate_base::probe;
 
 use self::checkpoint::{Platter, Step};
 use self::clock::{Drift, SimClock};
@@ -31,6 +29,9 @@ use self::fault_points::FaultPoints;
 use self::primitives::Primitives;
 use self::spawn::{Gate, SimSpawn};
 use crate::rng::Rng;
+
+pub use quorate_testkit::disk;
+pub(crate) use quorate_testkit::hold;
 
 /// One machine.
 pub struct Machine {

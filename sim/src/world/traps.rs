@@ -6,12 +6,11 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use quorate_base::internal::Probe;
+use quorate_base::probe::Probe;
 
 use super::Machine;
 use crate::nemesis::Trap;
-use crate::reached;
-use crate::trace;
+use crate::{reached, trace};
 
 /// A trap, with the probe and the place of the node that has sprung it.
 pub struct Sprung {

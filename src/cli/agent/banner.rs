@@ -3,10 +3,11 @@
 use std::fmt::{self, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use crate::cli::version::VERSION;
 use quorate_agent::config::Config;
-use quorate_node::internal::advertised_address;
 use quorate_node::node::Node;
+use quorate_node::node::address::advertised_address;
+
+use crate::cli::version::VERSION;
 
 /// The banner in Consul's form. Names are aligned at the colon.
 pub fn banner(config: &Config, node: &Node) -> String {

@@ -15,6 +15,13 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::Args;
+use quorate_agent::config::load::load_config;
+use quorate_agent::config::{Config, FlagValue, Flags};
+use quorate_agent::telemetry::log::{self, Logs};
+use quorate_node::node::preflight::is_mistake;
+use quorate_node::node::{Ask, Event, Node, start_in};
+use quorate_world::world::real::systemd;
+use quorate_world::world::scoped::cap_memory;
 use tracing::{error, info, warn};
 
 use self::service::{Misconfigured, StatusLine};
@@ -26,12 +33,6 @@ use crate::world::real::process::{
 };
 use crate::world::real::{Signal, Signals};
 use crate::world::{ProblemKind, World};
-use quorate_agent::config::{Config, FlagValue, Flags};
-use quorate_agent::internal::load_config;
-use quorate_agent::telemetry::log::{self, Logs};
-use quorate_node::internal::{is_mistake, start_with_problems};
-use quorate_node::node::{Ask, Event, Node};
-use quorate_world::internal::{cap_memory, systemd};
 
 /// Unlike other variables, it counts even if it is empty, so that the configuration can refuse it.
 pub(super) const JOIN_TOKEN: &str = "QUORATE_JOIN_TOKEN";
@@ -121,8 +122,9 @@ async fn live(
         warn!(target: "quorate::agent", %error, "cannot raise the limit of open files");
     }
     // The node has this process for itself, so its backstop may compare the whole process with `limits.memory`.
-    let process = config.memory.map_or_else(|| world.clone(), |limit| cap_memory(&world, limit));
-    let (start, problems) = start_with_problems(&process, config.clone());
+    let process = config.memory.map_or_else(|| world.clone(), |limit| cap_memory(&world, limit)).with_problems();
+    let problems = process.problems();
+    let start = start_in(process, config.clone());
     let mut node = tokio::select! {
         started = start => match started {
             Ok(node) => node,
@@ -229,7 +231,7 @@ async fn reload(world: &World, flags: &Flags, config: &mut Config, logs: &Logs, 
         Ok(new)
     };
     let outcome: Result<Config, Error> = read.await;
-    quorate_node::internal::problems_of(node).observe(ProblemKind::ReloadFailed, "configuration", &outcome);
+    node.problems().observe(ProblemKind::ReloadFailed, "configuration", &outcome);
     let new = outcome
         .inspect_err(|error| error!(target: "quorate::agent", %error, "cannot reload, the old configuration stays"))?;
     logs.set_level(log::level(new.log_level));

@@ -3,6 +3,9 @@
 use std::io::{self, Write};
 use std::sync::Arc;
 
+use quorate_agent::config::LogTargets;
+use quorate_agent::telemetry::file::{Kind, LogFile};
+use quorate_world::world::real::systemd::is_journal;
 use tracing::{Level, Metadata};
 use tracing_subscriber::fmt::MakeWriter;
 
@@ -10,9 +13,6 @@ use crate::cli::journal;
 use crate::limits;
 use crate::world::World;
 use crate::world::real::process::{LogOutput, Syslog};
-use quorate_agent::config::LogTargets;
-use quorate_agent::telemetry::file::{Kind, LogFile};
-use quorate_world::internal::systemd::is_journal;
 
 #[derive(Clone)]
 pub struct Outputs {

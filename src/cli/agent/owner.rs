@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use anyhow::bail;
 use quorate_agent::config::Config;
-use quorate_cluster::internal::NODE_ID_FILE;
+use quorate_cluster::raft::membership::cluster::NODE_ID_FILE;
 
 use crate::cli::context::Context;
 use crate::error::Error;

@@ -5,9 +5,9 @@ use std::convert::Infallible;
 use std::fmt;
 use std::process::ExitCode;
 
-use quorate_node::internal::problems_of;
 use quorate_node::node::Node;
-use quorate_world::internal::{StartupWait, systemd};
+use quorate_world::world::problems::StartupWait;
+use quorate_world::world::real::systemd;
 
 use crate::error::Error;
 use crate::limits;
@@ -72,7 +72,7 @@ pub fn describe(node: &Node) -> String {
         Some((raft, Some(leader))) if raft.knows_leader => format!("Server, follows {leader}"),
         Some(_) => "Server, waits for a leader".into(),
     };
-    let problems = Vec::from_iter(problems_of(node).list().into_iter().filter(|problem| !problem.is_transient));
+    let problems = Vec::from_iter(node.problems().list().into_iter().filter(|problem| !problem.is_transient));
     // Errors come first. Of equally severe problems, the newest is the most likely reason to look here.
     let worst =
         problems.iter().max_by_key(|problem| (problem.kind.severity() == Severity::Error, Reverse(problem.age)));

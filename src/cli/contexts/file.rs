@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
+use quorate_cluster::storage::small;
+use quorate_world::tls;
+use quorate_world::tls::{Certificates, Credential};
 use serde::{Deserialize, Serialize};
 
 use crate::cli::context::Context;
 use crate::client::address::Address;
 use crate::limits;
-use crate::storage::small;
-use crate::tls::{self, Certificates, Credential};
 use crate::world::{FileType, Lock};
 
 /// The variable with the path of the file.

@@ -4,14 +4,14 @@
 
 use std::collections::BTreeSet;
 
+use quorate_state::state::Key;
 use quorate_state::state::migration::{Action, Protocol, Record, Scope};
+use quorate_state::state::zookeeper::{Acl, Credentials, Kind, Permission};
 use serde_json::json;
 
 use super::source::{Records, Snapshot, Source};
 use super::{Job, fatal};
 use crate::limits;
-use crate::state::Key;
-use crate::state::zookeeper::{Acl, Credentials, Kind, Permission};
 
 /// Both sides, checked.
 pub struct Plan {

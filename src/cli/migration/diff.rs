@@ -2,11 +2,11 @@
 
 use std::fmt;
 
+use quorate_state::state::Key;
 use quorate_state::state::migration::{Record, Scope, Transaction};
 use serde_json::{Value, json};
 
 use super::source::Records;
-use crate::state::Key;
 
 pub struct Difference<'a> {
     pub name: &'a Key,

@@ -2,6 +2,7 @@
 
 use anyhow::Context as _;
 use quorate_state::limits::{MIGRATION_BATCH, MIGRATION_BATCH_BYTES};
+use quorate_state::state::Key;
 use quorate_state::state::migration::{Action, Migration, Progress, Record, Transaction};
 use serde_json::json;
 use uuid::Uuid;
@@ -11,7 +12,6 @@ use super::source::{Changes, Records, Source};
 use super::target::Target;
 use super::{Job, diff};
 use crate::cli::context::Context;
-use crate::state::Key;
 
 impl<S: Source> Job<'_, S> {
     /// Takes over the current migration, or begins one with a plan. [`Job::complete`] follows.

@@ -21,17 +21,18 @@ use anyhow::ensure;
 use clap::Args;
 use indicatif::ProgressBar;
 use quorate_state::state::migration::{Migration, Protocol, Scope};
+use quorate_state::state::zookeeper::path;
 
-pub use self::etcd::EtcdSource;
-pub use self::source::{Endpoint, Login, tls};
 use self::source::{Records, Snapshot, Source};
 use self::target::Target;
-pub use self::zookeeper::ZooKeeperSource;
 use super::context::Context;
 use super::http_flags::HttpFlags;
 use crate::api::duration::GoDuration;
 use crate::error::Error;
-use crate::state::zookeeper::path;
+
+pub use self::etcd::EtcdSource;
+pub use self::source::{Endpoint, Login, tls};
+pub use self::zookeeper::ZooKeeperSource;
 
 #[derive(Args)]
 pub struct Flags {

@@ -5,14 +5,15 @@ use std::sync::Arc;
 
 use anyhow::anyhow;
 use indicatif::ProgressBar;
+use quorate_state::state::Key;
 use quorate_state::state::migration::{Record, Scope, Transaction};
+use quorate_world::tls;
+use quorate_world::tls::{Certificates, Files, Trust};
 
 use super::diff::Difference;
 use crate::cli::context::Context;
 use crate::client::address::Address;
 use crate::limits;
-use crate::state::Key;
-use crate::tls::{self, Certificates, Files, Trust};
 use crate::world::World;
 
 /// By name. So a node follows its parent.

@@ -3,7 +3,8 @@
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 use http::{Method, StatusCode};
-use quorate_client::internal::HttpExt;
+use quorate_base::codec;
+use quorate_state::state::Key;
 use quorate_state::state::migration::{Action, Change, Migration, Page, Protocol, Scope, Status};
 use uuid::Uuid;
 
@@ -11,8 +12,6 @@ use super::fatal;
 use super::source::Records;
 use crate::client::http::{Http, Request};
 use crate::client::path::Path;
-use crate::codec;
-use crate::state::Key;
 
 pub struct Target {
     http: Http,

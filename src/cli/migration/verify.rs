@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, ensure};
+use quorate_state::state::Key;
 use quorate_state::state::migration::{Record, Scope};
+use quorate_state::state::zookeeper::Kind;
 use serde_json::{Value, json};
 
 use super::source::{Records, Source};
 use super::{Job, diff};
-use crate::state::Key;
-use crate::state::zookeeper::Kind;
 
 pub struct Comparison {
     /// The number of differences.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use http::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use quorate_api::internal::SuccessorStatus;
+use quorate_api::api::successor::SuccessorStatus;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -80,7 +80,7 @@ pub async fn declare(cx: &mut Context, DeclareSuccessor { dry_run, http }: Decla
 pub async fn unfollow(cx: &mut Context, Unfollow { name, data_dir, http }: Unfollow) -> anyhow::Result<()> {
     if let Some(dir) = data_dir {
         require_owner(&dir, &dir.join("node-id"))?;
-        let cluster = quorate_node::internal::unfollow(&cx.world, &dir).await?;
+        let cluster = quorate_node::fork::former::unfollow(&cx.world, &dir).await?;
         return cx.print(&json!({ "Cluster": cluster }), |out| {
             writeln!(out, "Start the agent. It returns to the cluster {cluster}.")
         });

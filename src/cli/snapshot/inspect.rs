@@ -3,14 +3,14 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use quorate_state::archive::{Purpose, Share, Summary};
+use quorate_state::import::{Decoded, Report};
 use serde::Serialize;
 use uuid::Uuid;
 
 use super::Source;
-use crate::archive::{Purpose, Share, Summary};
 use crate::cli::context::Context;
 use crate::cli::table::columns;
-use crate::import::{Decoded, Report};
 
 /// Shows the content of a backup
 ///

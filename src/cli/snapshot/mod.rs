@@ -16,13 +16,13 @@ use anyhow::Context as _;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use quorate_agent::backup::Decoder;
+use quorate_agent::backup::reading::{BackupReader, Identity};
+use quorate_state::archive::Purpose;
+use quorate_state::import::Decoded;
 
 use super::context::Context;
-use crate::archive::Purpose;
-use crate::import::Decoded;
 use crate::limits;
-use quorate_agent::backup::Decoder;
-use quorate_agent::internal::{BackupReader, Identity};
 
 /// Between two pictures of the spinner.
 const TICK: Duration = Duration::from_millis(100);

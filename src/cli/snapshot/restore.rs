@@ -5,12 +5,12 @@ mod dry_run;
 use std::process::ExitCode;
 
 use clap::Args;
-use quorate_api::internal::{RestoreReport, RevivedToken};
-use quorate_client::internal::ReportedUpload;
+use quorate_api::api::restore::{RestoreReport, RevivedToken};
+use quorate_client::snapshot::reported::ReportedUpload;
+use quorate_state::archive::{Capacity, Purpose};
 use serde_json::json;
 
 use super::Source;
-use crate::archive::{Capacity, Purpose};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 

@@ -5,11 +5,12 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueEnum};
-use quorate_agent::internal::{Encryption, Receipt, Recipients};
+use quorate_agent::backup::writing::{Encryption, Receipt};
+use quorate_agent::config::recipients::Recipients;
+use quorate_state::archive::{Meta, Purpose};
 use serde_json::json;
 
 use super::Input;
-use crate::archive::{Meta, Purpose};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::http::Http;

@@ -4,14 +4,14 @@ use std::process::ExitCode;
 
 use clap::Args;
 use quorate_agent::backup::Decoder;
+use quorate_state::archive::Purpose;
+use quorate_state::import::Decoded;
 use quorate_state::state::{Difference, Mismatch};
 use serde_json::json;
 
 use super::Source;
-use crate::archive::Purpose;
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
-use crate::import::Decoded;
 
 /// The exit code if there are differences. An error has 1.
 const DIFFERENT: u8 = 2;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::builder::styling::{AnsiColor, Style};
-use quorate_agent::internal::is_unsafe;
+use quorate_agent::telemetry::escape::is_unsafe;
 use serde::Serialize;
 
 /// How well something is. The worst is the greatest.

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use quorate::state::{STATE_FORMAT, State, StoredRow};
-use quorate::storage::checkpoint::{CheckpointRow, CheckpointStore, FjallCheckpoint};
 use quorate::world::real;
+use quorate_cluster::storage::checkpoint::{CheckpointRow, CheckpointStore, FjallCheckpoint};
+use quorate_state::state::{STATE_FORMAT, State, StoredRow};
 
 use super::{CHECKPOINT, unpack, versions_from};
 

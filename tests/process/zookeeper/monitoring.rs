@@ -3,8 +3,8 @@
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 
-use quorate::state::zookeeper::{Acl, Grant};
 use quorate_node::zookeeper::wire::{Hello, opcode};
+use quorate_state::state::zookeeper::{Acl, Grant};
 
 use super::{ACL, Server};
 use crate::support::{Agent, free_port, program, request, wait_until};

@@ -1,7 +1,7 @@
 //! `zookeeper.users`. `tests/run programs logins` tries SASL and TLS with Java's client.
 
-use quorate::state::zookeeper::{Acl, Code, Grant, Identity};
 use quorate_node::zookeeper::wire::opcode;
+use quorate_state::state::zookeeper::{Acl, Code, Grant, Identity};
 
 use super::{ACL, Server, refused};
 use crate::support::{quorate, stderr};

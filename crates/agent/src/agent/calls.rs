@@ -1,6 +1,5 @@
 //! The calls with which a client agent syncs with a server. `distant.rs` sends them, and `sync_service.rs` answers them.
 
-use quorate_cluster::internal::{CallType, TypedCall};
 use serde::{Deserialize, Serialize};
 
 use super::cluster::Seen;
@@ -8,6 +7,8 @@ use super::servers::{NodeView, SyncError};
 use crate::codec::{Grown, Stored};
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
+use crate::rpc::call::TypedCall;
+use crate::rpc::table::CallType;
 use crate::secret::Secret;
 use crate::state::catalog::{CheckRow, NodeDelta, NodeRow, ServiceRow};
 use crate::state::{Catalog, Command, GROWN, RequestId};

@@ -1,20 +1,21 @@
 //! Reads and writes the catalog from a client agent, by calls to any server.
 
 use async_trait::async_trait;
-use quorate_cluster::internal::TypedCall;
 
-use super::calls::{NodePage, ReadNode, ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeRequest, Response, Sender};
-use super::calls::{SyncCatalog, SyncRequest, UpdateCoordinate, UpdateCoordinateRequest};
-use super::cluster::{Cluster, Seen};
+use super::calls::{
+    NodePage, ReadNode, ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeRequest, Response, Sender, SyncCatalog,
+    SyncRequest, UpdateCoordinate, UpdateCoordinateRequest,
+};
+use super::cluster::Seen;
 use super::http_fallback::HttpFallback;
 use super::servers::{NodeView, Servers, SyncError};
 use crate::coordinate::Coordinate;
-use crate::error::{Error, Result};
-use crate::forward::calls::ForwarderExt;
+use crate::error::Result;
 use crate::forward::{Forwarder, Retry};
 use crate::limits;
+use crate::rpc::call::TypedCall;
 use crate::secret::Secret;
-use crate::state::{Catalog, Command, Reply};
+use crate::state::Command;
 
 /// The catalog of the servers.
 pub struct Distant {
@@ -114,36 +115,5 @@ impl Servers for Distant {
             return self.fallback.update_coordinate(node, at, token).await;
         }
         Response::result(response)
-    }
-}
-
-/// These requests have the anonymous token.
-#[async_trait]
-impl Cluster for Distant {
-    async fn write(&self, command: Command) -> Result<Reply> {
-        match self.sync(command, &Secret::default()).await {
-            Ok(()) => Ok(Reply::Done(true)),
-            Err(SyncError::Denied(why) | SyncError::Refused(why)) => Ok(Reply::Refused(why)),
-            Err(SyncError::Failed(error)) => Err(error),
-        }
-    }
-
-    async fn changed(&self, node: &str, index: u64) -> Result<Seen> {
-        Ok(self.watch_node(node, index, &Secret::default()).await.map_err(plain)?.seen)
-    }
-
-    async fn known(&self, node: &str) -> Result<Catalog> {
-        Ok(self.read_node(node, &Secret::default()).await.map_err(plain)?.seen.catalog)
-    }
-
-    async fn place(&self, node: &str, at: Coordinate) -> Result<()> {
-        self.update_coordinate(node, at, &Secret::default()).await.map_err(plain)
-    }
-}
-
-fn plain(error: SyncError) -> Error {
-    match error {
-        SyncError::Denied(why) | SyncError::Refused(why) => Error::Request(why),
-        SyncError::Failed(error) => error,
     }
 }

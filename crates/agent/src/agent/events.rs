@@ -3,7 +3,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorate_api::internal::{REQUEST_STEPS, metered_pattern, steps};
+use quorate_api::limits::REQUEST_STEPS;
+use quorate_api::pattern::metered::metered_pattern;
+use quorate_api::steps;
 use regex::Regex;
 use tokio::sync::watch;
 

@@ -14,7 +14,6 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use quorate_world::internal::Retry;
 use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -30,6 +29,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::tokens::Tokens;
 use crate::world::real::shell::{SHELL, STDIN_PATH, users_shell_command};
+use crate::world::retry::Retry;
 use crate::world::{Given, Program, Task, World};
 
 /// The exit code if the command could not run, or was killed by the agent.

@@ -12,13 +12,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_cluster::internal::replace_in_pieces;
-
 use super::local::{Item, Kept};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::catalog::Status;
 use crate::storage::small;
+use crate::storage::small::replace_in_pieces;
 use crate::world::{File, OpenMode, World};
 
 /// The status and the output of each check, by id in lower case.

@@ -56,14 +56,14 @@ use crate::tls::Certificates;
 use crate::tokens::Tokens;
 use crate::world::{Instant, ProblemKind, Task, World};
 
-pub use cluster::Cluster;
+use files::Files;
+use local::{Item, Kept, Local, Refused, Source};
+use refusals::Refusals;
+
 pub use cluster::Seen;
 pub use distant::Distant;
 pub use events::{Events, pattern};
-use files::Files;
 pub use files::{States, import};
-use local::{Item, Kept, Local, Refused, Source};
-use refusals::Refusals;
 pub use servers::{NodeView, Servers, SyncError};
 pub use sync_service::SyncService;
 

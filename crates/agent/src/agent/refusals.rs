@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use super::local::Item;
 use crate::backoff::Backoff;

@@ -29,16 +29,17 @@ pub struct NodeView {
     pub filtered: bool,
 }
 
-/// The calls of [`Cluster`](super::Cluster), with tokens. An empty token is the anonymous one.
+/// What the agent needs of the servers. An empty token is the anonymous one.
 #[async_trait]
 pub trait Servers: Send + Sync + 'static {
-    /// See [`Cluster::write`](super::Cluster::write).
+    /// Writes a command to the catalog.
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError>;
 
-    /// See [`Cluster::changed`](super::Cluster::changed).
+    /// Waits until something on this node has changed after an index, or until [`LOOK_INTERVAL`](crate::limits::LOOK_INTERVAL) has passed.
+    /// Returns the catalog, which may lack other nodes.
     async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError>;
 
-    /// See [`Cluster::known`](super::Cluster::known).
+    /// Returns the catalog at once, as a server has it.
     async fn read_node(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError>;
 
     /// [`Servers::read_node`] if `stale`, or else [`Servers::watch_node`], for a caller that has an unfiltered copy of the
@@ -47,6 +48,6 @@ pub trait Servers: Send + Sync + 'static {
         if stale { self.read_node(node, token).await } else { self.watch_node(node, copy.index, token).await }
     }
 
-    /// See [`Cluster::place`](super::Cluster::place).
+    /// Sends the coordinate of a node.
     async fn update_coordinate(&self, node: &str, at: Coordinate, token: &Secret) -> Result<(), SyncError>;
 }

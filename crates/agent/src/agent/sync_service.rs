@@ -14,14 +14,13 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::select;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use quorate_base::internal::probe;
-use quorate_cluster::internal::{AuthorizedStoreExt, TypedCall};
-use quorate_state::internal::CatalogExt;
+use quorate_base::probe;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::calls::{Cursor, NodePage, ReadNode, ReadNodeRequest, Response, Sender};
-use super::calls::{ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeDeltaResponse};
-use super::calls::{SyncCatalog, SyncRequest, UpdateCoordinate, UpdateCoordinateRequest};
+use super::calls::{
+    Cursor, NodePage, ReadNode, ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeDeltaResponse, ReadNodeRequest, Response,
+    Sender, SyncCatalog, SyncRequest, UpdateCoordinate, UpdateCoordinateRequest,
+};
 use super::cluster::{Seen, node_scopes};
 use super::distant::Distant;
 use super::servers::{NodeView, Servers, SyncError};
@@ -34,6 +33,7 @@ use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Lag;
+use crate::rpc::call::TypedCall;
 use crate::secret::Secret;
 use crate::state::catalog::NodeDelta;
 use crate::state::{Catalog, Command, Reply, State};

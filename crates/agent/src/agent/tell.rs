@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use super::Inner;
 use super::cluster::Seen;

@@ -11,8 +11,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use quorate_cluster::internal::DiskNeeds;
-use quorate_cluster::internal::details::DETAIL_BACKUPS;
+use quorate_cluster::limits::DETAIL_BACKUPS;
 use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
 use uuid::Uuid;
@@ -26,6 +25,7 @@ use crate::archive::{self, Purpose};
 use crate::config::recipients::Recipients;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::raft::room::DiskNeeds;
 use crate::store::Backup;
 use crate::telemetry::log;
 use crate::world::{OpenMode, WallTime, World};

@@ -9,23 +9,23 @@
 //! serves the API and the command line, and so do `writing.rs`, which encrypts, and `reading.rs`, which decrypts.
 
 mod buffer;
-pub(crate) mod details;
+pub mod details;
 mod directory;
-pub(crate) mod reading;
+pub mod reading;
 mod secrets;
 mod space;
 mod steps;
 #[cfg(test)]
 mod tests;
-pub(crate) mod writing;
+pub mod writing;
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use quorate_cluster::internal::StoreExt;
 use tracing::{error, info, warn};
 use uuid::Uuid;
 
@@ -42,6 +42,7 @@ use crate::world::{Instant, Pool, ProblemKind, WallTime, World};
 
 use directory::{Directory, Entry, Listing, Progress};
 use secrets::{SavedSecrets, Secrets};
+
 pub use steps::{Decoder, Encoder, Reader};
 
 /// The scheduled backups of one server.

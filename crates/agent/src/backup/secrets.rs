@@ -5,12 +5,12 @@
 
 use std::path::Path;
 
-use quorate_state::internal::enrollment::EnrollmentView;
 use ring::digest::{Context, SHA256};
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::state::State;
+use crate::state::enrollment::view::EnrollmentView;
 use crate::storage::small;
 use crate::world::World;
 

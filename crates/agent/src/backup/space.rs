@@ -9,11 +9,10 @@
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
-use quorate_cluster::internal::DiskNeeds;
-
 use super::directory::Entry;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::raft::room::DiskNeeds;
 use crate::world::World;
 
 /// How often the free space of two directories must differ, until they count as being on different disks.

@@ -10,7 +10,6 @@ use std::time::Duration;
 use age::secrecy::ExposeSecret;
 use async_trait::async_trait;
 use bytes::Bytes;
-use quorate_cluster::internal::DiskNeeds;
 use uuid::Uuid;
 
 use super::directory::{Directory, Entry, Listing};
@@ -18,6 +17,7 @@ use super::first_pause;
 use super::reading::{BackupReader, Identity, ReadError};
 use crate::archive::{self, Origin};
 use crate::config::recipients::{RecipientError, Recipients};
+use crate::raft::room::DiskNeeds;
 use crate::state::{self, Command, Key, LogTime, State};
 use crate::store::Backup;
 use crate::world::{Disk, File, Lock, MemoryDisk, OpenMode, WallTime, World, real};

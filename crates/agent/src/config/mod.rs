@@ -12,28 +12,28 @@
 
 mod acl;
 mod address;
-pub(crate) mod advertise;
+pub mod advertise;
 mod audit;
 mod backup;
 mod certificates;
 mod dns;
-pub(crate) mod enrollment;
+pub mod enrollment;
 mod etcd;
 mod files;
 mod gossip;
 pub mod keys;
 mod listeners;
-pub(crate) mod load;
+pub mod load;
 mod meant;
 mod memory;
 mod merge;
 mod mesh;
 mod protocol;
 pub mod raw;
-pub(crate) mod recipients;
+pub mod recipients;
 mod repeated;
-pub(crate) mod rules;
-pub(crate) mod secrets;
+pub mod rules;
+pub mod secrets;
 mod server_only;
 #[doc(hidden)]
 pub mod sockaddr;
@@ -50,28 +50,30 @@ use serde_json::Value;
 
 use crate::api::definition::ServiceDefinition;
 use crate::error::{Error, Result};
-pub use crate::gossip::{Encrypt, Secret};
 use crate::world::World;
+
+use merge::Merged;
+use raw::Format;
+
+pub use crate::gossip::{Encrypt, Secret};
 pub use acl::Acl;
 pub use audit::AuditLog;
 pub(crate) use backup::BackupSchedule;
-pub use certificates::AutoEncrypt;
-pub use certificates::{Certificates, Tls};
-pub use dns::DnsCache;
-pub use dns::{Dns, RecursorStrategy, Soa};
+pub use certificates::{AutoEncrypt, Certificates, Tls};
+pub use dns::{Dns, DnsCache, RecursorStrategy, Soa};
 #[doc(hidden)]
 pub use enrollment::{HostIdentity, JoinToken, Managed};
 pub use etcd::Etcd;
+pub use listeners::Sockets;
 pub use meant::{
     Addresses, Autopilot, CheckRules, Checkpoints, Config, HttpRules, Join, Limits, LogLevel, Performance, Ports,
     Rates, Ui,
 };
-use merge::Merged;
 pub use mesh::Mesh;
-use raw::Format;
 pub use rules::log_level;
+pub use telemetry::{LogTargets, Telemetry};
+pub use wan::Replication;
 pub use zookeeper::{ZooKeeper, ZooKeeperUser};
-pub use {listeners::Sockets, telemetry::LogTargets, telemetry::Telemetry, wan::Replication};
 
 /// The flags of the command line.
 #[derive(Debug, Clone, Default)]

@@ -9,6 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
+use super::advertise::{AddressChoice, AddressFacts, choose_address};
 use super::raw::Format;
 use super::{Config, FlagValue, Flags, LogLevel};
 use crate::error::{Error, Result};
@@ -198,7 +199,7 @@ fn dev_is_one_server_in_memory_whatever_files_say_of_data() {
     let config = load(&files, &Flags { dev: true, paths: vec!["/a.json".into()], ..Flags::default() }).unwrap();
     assert!(config.dev && config.server && config.bootstrap && config.pretty_json);
     assert_eq!((config.data_dir.as_ref(), config.log_level), (None, LogLevel::Warn));
-    assert_eq!(config.advertise_addr(&[]).unwrap().to_string(), "127.0.0.1");
+    assert_eq!(advertised(&config, &[]).unwrap().to_string(), "127.0.0.1");
     assert!(config.skip_leave_on_interrupt && !config.leave_on_terminate);
 }
 
@@ -265,25 +266,30 @@ fn a_host_that_advertises_ipv6_listens_on_it() {
     assert_eq!(bind(r#"{"advertise_addr": "10.0.0.5"}"#), None);
 }
 
+/// The address that a new node chooses, or why it cannot.
+fn advertised(config: &Config, interfaces: &[Interface]) -> Result<std::net::IpAddr, String> {
+    match choose_address(config, AddressFacts { interfaces, previous: None, has_remote_peers: false }) {
+        AddressChoice::Use(address) => Ok(address),
+        AddressChoice::Wait(why) | AddressChoice::Refuse(why) => Err(why),
+    }
+}
+
 #[test]
 fn the_advertised_address_is_the_only_one_or_an_error_that_names_the_candidates() {
     let config = load_files(&[]).unwrap();
-    let advertise = |list: &[(&str, &str)]| config.advertise_addr(&cards(list)).map(|addr| addr.to_string());
+    let advertise = |list: &[(&str, &str)]| advertised(&config, &cards(list)).map(|addr| addr.to_string());
     assert_eq!(advertise(&[("lo", "127.0.0.1"), ("eth0", "10.0.0.5"), ("eth1", "203.0.113.9")]).unwrap(), "10.0.0.5");
     assert_eq!(advertise(&[("lo", "127.0.0.1"), ("eth1", "203.0.113.9"), ("eth1", "fe80::1")]).unwrap(), "203.0.113.9");
     assert_eq!(advertise(&[("lo", "127.0.0.1")]).unwrap(), "127.0.0.1");
-    let two = advertise(&[("eth0", "10.0.0.5"), ("eth1", "192.168.1.2")]).unwrap_err().to_string();
+    let two = advertise(&[("eth0", "10.0.0.5"), ("eth1", "192.168.1.2")]).unwrap_err();
     let expected = "this machine has several addresses: 10.0.0.5 (eth0), 192.168.1.2 (eth1); set bind_addr or advertise_addr (-bind, -advertise) to one";
     assert_eq!(two, expected);
     let six = load_files(&[("/a.json", r#"{"bind_addr": "::"}"#)]).unwrap();
     let both = cards(&[("lo", "::1"), ("eth0", "10.0.0.5"), ("eth0", "fe80::1"), ("eth0", "2001:db8::5")]);
-    assert_eq!(six.advertise_addr(&both).unwrap().to_string(), "2001:db8::5");
-    assert_eq!(config.advertise_addr(&both).unwrap().to_string(), "10.0.0.5");
+    assert_eq!(advertised(&six, &both).unwrap().to_string(), "2001:db8::5");
+    assert_eq!(advertised(&config, &both).unwrap().to_string(), "10.0.0.5");
     let bound = load_files(&[("/a.json", r#"{"bind_addr": "0.0.0.0", "advertise_addr": "192.168.1.2"}"#)]).unwrap();
-    assert_eq!(
-        bound.advertise_addr(&cards(&[("a", "10.0.0.1"), ("b", "10.0.0.2")])).unwrap().to_string(),
-        "192.168.1.2"
-    );
+    assert_eq!(advertised(&bound, &cards(&[("a", "10.0.0.1"), ("b", "10.0.0.2")])).unwrap().to_string(), "192.168.1.2");
 }
 
 #[test]

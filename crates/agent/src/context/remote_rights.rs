@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_base::internal::probe;
-use quorate_cluster::internal::{CallType, TypedCall};
+use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 
 use crate::acl::{Resolution, Rights};
 use crate::codec::{Grown, Stored, stored};
 use crate::error::{Error, Result};
-use crate::forward::calls::ForwarderExt;
 use crate::forward::{Forwarder, Retry};
 use crate::limits;
+use crate::rpc::call::TypedCall;
+use crate::rpc::table::CallType;
 use crate::secret::Secret;
 use crate::state::State;
 use crate::store::{AuthorizedStore, ReadOptions};

@@ -8,19 +8,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use quorate_base::internal::{expensive_check, probe};
-use quorate_state::internal::RightsExt;
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 use tokio::sync::watch;
 
-use crate::acl::{Access, Bearer, Rights, Rules};
-use crate::acl::{DownPolicy, Resolution, UnknownToken};
+use crate::acl::{Access, Bearer, DownPolicy, Resolution, Rights, Rules, UnknownToken};
 use crate::budget::Memory;
-use crate::busy;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::store::AccessError;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{FaultPoint, Instant, World};
+use crate::{busy, limits};
 
 type Resolved = Result<Resolution>;
 
@@ -56,7 +54,6 @@ struct Lookup {
 
 impl super::Context {
     /// `acl.down_policy`, as the configuration names it.
-    #[doc(hidden)]
     pub fn down_policy(&self) -> &'static str {
         match self.token_cache.down_policy {
             DownPolicy::Allow => "allow",
@@ -231,7 +228,7 @@ impl Tables {
 }
 
 fn footprint(resolution: &Resolution) -> usize {
-    resolution.rights.as_ref().map_or(0, RightsExt::footprint)
+    resolution.rights.as_ref().map_or(0, Rights::footprint)
 }
 
 fn timed_out() -> Error {

@@ -7,7 +7,7 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use super::suspects::{Dispatch, Suspects};
 use super::{Inner, Server};

@@ -15,7 +15,7 @@ use http::header::{AGE, CACHE_CONTROL};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, response};
 use http_body_util::BodyExt;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use super::question::{Question, index_of, question, with};
@@ -128,21 +128,15 @@ impl Age {
     }
 }
 
-pub trait AnswerCacheExt {
+impl AnswerCache {
     /// An empty cache for so many KiB.
-    fn with_capacity(kib: usize) -> Self;
-
-    /// Drops all answers. Queries that wait for one go to a server.
-    fn clear(&self);
-}
-
-impl AnswerCacheExt for AnswerCache {
-    fn with_capacity(kib: usize) -> AnswerCache {
+    pub fn with_capacity(kib: usize) -> AnswerCache {
         let (entries, room) = (Mutex::new(Lru::counting(limits::KEPT_ANSWERS)), Arc::new(Semaphore::new(kib)));
         AnswerCache { inner: Arc::new(Inner { entries, room }) }
     }
 
-    fn clear(&self) {
+    /// Drops all answers. Queries that wait for one go to a server.
+    pub fn clear(&self) {
         let evicted = std::mem::replace(&mut *self.inner.entries(), Lru::counting(limits::KEPT_ANSWERS));
         drop(evicted);
     }

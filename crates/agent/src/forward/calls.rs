@@ -3,42 +3,35 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_cluster::internal::TypedCall;
 
 use super::repetition::Outcome;
 use super::retry::{Retry, Rule};
 use super::suspects::Risk;
 use super::{Forwarder, Server};
 use crate::error::{Error, Result};
+use crate::rpc::call::TypedCall;
 use crate::rpc::{Repeat, RpcError};
 use crate::state::RequestId;
 
 /// Whether an encoded response is a success.
 type IsDone<'a> = &'a (dyn Fn(&[u8]) -> bool + Sync);
 
-/// What other crates need of a forwarder, and no release promises.
-pub trait ForwarderExt {
+impl Forwarder {
     /// A handle for what every agent sends all day, and nobody waits for.
-    fn in_background(&self) -> Forwarder;
+    pub fn in_background(&self) -> Forwarder {
+        Forwarder { is_background: true, ..self.clone() }
+    }
 
     /// Sends a call to a server and returns its response. Each server has `timeout` for it.
     ///
     /// # Errors
     /// [`Error::Unknown`] if a server may have executed it. Otherwise the error of the last server.
-    fn invoke<C: TypedCall>(
+    pub async fn invoke<C: TypedCall>(
         &self,
         request: &C::Request,
         timeout: Duration,
         retry: Retry,
-    ) -> impl Future<Output = Result<C::Response>>;
-}
-
-impl ForwarderExt for Forwarder {
-    fn in_background(&self) -> Forwarder {
-        Forwarder { is_background: true, ..self.clone() }
-    }
-
-    async fn invoke<C: TypedCall>(&self, request: &C::Request, timeout: Duration, retry: Retry) -> Result<C::Response> {
+    ) -> Result<C::Response> {
         let rule = self.rule(C::TYPE.repeat() == Repeat::Always, retry);
         C::decode_response(
             &self.forward(C::TYPE.number(), C::encode_request(request)?, timeout, rule, &|_| true).await?,
@@ -51,7 +44,7 @@ impl Forwarder {
     /// tells success from a refusal, which says nothing about another copy.
     ///
     /// # Errors
-    /// As [`ForwarderExt::invoke`].
+    /// As [`Forwarder::invoke`].
     pub(crate) async fn invoke_write<C: TypedCall>(
         &self,
         request: impl FnOnce(Option<RequestId>) -> C::Request,

@@ -14,9 +14,10 @@ use futures_util::FutureExt;
 use http::Response;
 use hyper::body::{Frame, SizeHint};
 use hyper::rt::Executor;
-use quorate_cluster::internal::{Unsent, drained, evicted};
 
 use crate::budget::Connection;
+use crate::budget::backlog::{Unsent, drained};
+use crate::budget::eviction::evicted;
 use crate::world::World;
 
 tokio::task_local! {

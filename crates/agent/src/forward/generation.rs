@@ -6,7 +6,7 @@
 //! The epoch comes from [probes](super::health) alone. Other responses may carry that of another datacenter, also
 //! without `dc`, because servers pass some requests on to the primary one.
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use tokio::sync::watch;
 use uuid::Uuid;
 

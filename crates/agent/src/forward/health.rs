@@ -13,13 +13,14 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use http::{HeaderName, Request, Response};
 use http_body_util::{BodyExt, Limited};
-use quorate_base::internal::probe;
-use quorate_cluster::internal::{forget_peer, ping_now};
+use quorate_base::probe;
 use tokio::sync::watch;
 
 use super::{AGENT, ITSELF, Inner, Server, Servers};
 use crate::limits;
 use crate::opaque::Opaque;
+use crate::rpc::client::ping_now;
+use crate::rpc::pool::forget_peer;
 use crate::store::Store;
 use crate::sync::{Mutex, MutexExt};
 use crate::telemetry::problems::check_clock;

@@ -6,7 +6,7 @@
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderName};
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use super::health::Status;
 use super::question::with_wait;

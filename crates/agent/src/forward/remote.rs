@@ -4,19 +4,19 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quorate_base::internal::{expensive_check, probe};
-use quorate_cluster::internal::StreamType;
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 
 use super::health::Status;
 use super::{Content, Forwarder, Inner, Servers};
 use crate::budget::Client;
-use crate::busy;
 use crate::error::{Error, Result};
 use crate::gossip::Datacenter;
-use crate::limits;
+use crate::rpc::table::StreamType;
 use crate::rpc::{Receiver, Sender};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{ProblemKind, World};
+use crate::{busy, limits};
 
 pub(super) struct Remote {
     datacenter: String,

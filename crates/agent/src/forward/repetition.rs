@@ -4,7 +4,7 @@
 //! because it changes nothing, or because it has a request id (R3). A *pass* tries each server once. The tests have the
 //! rule as a table.
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use super::retry::{Retry, Rule, nobody};
 use crate::error::{Error, Result};

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use http::request::Parts;
 use http::{HeaderName, HeaderValue};
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use uuid::Uuid;
 
 use crate::limits;

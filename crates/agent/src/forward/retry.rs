@@ -6,16 +6,15 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::FutureExt;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use super::attempts::Attempts;
 use super::repetition::{Action, Outcome, Repetition};
 use super::suspects::{Risk, Suspects};
 use super::{Forwarder, Inner, Server, Servers};
-use crate::busy;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::world::Instant;
+use crate::{busy, limits};
 
 /// How long a request looks for a server that does it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use http::Response;
 use http::request::Parts;
 use http_body_util::{BodyExt, Limited};
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use tokio::sync::oneshot;
 
 use super::line::Line;

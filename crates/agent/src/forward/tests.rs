@@ -1,18 +1,19 @@
 //! A client agent and its servers over real sockets.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use futures_util::join;
-use quorate_cluster::internal::{CallType, TypedCall};
 use tokio::sync::{mpsc, oneshot};
 
-use super::calls::ForwarderExt;
 use super::*;
 use crate::codec::stored;
 use crate::gossip::{Life, Member};
+use crate::rpc::call::TypedCall;
+use crate::rpc::table::CallType;
 use crate::rpc::{Peer, Receiver, Sender};
 use crate::state::RequestId;
 use crate::world::real;

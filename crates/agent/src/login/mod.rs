@@ -4,7 +4,7 @@
 //! rights (`binding.rs`). This module never writes to the state. It logs each credential that it refuses
 //! (`failure.rs`). Start with [`Verifiers::authenticate`].
 
-pub(crate) mod attempt;
+pub mod attempt;
 pub mod binding;
 mod claims;
 mod failure;
@@ -17,7 +17,7 @@ mod oidc;
 mod remote;
 #[cfg(test)]
 mod tests;
-pub(crate) mod unbound;
+pub mod unbound;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,6 +32,7 @@ use crate::state::Acl;
 use crate::state::acl::{AuthMethod, Identity, Indexed};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::World;
+
 use attempt::LoginAttempt;
 use failure::LoginError;
 

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
-use quorate_base::internal::probe;
-use quorate_cluster::internal::StreamType;
+use quorate_base::probe;
 
 use super::Replica;
 use super::lineage::Offer;
@@ -14,6 +13,7 @@ use super::messages::{Message, Subscription, parts, receive, send};
 use crate::backoff::Backoff;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::rpc::table::StreamType;
 use crate::state::folder::Protection;
 use crate::state::replica::{Cursor, Dataset, Item, Position, ReplicaChange, Staged, Update};
 use crate::state::{FACTS_VERSION, State};

@@ -1,6 +1,6 @@
 //! Decides whether the data of a source may replace those of this datacenter (D5). The last copy is never erased unasked.
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
 

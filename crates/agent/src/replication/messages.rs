@@ -1,11 +1,12 @@
 //! What a datacenter and the source of its replica say to each other.
 
-use quorate_cluster::internal::{CallType, TypedCall};
 use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::rpc::call::TypedCall;
+use crate::rpc::table::CallType;
 use crate::rpc::{Receiver, Sender};
 use crate::secret::Secret;
 use crate::state::replica::{Dataset, Lineage, Position, Update};

@@ -16,12 +16,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_cluster::internal::StoreExt;
-
 use crate::acl::{AccessControl, Purpose};
 use crate::config::{self, Config};
 use crate::error::{Error, Result};
-use crate::forward::calls::ForwarderExt;
 use crate::forward::{Forwarder, Retry};
 use crate::limits;
 use crate::secret::Secret;
@@ -35,8 +32,9 @@ use crate::world::Task;
 
 use lineage::Offer;
 use messages::{Newest, SourcePosition, Subscription};
-pub use monitor::Health;
 use monitor::{Monitor, Response};
+
+pub use monitor::Health;
 pub use source::Source;
 
 /// The replicas of a server. They stop with the last handle.

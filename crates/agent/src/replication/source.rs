@@ -7,17 +7,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_base::internal::probe;
-use quorate_cluster::internal::TypedCall;
-use quorate_state::internal::enrollment::EnrollmentView;
+use quorate_base::probe;
 
 use super::lineage;
 use super::messages::{Description, Message, Newest, SourcePosition, Subscription, parts, receive, send};
 use crate::acl::{Access, AccessControl, Resource};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::rpc::call::TypedCall;
 use crate::rpc::{self, Receiver, Sender};
 use crate::state::acl::ANONYMOUS;
+use crate::state::enrollment::view::EnrollmentView;
 use crate::state::folder::Protection;
 use crate::state::replica::{Dataset, Item, Position, Record, Update};
 use crate::state::{Digest, Key, State, Subject};

@@ -1,7 +1,7 @@
 //! The logs and the metrics of a node.
 
 pub mod audit;
-pub(crate) mod escape;
+pub mod escape;
 pub mod file;
 pub mod log;
 pub mod metrics;

@@ -6,16 +6,16 @@
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use quorate_cluster::internal::{CallType, TypedCall};
 use serde::{Deserialize, Serialize};
 
 use super::Wan;
 use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::forward::Retry;
-use crate::forward::calls::ForwarderExt;
 use crate::gossip::{Gossip, Held, Member};
 use crate::limits;
+use crate::rpc::call::TypedCall;
+use crate::rpc::table::CallType;
 
 struct ListKeys;
 

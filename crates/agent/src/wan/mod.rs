@@ -7,7 +7,7 @@
 //! Only `keyring` and `query` look into a request. Start with [`Wan::link`].
 
 mod failover;
-pub(crate) mod found;
+pub mod found;
 pub mod keyring;
 pub mod query;
 
@@ -22,12 +22,11 @@ use crate::acl::AccessControl;
 use crate::error::{Error, Result};
 use crate::forward::Forwarder;
 use crate::gossip::{self, Datacenter, Gossip, GossipLan, Keyring, Life};
-use crate::limits;
 use crate::opaque::{Opaque, WeakOpaque};
-use crate::rpc;
 use crate::store::Store;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, Task, World};
+use crate::{limits, rpc};
 
 /// The words that Consul's clients know.
 pub const NO_PATH: &str = crate::api::datacenter::NO_PATH;

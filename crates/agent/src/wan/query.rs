@@ -3,7 +3,6 @@
 //! Queries are not replicated. So the call has the whole query, with the name of a template filled in.
 
 use bytes::Bytes;
-use quorate_cluster::internal::{CallType, TypedCall};
 use serde::{Deserialize, Serialize};
 
 use super::Wan;
@@ -15,9 +14,10 @@ use crate::codec::stored;
 use crate::convert::to_api;
 use crate::error::{Error, Result};
 use crate::forward::Retry;
-use crate::forward::calls::ForwarderExt;
 use crate::limits;
 use crate::prepared_query::near::Asking;
+use crate::rpc::call::TypedCall;
+use crate::rpc::table::CallType;
 use crate::secret::Secret;
 use crate::state::State;
 use crate::store::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
@@ -56,7 +56,6 @@ stored!(ExecuteQueryResponse, "result of a prepared query", version 1);
 ///
 /// # Errors
 /// The primary datacenter does not answer.
-#[doc(hidden)]
 pub async fn resolve_token(
     (store, access): (&Store, &AccessControl),
     find: &(dyn Fn(&State) -> Option<String> + Sync),

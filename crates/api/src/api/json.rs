@@ -3,13 +3,11 @@
 //! [`to_vec`] writes small bodies with serde. A list can have millions of rows. [`Writer`] writes it piece by piece, so
 //! that the server can send each piece at once.
 
-pub(crate) mod ext;
+mod values;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
-
-use self::ext::WriterExt;
 
 const INDENT: &[u8] = b"    ";
 

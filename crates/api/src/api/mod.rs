@@ -28,7 +28,8 @@ pub mod intention;
 pub mod join_token;
 pub mod json;
 pub mod kv;
-pub(crate) mod listed_join_token;
+#[doc(hidden)]
+pub mod listed_join_token;
 pub mod lock;
 pub mod login;
 pub mod metrics;
@@ -37,12 +38,14 @@ pub mod phrase;
 pub mod problem;
 pub mod query;
 pub mod register;
-pub(crate) mod restore;
+#[doc(hidden)]
+pub mod restore;
 pub mod rollout;
 pub mod rotation;
 pub mod session;
 pub mod sidecar;
-pub(crate) mod successor;
+#[doc(hidden)]
+pub mod successor;
 pub mod summary;
 pub mod time;
 pub mod txn;

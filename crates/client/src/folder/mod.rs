@@ -5,7 +5,8 @@
 
 mod drafts;
 mod follower;
-pub(crate) mod reporter;
+#[doc(hidden)]
+pub mod reporter;
 mod rollout;
 mod rules;
 
@@ -14,14 +15,14 @@ use hyper::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use follower::Follower;
-
 use super::http::{Http, Reply, Request};
 use super::kv::{Answer, ReadOptions, key_after};
 use super::path::Path;
 use crate::api::folder::{Content, Draft, Erased, Host, LogEntry, Push, Report, Rule, Status, Written};
 use crate::error::{Error, Result};
 use crate::limits;
+
+pub use follower::Follower;
 
 /// Which state of a folder to read. The default is all of the newest one.
 #[derive(Debug, Clone, Default)]

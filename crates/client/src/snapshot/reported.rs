@@ -1,9 +1,9 @@
 //! A restore that says what it has done to the ACL tokens.
 
 use bytes::Bytes;
-use quorate_api::internal::RestoreReport;
 
 use super::{Upload, path, restored};
+use crate::api::restore::RestoreReport;
 use crate::error::Result;
 use crate::http::Http;
 

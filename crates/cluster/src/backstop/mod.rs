@@ -12,8 +12,7 @@ mod policy;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use quorate_base::internal::probe;
-use quorate_state::internal::StateExt;
+use quorate_base::probe;
 
 use self::policy::Policy;
 use crate::budget::Budgets;

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use quorate_base::internal::expensive_check;
-use quorate_state::internal::MemoryPlan;
+use quorate_base::probe::expensive_check;
 
 use crate::budget::Budgets;
 use crate::budget::gauge::Pressure;
 use crate::limits;
+use crate::state::memory_plan::MemoryPlan;
 use crate::world::Instant;
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -140,7 +140,8 @@ impl Policy {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-    use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+    use std::sync::atomic::AtomicBool;
+    use std::sync::atomic::Ordering::Relaxed;
 
     use futures_util::FutureExt;
     use uuid::Uuid;

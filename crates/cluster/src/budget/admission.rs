@@ -5,13 +5,13 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use super::gauge::Pressure;
 use super::{Account, Budgets, Connection, Memory, Open, Resource};
-use crate::busy;
 use crate::error::Error;
-use crate::limits;
+use crate::{busy, limits};
 
 /// The refusal of new work. Nothing was done, and another node may have room.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -129,8 +129,11 @@ pub fn late_connections(memory: Memory) -> usize {
 }
 
 impl Account {
-    /// See [`AccountExt::admit_wait`](super::ext::AccountExt::admit_wait).
-    pub(super) fn check_wait(&self) -> Result<(), NearlyFull> {
+    /// Admits a blocking query, a watch or a stream by the measured memory. Call it before the wait is charged.
+    ///
+    /// # Errors
+    /// The node is nearly full.
+    pub fn admit_wait(&self) -> Result<(), NearlyFull> {
         let (budgets, waits) = (&self.connection.budgets, &self.connection.budgets.waits);
         let Open { is_late, has_waited, allowed, .. } = &*self.connection;
         // Another client could take the place between two queries.

@@ -3,12 +3,13 @@
 //! Only the code that writes to a socket knows that. It keeps an [`Unsent`] for whatever has to wait.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use futures_util::task::AtomicWaker;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use super::{Account, Connection, Open, Resource};
 use crate::limits;

@@ -16,24 +16,24 @@
 //!
 //! Start with [`Account::acquire`] and `Ledger::available`.
 
-pub(crate) mod admission;
-pub(crate) mod backlog;
-pub(crate) mod charged;
-pub(crate) mod eviction;
-pub(crate) mod ext;
+pub mod admission;
+pub mod backlog;
+pub mod charged;
+pub mod eviction;
 pub(crate) mod gauge;
 mod memory;
-pub(crate) mod pace;
+pub mod pace;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Weak};
 
-use quorate_base::internal::expensive_check;
+use quorate_base::probe::expensive_check;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
@@ -41,13 +41,13 @@ use self::admission::OpenWaits;
 use self::backlog::Backlog;
 use self::eviction::{Reclaimable, Signal};
 use self::gauge::Gauge;
-pub use self::memory::Memory;
 use self::pace::Pace;
-use crate::busy;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{FaultPoint, Instant, World};
+use crate::{busy, limits};
+
+pub use self::memory::Memory;
 
 /// What clients compete for. Whoever holds a permit waits only for a later resource, so no waits form a cycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -667,5 +667,43 @@ impl Ledger {
         assert_eq!(self.clients, recount.clients, "the sums of the clients are wrong");
         assert_eq!(self.overdrawn, recount.overdrawn, "the overdrafts are wrong");
         assert_eq!(budget.used.load(Relaxed), self.used, "the copy of the use is out of date");
+    }
+}
+
+impl Account {
+    /// Who is charged.
+    pub fn client(&self) -> Client {
+        self.client
+    }
+
+    /// What to charge for an event of this size. A small one is free only while its connection keeps up, because each of
+    /// many streams can queue many.
+    pub fn event_charge(&self, bytes: usize) -> usize {
+        let is_behind = self.connection.backlog_bytes() > limits::EVENT_BACKLOG;
+        if is_behind { bytes.max(limits::UNCOUNTED_BYTES + 1) } else { bytes }
+    }
+}
+
+impl Permit {
+    /// Whether dropping it gives nothing back.
+    pub fn is_free(&self) -> bool {
+        self.0.is_none()
+    }
+}
+
+/// The connections of clients that one port may have.
+pub fn client_connections(memory: Memory) -> usize {
+    usize::try_from(memory.bytes() / limits::CONNECTION_MEMORY).unwrap_or(usize::MAX)
+}
+
+impl Host {
+    /// A short form for other servers. Hosts whose ids collide only share their turns.
+    pub(crate) fn id(self) -> u64 {
+        let address = match self.0 {
+            Some(IpAddr::V4(address)) => address.to_bits().into(),
+            Some(IpAddr::V6(address)) => address.to_bits(),
+            None => 0,
+        };
+        self.1 ^ address as u64 ^ ((address >> 64) as u64).rotate_left(32)
     }
 }

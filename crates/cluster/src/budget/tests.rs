@@ -154,12 +154,12 @@ fn small_events_are_charged_only_while_their_connection_is_behind() {
     with_budgets(async |budgets| {
         let connection = budgets.connection();
         let account = connection.clone().account(token(1));
-        let charged = || account.charge(Answers, ext::AccountExt::event_charge(&account, 10));
-        assert!(ext::is_free(&charged()));
+        let charged = || account.charge(Answers, account.event_charge(10));
+        assert!(charged().is_free());
         let queued = Vec::from_iter((0..300).map(|_| backlog::Unsent::new(&connection, "an event".into())));
-        assert!(!ext::is_free(&charged()));
+        assert!(!charged().is_free());
         drop(queued);
-        assert!(ext::is_free(&charged()) && backlog::stalled_for(&connection).is_none());
+        assert!(charged().is_free() && backlog::stalled_for(&connection).is_none());
     });
 }
 

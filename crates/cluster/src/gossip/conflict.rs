@@ -5,7 +5,7 @@
 //! one withdraws: it forgets all members. Without a known server it cannot change the catalog.
 
 use foca::Identity as _;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 
 use super::card::Card;

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use foca::{Header, Identity as _, Message, State, Timer};
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use uuid::Uuid;
 
 use super::Core;

@@ -6,7 +6,6 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
-use quorate_world::internal::Cures;
 
 use super::exchange::PROBLEMS;
 use super::{Gossip, Inner, Life, Member};
@@ -15,6 +14,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::rpc::{Client, Peer};
+use crate::world::problems::Cures;
 use crate::world::{Instant, ProblemKind, World};
 
 /// The body of a [`PROBLEMS`] call that also asks for the details. Earlier releases ignore the body.
@@ -23,21 +23,14 @@ const DETAILS: &[u8] = b"details";
 /// Describes this node from what is in memory. It need not fill in the node's name, nor bound the lists.
 pub type DetailSource = dyn Fn() -> NodeDetails + Send + Sync;
 
-/// The methods of [`Gossip`] for details, which only quorate's own crates call.
-pub trait DiagnosisExt {
+impl Gossip {
     /// Gives members the details of this node, for as long as the source exists.
-    fn share_details(&self, source: &Arc<DetailSource>);
-
-    /// [`Gossip::diagnose`] with the details of each node that has any.
-    fn diagnose_in_detail(&self, only_servers: bool) -> BoxFuture<'_, Diagnosis>;
-}
-
-impl DiagnosisExt for Gossip {
-    fn share_details(&self, source: &Arc<DetailSource>) {
+    pub fn share_details(&self, source: &Arc<DetailSource>) {
         self.inner.details.get_or_init(|| Arc::downgrade(source));
     }
 
-    fn diagnose_in_detail(&self, only_servers: bool) -> BoxFuture<'_, Diagnosis> {
+    /// [`Gossip::diagnose`] with the details of each node that has any.
+    pub fn diagnose_in_detail(&self, only_servers: bool) -> BoxFuture<'_, Diagnosis> {
         Box::pin(self.collect_reports(only_servers, true))
     }
 }

@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use uuid::Uuid;
 
 use super::card::Gone;
@@ -15,34 +15,20 @@ use crate::limits;
 use crate::rpc::enrollment::hosts::Notice;
 use crate::rpc::{Client, Peer, RpcError};
 
-/// The methods of [`Gossip`] that only quorate's own crates call.
-pub trait GossipExt {
-    /// Forgets the members with these ids, and ignores them until the next call.
-    fn exclude(&self, revoked: BTreeSet<Uuid>) -> BoxFuture<'_, ()>;
-
-    /// Asks a member to enroll again, and waits until it uses all that was issued with this version of the roll. The result
-    /// is `false` if its release knows no notices.
-    ///
-    /// # Errors
-    /// It does not answer, or has not enrolled in time.
-    fn notify<'a>(&'a self, member: &'a Member, version: u64) -> BoxFuture<'a, Result<bool>>;
-
+impl Gossip {
     /// Uses a key and removes the `others`, whether this node knows them or not. [`Gossip::keys`] tells the members.
     ///
     /// # Errors
     /// The keys cannot be stored.
-    fn insist_on_key<'a>(&'a self, key: &'a [u8], others: &'a [Vec<u8>]) -> BoxFuture<'a, Result<()>>;
-}
-
-impl GossipExt for Gossip {
-    fn insist_on_key<'a>(&'a self, key: &'a [u8], others: &'a [Vec<u8>]) -> BoxFuture<'a, Result<()>> {
+    pub fn insist_on_key<'a>(&'a self, key: &'a [u8], others: &'a [Vec<u8>]) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.inner.keyring.change(move |ring| {
             ring.insist(key, others);
             Ok(())
         }))
     }
 
-    fn exclude(&self, revoked: BTreeSet<Uuid>) -> BoxFuture<'_, ()> {
+    /// Forgets the members with these ids, and ignores them until the next call.
+    pub fn exclude(&self, revoked: BTreeSet<Uuid>) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let before = std::mem::replace(&mut self.inner.core().revoked, revoked.clone());
             for id in revoked.difference(&before).filter(|id| **id != self.inner.identity.node) {
@@ -54,7 +40,12 @@ impl GossipExt for Gossip {
         })
     }
 
-    fn notify<'a>(&'a self, member: &'a Member, version: u64) -> BoxFuture<'a, Result<bool>> {
+    /// Asks a member to enroll again, and waits until it uses all that was issued with this version of the roll. The result
+    /// is `false` if its release knows no notices.
+    ///
+    /// # Errors
+    /// It does not answer, or has not enrolled in time.
+    pub fn notify<'a>(&'a self, member: &'a Member, version: u64) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             let inner = &self.inner;
             if member.id == inner.identity.node {

@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{self, join_all};
-use quorate_base::internal::probe;
-use quorate_world::internal::Cures;
+use quorate_base::probe;
 
 use super::card::Gone;
 use super::exchange::{read, unknown_exchange, write};
@@ -18,6 +17,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::rpc::{self, Client, Refusal, RpcError};
+use crate::world::problems::Cures;
 use crate::world::{Instant, ProblemKind};
 
 /// The call that asks for the gossip port of a node. Both of its ports answer it. It comes before the first exchange

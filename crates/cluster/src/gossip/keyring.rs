@@ -82,7 +82,6 @@ impl Keyring {
     ///
     /// # Errors
     /// [`Error::Operator`] if the file cannot be read or written.
-    #[doc(hidden)]
     pub async fn forget_unproven(world: &World, settings: &Encrypt, file: &Path) -> Result<()> {
         match &settings.key {
             Some(key) if settings.keyring_file && read(world, file).await?.has_only_another(&key.0) => {

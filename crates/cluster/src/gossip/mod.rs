@@ -20,7 +20,7 @@ mod card;
 mod conflict;
 mod datacenters;
 mod detector;
-pub(crate) mod diagnosis;
+pub mod diagnosis;
 mod digest;
 mod discover;
 mod distance;
@@ -28,15 +28,15 @@ pub(crate) mod enrollment;
 mod events;
 mod exchange;
 mod join;
-pub(crate) mod keyring;
-pub(crate) mod known;
+pub mod keyring;
+pub mod known;
 mod operate;
 mod probe;
 mod ring;
 mod run;
 mod seal;
 mod settings;
-pub(crate) mod successor;
+pub mod successor;
 mod swim;
 #[cfg(test)]
 mod tests;
@@ -58,27 +58,27 @@ use uuid::Uuid;
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::identity::Identity;
-use crate::limits;
 use crate::opaque::{Opaque, WeakOpaque};
-use crate::rpc;
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::world::{Instant, Socket, Task, World};
+use crate::{limits, rpc};
 
 use area::Area;
 use card::{Card, Gone};
 use conflict::Standing;
-pub use datacenters::Datacenter;
 use detector::Detector;
-pub use diagnosis::local_diagnosis;
 use distance::Place;
+use seal::Seal;
+use successor::Servers;
+use swim::{Swim, Wishes};
+
+pub use datacenters::Datacenter;
+pub use diagnosis::local_diagnosis;
 pub use events::{Event, Heard, Recent};
 pub use join::{LOCATE, locate_response, locate_wan_response};
 pub use keyring::Keyring;
 pub use operate::{Held, KeyStep};
-use seal::Seal;
 pub use settings::{Encrypt, GossipLan, Secret};
-use successor::Servers;
-use swim::{Swim, Wishes};
 
 /// A node of the datacenter.
 #[derive(Debug, Clone, PartialEq, Eq)]

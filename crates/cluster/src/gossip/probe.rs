@@ -8,7 +8,7 @@ use foca::State;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 

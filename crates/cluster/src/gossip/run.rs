@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_world::internal::Retry;
 use uuid::Uuid;
 
 use super::{Inner, Life, Member, digest, distance};
@@ -11,6 +10,7 @@ use crate::backoff::Backoff;
 use crate::budget::Memory;
 use crate::limits;
 use crate::opaque::Opaque;
+use crate::world::retry::Retry;
 
 /// Receives datagrams and passes them to the protocol.
 pub(super) async fn receive(inner: Opaque<Inner>) {

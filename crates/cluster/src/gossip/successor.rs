@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 
 use futures_util::future::join_all;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use uuid::Uuid;
 
 use super::area::Area;

@@ -12,7 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quorate_base::internal::{expensive_check, probe};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 use uuid::Uuid;
 
 use crate::limits;

@@ -19,9 +19,8 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use quorate_base::internal::{expensive_check, probe};
-use quorate_state::internal::{etcd_timers_after, session_ids_after, zookeeper_timers_after};
-use quorate_world::internal::Retry;
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use uuid::Uuid;
@@ -33,8 +32,10 @@ use crate::codec::{Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::{Observer, Raft, View};
+use crate::state::cursor::{etcd_timers_after, session_ids_after, zookeeper_timers_after};
 use crate::state::{self, Command, SessionRow, Standing, State, Subject, Touched, etcd, zookeeper};
 use crate::sync::MutexExt;
+use crate::world::retry::Retry;
 use crate::world::{FaultPoint, Instant, World};
 
 /// A row that ends unless it is renewed.

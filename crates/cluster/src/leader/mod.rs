@@ -25,7 +25,6 @@ pub mod versions;
 
 use std::sync::{Arc, OnceLock};
 
-use quorate_world::internal::Retry;
 use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
@@ -37,17 +36,18 @@ use crate::raft::{Duties, Observer, Raft, View};
 use crate::state::acl::Change;
 use crate::state::history::Bounds;
 use crate::state::{AutopilotConfig, ClusterChange, Command, FACTS_VERSION, Touched, etcd, zookeeper};
+use crate::world::retry::Retry;
 use crate::world::{Task, World};
-
-pub use autopilot::{Condition, Report};
-pub use lessor::Renewed;
-pub use questions::{Alive, Granted, Left, Noted, Question, ask};
 
 use changed_nodes::ChangedNodes;
 use contact::Contact;
 use lessor::Lessor;
 use places::Places;
 use registrar::Registrar;
+
+pub use autopilot::{Condition, Report};
+pub use lessor::Renewed;
+pub use questions::{Alive, Granted, Left, Noted, Question, ask};
 
 /// The settings of the leader's own configuration.
 #[derive(Debug, Clone)]

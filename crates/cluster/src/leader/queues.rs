@@ -4,14 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_base::internal::probe;
-use quorate_world::internal::Retry;
+use quorate_base::probe;
 use tokio::sync::Notify;
 
 use crate::limits;
 use crate::raft::Raft;
 use crate::state::{Command, Subject, Touched};
 use crate::world::World;
+use crate::world::retry::Retry;
 
 /// Runs until this server stops.
 pub(super) async fn keep_time(world: World, raft: Raft, changed: Arc<Notify>) {

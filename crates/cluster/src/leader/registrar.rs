@@ -9,10 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use futures_util::future::join_all;
-use quorate_base::internal::probe;
-use quorate_state::internal::enrollment::EnrollmentView;
-use quorate_state::internal::fork::ForkView;
-use quorate_state::internal::instances_after;
+use quorate_base::probe;
 use uuid::Uuid;
 
 use super::changed_nodes::ChangedNodes;
@@ -24,6 +21,9 @@ use crate::identity::Identity;
 use crate::limits;
 use crate::raft::{Raft, Server};
 use crate::state::catalog::{Check, Node, Service, Status};
+use crate::state::cursor::instances_after;
+use crate::state::enrollment::view::EnrollmentView;
+use crate::state::fork::ForkView;
 use crate::state::session::SERF_HEALTH;
 use crate::state::{Catalog, Command, Key, Registration, Reply, State, Subject};
 use crate::world::{Instant, World};

@@ -20,18 +20,16 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use quorate_base::internal::expensive_check;
-use quorate_state::internal::StateExt;
+use quorate_base::probe::expensive_check;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
-use crate::busy;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::state::acl::ANONYMOUS;
 use crate::state::{Command, Guard, State};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, ProblemKind, World};
+use crate::{busy, limits};
 
 /// Whose turn a write takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -10,14 +10,14 @@
 //! restore, or after most rows are deleted. The rewrite also frees memory, because the old rows are held until the next
 //! checkpoint.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use openraft::async_runtime::WatchReceiver;
-use quorate_base::internal::probe;
-use quorate_state::internal::check_loaded_version;
+use quorate_base::probe;
 use tokio::sync::Mutex;
 
 use super::Raft;
@@ -312,7 +312,8 @@ impl Drop for Loading {
     fn drop(&mut self) {
         let state = match (self.failed.take(), self.loader.take()) {
             (Some(error), _) => Err(error),
-            (None, Some(loader)) => check_loaded_version(&loader)
+            (None, Some(loader)) => loader
+                .check_version()
                 .and_then(|()| loader.finish().map_err(|damage| Error::Operator(format!("{damage}. {CURE}")))),
             (None, None) => return,
         };

@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use async_trait::async_trait;
 use bytes::Bytes;
 use openraft::impls::ProgressResponder;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use super::forward::Leader;
 use super::links::Failed;

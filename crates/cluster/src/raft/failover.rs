@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use tokio::sync::{Notify, RwLock};
 use uuid::Uuid;
 

@@ -9,8 +9,7 @@ use std::sync::Mutex;
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
-use quorate_base::internal::{encoded_size, probe};
-use quorate_state::internal::SHARES_VERSION;
+use quorate_base::probe;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -22,12 +21,13 @@ use super::types::Member;
 use super::{Raft, no_leader, unknown};
 use crate::budget::Host;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::rpc::TypedCall;
+use crate::state::cluster::SHARES_VERSION;
 use crate::state::refusal::{EncodedResponse, TypedResponse};
 use crate::state::{Command, GuardedOrigin, ISOLATION_VERSION, Reply, RequestId};
 use crate::sync::MutexExt;
 use crate::world::{FaultPoint, Instant};
+use crate::{codec, limits};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Leader {
@@ -276,7 +276,7 @@ impl Carrying<'_> {
     async fn attempt(&mut self, leader: &Leader, command: &Command) -> Result<TypedResponse, Failed> {
         let inner = &self.raft.inner;
         if *leader != Leader::Here && self.permit.is_none() {
-            let cost = Cost::of(&self.raft.view().state, command, encoded_size(command));
+            let cost = Cost::of(&self.raft.view().state, command, codec::size(command));
             self.is_large = cost.is_large();
             self.permit = Some(inner.forwarding.admit(&inner.world, self.client, cost).await?);
         }

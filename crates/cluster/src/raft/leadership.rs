@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use openraft::{ReadPolicy, ServerState};
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use tokio::sync::watch;
 
 use super::changes::Changes;

@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use super::types::{LogId, Vote};
 use super::view::View;
@@ -135,7 +135,6 @@ impl Inner {
 
 impl Raft {
     /// Lets this server answer default reads alone while it leads.
-    #[doc(hidden)]
     pub fn enable_lease_reads(&self) {
         self.inner.links.contact.lease.is_enabled.store(true, Ordering::Relaxed);
     }

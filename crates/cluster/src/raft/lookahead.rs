@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use tokio::sync::Mutex;
 use uuid::Uuid;
 

@@ -1,7 +1,6 @@
 //! Stores the smallest `limits.memory` among the servers in the state, where the quota and restores depend on it.
 
 use futures_util::future::join_all;
-use quorate_world::internal::Retry;
 use serde::{Deserialize, Serialize};
 
 use super::message::{Nothing, call};
@@ -10,6 +9,7 @@ use crate::codec::stored;
 use crate::error::Result;
 use crate::limits;
 use crate::state::{ClusterChange, Command, FOOTPRINT_VERSION};
+use crate::world::retry::Retry;
 
 /// `None` if the server's world knows no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

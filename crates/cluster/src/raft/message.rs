@@ -11,7 +11,6 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest, VoteRequest,
     VoteResponse,
 };
-use quorate_state::internal::SHARES_VERSION;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -23,6 +22,7 @@ use super::types::{
 use crate::codec::{self, CodecError, Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::state::cluster::SHARES_VERSION;
 use crate::state::{Command, Guard, ISOLATION_VERSION, RequestId};
 use crate::storage::wal::{EntryKind, LogEntry, Position};
 

@@ -16,27 +16,27 @@ use std::time::Duration;
 use futures_util::{FutureExt, Stream, StreamExt};
 use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
+use openraft::network::v2::RaftNetworkV2;
+use openraft::network::{RPCOption, RaftNetworkFactory};
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
     VoteRequest, VoteResponse,
 };
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use tokio::sync::{mpsc, watch};
 use uuid::Uuid;
 
 #[cfg(test)]
 pub(super) mod tests;
 
-use super::campaign;
 use super::contact::Contact;
 use super::integrity::recall::Recall;
 use super::links::Links;
 use super::message::{self, Answered, Append, Ballot, Transfer, Transferred, Voted, call};
 use super::piggyback::{Race, Requests, is_small};
-use super::snapshot;
 use super::spare::{Heartbeats, Sent};
 use super::types::{LogId, Member, TypeConfig};
+use super::{campaign, snapshot};
 use crate::limits;
 use crate::rpc::{Receiver, RpcError, Sender, StreamType, TypedCall, Watchdog};
 use crate::state::State;

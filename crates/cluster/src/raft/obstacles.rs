@@ -2,14 +2,13 @@
 //!
 //! No `match` here has a default. What a client can cause on its own, in a healthy cluster, is never a problem.
 
-use quorate_state::internal::{Blame, blame};
-
 use super::Raft;
 use super::admission::Proposer;
 use crate::error::Error;
 use crate::limits;
 use crate::state::LogTime;
 use crate::state::refusal::Refusal;
+use crate::state::refusal::blame::{Blame, blame};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, ProblemKind};
 

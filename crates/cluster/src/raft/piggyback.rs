@@ -22,13 +22,14 @@ mod tests;
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::stream::{Fuse, Peekable};
 use futures_util::{Stream, StreamExt};
 use openraft::EntryPayload;
 use openraft::raft::AppendEntriesRequest;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use tokio::sync::watch;
 use uuid::Uuid;
 

@@ -3,14 +3,11 @@
 
 use std::sync::Arc;
 
-use quorate_state::internal::StateExt;
-
 use super::{Inner, Raft};
 use crate::budget::gauge::{Gauge, Pressure};
-use crate::busy;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::state::Command;
+use crate::{busy, limits};
 
 impl Raft {
     pub(crate) fn attach_gauge(&self, gauge: Arc<Gauge>) {

@@ -68,7 +68,6 @@ fn median(own: u64, others: impl Iterator<Item = u64>) -> u64 {
 
 impl Raft {
     /// Names the settings of this server that all servers should share.
-    #[doc(hidden)]
     pub fn share_settings(&self, settings: SharedSettings) {
         let _ = self.inner.profiles.own.set(settings);
     }
@@ -112,7 +111,6 @@ impl Raft {
     }
 
     /// The time of the cluster.
-    #[doc(hidden)]
     pub fn time(&self) -> WallTime {
         let (clock, others) = (&self.inner.world.clock, self.inner.profiles.others.load());
         let now = clock.now();
@@ -121,7 +119,6 @@ impl Raft {
     }
 
     /// This server's world, in which the wall clock shows the time of the cluster.
-    #[doc(hidden)]
     pub fn world_with_cluster_time(&self) -> World {
         World { clock: Arc::new(ClusterClock(self.clone())), ..self.inner.world.clone() }
     }

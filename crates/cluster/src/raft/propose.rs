@@ -4,16 +4,16 @@ use openraft::alias::OneshotReceiverOf;
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason};
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
-use quorate_base::internal::{encoded_size, probe};
+use quorate_base::probe;
 
 use super::admission::{Cost, Permit, Proposer};
 use super::types::{Proposal, TypeConfig};
 use super::{Inner, Raft, cause, no_leader, unknown};
 use crate::error::Result;
-use crate::limits;
 use crate::state::refusal::TypedResponse;
 use crate::state::{Command, GuardedOrigin};
 use crate::world::World;
+use crate::{codec, limits};
 
 type Outcome = ClientWriteResult<TypeConfig>;
 
@@ -67,7 +67,7 @@ impl Raft {
         command: &Command,
     ) -> Result<TypedResponse> {
         let inner = &*self.inner;
-        let size = encoded_size(command);
+        let size = codec::size(command);
         inner.admit_growth(command, size)?;
         // First, because a deletion must not wait for the permits of writes that have no room.
         let _room = self.reserve_log(command, size).await?;

@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use openraft::LinearizerOption;
 use openraft::errors::{LinearizableReadError, RaftError};
-use quorate_base::internal::{expensive_check, probe};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::Raft;

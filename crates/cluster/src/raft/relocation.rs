@@ -5,13 +5,13 @@
 
 use std::sync::Arc;
 
-use quorate_base::internal::probe;
-use quorate_state::internal::Relocation;
+use quorate_base::probe;
 
 use super::Raft;
 use super::checkpointer::Checkpointer;
 use crate::budget::gauge::{Gauge, Pressure};
 use crate::limits;
+use crate::state::relocation::Relocation;
 
 impl Raft {
     /// Goes through the state once, and returns whether it has come to the end.

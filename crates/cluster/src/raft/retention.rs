@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use openraft::async_runtime::WatchReceiver;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use uuid::Uuid;
 
 use super::Raft;

@@ -7,22 +7,21 @@
 //! Waiting cannot help if checkpoints fail, or if the disk is full even after a compaction. That is a *fault*: growth is refused
 //! at once, and a leader hands over (`fitness.rs`).
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
-use quorate_base::internal::probe;
-use quorate_state::internal::StateExt;
+use quorate_base::probe;
 
 use super::compaction::deletion_reserve;
 use super::types::to_position;
 use super::{Inner, Raft};
-use crate::busy;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::state::Command;
 use crate::storage::wal::Usage;
 use crate::sync::{Mutex, MutexExt, Notify};
 use crate::world::{ProblemKind, World};
+use crate::{busy, limits};
 
 /// How early a write waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -10,14 +10,15 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use openraft::raft::AppendEntriesRequest;
-use quorate_base::internal::probe;
-use quorate_state::internal::SHARES_VERSION;
+use quorate_base::probe;
 use uuid::Uuid;
 
 use super::admission::Proposer;
 use super::contact::News;
-use super::message::{self, Answered, Append, Appended, Joined, Nothing, Question, ReadIndex, Servers, Target};
-use super::message::{ClusterVersionResponse, Transferred, Version, Voted, Write, call};
+use super::message::{
+    self, Answered, Append, Appended, ClusterVersionResponse, Joined, Nothing, Question, ReadIndex, Servers, Target,
+    Transferred, Version, Voted, Write, call,
+};
 use super::piggyback::Answers;
 use super::recovery::RecoveryResponse;
 use super::types::{Member, TypeConfig, Vote, to_vote};
@@ -25,6 +26,7 @@ use super::{Inner, Raft, snapshot, upgrade};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
 use crate::rpc::{self, CallType, Peer, Receiver, Sender, StreamType, TypedCall, unknown_call};
+use crate::state::cluster::SHARES_VERSION;
 use crate::state::{GuardedOrigin, STATE_FORMAT};
 use crate::sync::{Mutex, MutexExt};
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::alias::SnapshotOf;
 use openraft::async_runtime::WatchReceiver;
-use quorate_base::internal::{expensive_check, probe};
-use quorate_state::internal::MemoryPlan;
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 use uuid::Uuid;
 
 use super::Inner;
@@ -20,6 +20,7 @@ use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::{Receiver, Sender};
+use crate::state::memory_plan::MemoryPlan;
 use crate::state::{State, StoredRow};
 use crate::world::{FaultPoint, World};
 

@@ -7,10 +7,11 @@
 //!
 //! No guarantee depends on this, because a network can delay the same messages. `piggyback.rs` holds back the entries.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use tokio::sync::watch;
 
 use crate::limits;

@@ -12,8 +12,8 @@ use std::{io, mem};
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
-use quorate_base::internal::{expensive_check, probe};
-use quorate_state::internal::{Relocation, StateExt};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 
 use super::checkpointer::Checkpointer;
 use super::integrity::digests::Digests;
@@ -22,6 +22,7 @@ use super::offload::Offload;
 use super::types::{LogId, Membership, Proposal, RaftEntry, SnapshotMeta, StoredMembership, TypeConfig};
 use super::view::{Published, View};
 use crate::state::refusal::{Refusal, TypedResponse};
+use crate::state::relocation::Relocation;
 use crate::state::{GuardedEntry, Reply, State, Touched};
 use crate::{codec, limits};
 

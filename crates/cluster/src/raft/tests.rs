@@ -111,15 +111,15 @@ async fn get(raft: &Raft, key: &str) -> Option<String> {
 fn a_write_is_read_and_outlives_a_restart() {
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
-        let written = raft.propose(None, set("a", "1")).await.unwrap();
-        assert_eq!((written.revision, written.reply), (2, Reply::Done(true)));
+        let written = raft.submit(None, set("a", "1")).await.unwrap();
+        assert_eq!((written.revision, written.reply), (2, Ok(Reply::Done(true))));
         assert_eq!(get(&raft, "a").await.as_deref(), Some("1"));
         assert_eq!(raft.leader().unwrap().1.name, "one");
         raft.shutdown().await;
 
         let raft = machine.start().await.unwrap();
         assert_eq!(get(&raft, "a").await.as_deref(), Some("1"));
-        assert_eq!(raft.propose(None, set("b", "2")).await.unwrap().revision, 3, "the revision goes on");
+        assert_eq!(raft.submit(None, set("b", "2")).await.unwrap().revision, 3, "the revision goes on");
     });
 }
 
@@ -130,7 +130,7 @@ fn a_relocation_frees_the_old_values_also_on_an_idle_server() {
         let raft = machine.start().await.unwrap();
         let bounds = crate::state::history::Bounds { revisions: 0, bytes: 0 };
         for command in [Command::KeepHistory(bounds), set("a", "1")] {
-            raft.propose(None, command).await.unwrap();
+            raft.submit(None, command).await.unwrap();
         }
         for _ in 0..2 {
             let old = Arc::downgrade(raft.view().state.kv().get(b"a").unwrap());
@@ -205,7 +205,7 @@ fn a_checkpoint_lets_go_of_the_log_and_is_where_a_restart_begins() {
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
         for number in 0..50 {
-            raft.propose(None, set(&format!("k{number}"), "v")).await.unwrap();
+            raft.submit(None, set(&format!("k{number}"), "v")).await.unwrap();
         }
         raft.inner.raft.trigger().snapshot().await.unwrap();
         let mut metrics = raft.inner.raft.data_metrics();
@@ -217,7 +217,7 @@ fn a_checkpoint_lets_go_of_the_log_and_is_where_a_restart_begins() {
         while raft.inner.wal.purged().is_none() {
             machine.world.sleep(Duration::from_millis(1)).await;
         }
-        raft.propose(None, set("after", "v")).await.unwrap();
+        raft.submit(None, set("after", "v")).await.unwrap();
         let digest = raft.view().state.digest();
         raft.shutdown().await;
         machine.seen.0.lock().unwrap().clear();
@@ -236,12 +236,12 @@ fn what_is_replayed_at_the_start_is_no_checkpoint_to_purge_behind() {
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
         for number in 0..10 {
-            raft.propose(None, set(&format!("k{number}"), "v")).await.unwrap();
+            raft.submit(None, set(&format!("k{number}"), "v")).await.unwrap();
         }
         raft.shutdown().await;
         let raft = machine.start().await.unwrap();
         assert!(raft.view().applied_index() > Some(5), "committed entries are replayed");
-        raft.propose(None, set("after", "v")).await.unwrap();
+        raft.submit(None, set("after", "v")).await.unwrap();
         assert_eq!(raft.inner.raft.data_metrics().borrow_watched().snapshot, None);
     });
 }
@@ -256,7 +256,7 @@ fn a_server_that_restarts_often_still_takes_checkpoints() {
         for life in 0..2 {
             let raft = machine.start().await.unwrap();
             for number in 0..half {
-                raft.propose(None, set(&format!("k{life}/{number}"), &value)).await.unwrap();
+                raft.submit(None, set(&format!("k{life}/{number}"), &value)).await.unwrap();
             }
             if life == 1 {
                 let taken = async {
@@ -282,7 +282,7 @@ fn checkpoints_by_time_keep_no_more_of_the_log_than_they_are_told_to() {
         raft.require_version(crate::state::STATE_FORMAT).await.unwrap();
         raft.update_server_memory().await.unwrap();
         for number in 0..50 {
-            raft.propose(None, set(&format!("k{number}"), "v")).await.unwrap();
+            raft.submit(None, set(&format!("k{number}"), "v")).await.unwrap();
         }
         let newest = raft.view().applied_index().unwrap();
         while raft.inner.wal.purged().is_none_or(|purged| purged.index < newest - 20) {
@@ -296,7 +296,7 @@ fn checkpoints_by_time_keep_no_more_of_the_log_than_they_are_told_to() {
 fn a_log_without_its_checkpoint_is_refused() {
     run(|mut machine| async move {
         let raft = machine.start().await.unwrap();
-        raft.propose(None, set("a", "1")).await.unwrap();
+        raft.submit(None, set("a", "1")).await.unwrap();
         raft.inner.raft.trigger().snapshot().await.unwrap();
         let mut metrics = raft.inner.raft.data_metrics();
         while metrics.borrow_and_update().snapshot.is_none() {
@@ -318,14 +318,14 @@ fn a_log_without_its_checkpoint_is_refused() {
 fn log_time_goes_on_over_a_restart() {
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
-        raft.propose(None, set("a", "1")).await.unwrap();
+        raft.submit(None, set("a", "1")).await.unwrap();
         machine.world.sleep(Duration::from_millis(20)).await;
-        raft.propose(None, set("a", "2")).await.unwrap();
+        raft.submit(None, set("a", "2")).await.unwrap();
         let before = raft.view().state.log_time();
         assert!(before.0 >= 20);
         raft.shutdown().await;
         let raft = machine.start().await.unwrap();
-        raft.propose(None, set("a", "3")).await.unwrap();
+        raft.submit(None, set("a", "3")).await.unwrap();
         assert!(raft.view().state.log_time() >= before);
     });
 }
@@ -335,11 +335,11 @@ fn a_request_id_makes_a_repeat_harmless_over_a_restart() {
     run(|machine| async move {
         let id = RequestId { incarnation: Uuid::from_u128(7), born: 0, sequence: 1, acknowledged_below: 1 };
         let raft = machine.start().await.unwrap();
-        let first = raft.propose(Some(id), set("a", "1")).await.unwrap();
-        raft.propose(None, set("a", "2")).await.unwrap();
+        let first = raft.submit(Some(id), set("a", "1")).await.unwrap();
+        raft.submit(None, set("a", "2")).await.unwrap();
         raft.shutdown().await;
         let raft = machine.start().await.unwrap();
-        assert_eq!(raft.propose(Some(id), set("a", "1")).await.unwrap(), first);
+        assert_eq!(raft.submit(Some(id), set("a", "1")).await.unwrap(), first);
         assert_eq!(get(&raft, "a").await.as_deref(), Some("2"), "the repeat wrote nothing");
     });
 }
@@ -354,7 +354,7 @@ fn many_writers_and_readers_share_rounds_and_each_reads_its_own_write() {
                 machine.world.spawn(async move {
                     for turn in 0..20 {
                         let (key, value) = (format!("c{client}"), turn.to_string());
-                        raft.propose(None, set(&key, &value)).await.unwrap();
+                        raft.submit(None, set(&key, &value)).await.unwrap();
                         assert_eq!(get(&raft, &key).await, Some(value));
                     }
                 })
@@ -398,9 +398,9 @@ fn a_checkpoint_that_fails_is_tried_again_and_writes_go_on() {
     run(|mut machine| async move {
         machine.store = Arc::new(Refuses { left: Mutex::new(1), store: MemoryCheckpoint::new() });
         let raft = machine.start().await.unwrap();
-        raft.propose(None, set("a", "1")).await.unwrap();
+        raft.submit(None, set("a", "1")).await.unwrap();
         raft.inner.raft.trigger().snapshot().await.unwrap();
-        raft.propose(None, set("b", "2")).await.unwrap();
+        raft.submit(None, set("b", "2")).await.unwrap();
         let mut metrics = raft.inner.raft.data_metrics();
         while metrics.borrow_and_update().snapshot.is_none() {
             metrics.changed().await.unwrap();
@@ -424,16 +424,16 @@ fn a_large_deletion_replaces_the_checkpoint_and_writes_no_tombstones() {
         };
         // Otherwise the history keeps the deleted values.
         let bounds = crate::state::history::Bounds { revisions: 10, bytes: 4_096 };
-        raft.propose(None, Command::KeepHistory(bounds)).await.unwrap();
+        raft.submit(None, Command::KeepHistory(bounds)).await.unwrap();
         let value = "v".repeat(limits::CHECKPOINT_SLACK as usize / 40);
         for number in 0..44 {
-            raft.propose(None, set(&format!("large/{number}"), &value)).await.unwrap();
+            raft.submit(None, set(&format!("large/{number}"), &value)).await.unwrap();
         }
-        raft.propose(None, set("small", "1")).await.unwrap();
+        raft.submit(None, set("small", "1")).await.unwrap();
         raft.inner.raft.trigger().snapshot().await.unwrap();
         checkpointed().await;
         *store.left.lock().unwrap() = 1;
-        raft.propose(None, Command::KvDeleteTree { prefix: "large/".into() }).await.unwrap();
+        raft.submit(None, Command::KvDeleteTree { prefix: "large/".into() }).await.unwrap();
         raft.inner.raft.trigger().snapshot().await.unwrap();
         checkpointed().await;
         assert_eq!(*store.left.lock().unwrap(), 1, "changes were written");
@@ -446,7 +446,7 @@ fn a_large_deletion_replaces_the_checkpoint_and_writes_no_tombstones() {
 fn a_change_of_the_voters_that_was_left_halfway_is_finished() {
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
-        raft.propose(None, set("a", "1")).await.unwrap();
+        raft.submit(None, set("a", "1")).await.unwrap();
         let own = Uuid::from_u128(1);
         let voters = std::collections::BTreeSet::from([own]);
         let members = BTreeMap::from([(own, raft.leader().unwrap().1)]);
@@ -467,7 +467,7 @@ fn a_change_of_the_voters_that_was_left_halfway_is_finished() {
 fn what_was_decided_in_another_term_is_not_proposed() {
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
-        raft.propose(None, set("a", "1")).await.unwrap();
+        raft.submit(None, set("a", "1")).await.unwrap();
         let term = raft.leads_in().expect("it has written, so it is a ready leader");
         assert_eq!(raft.propose_in(term, set("a", "2")).await.unwrap().reply, Reply::Done(true));
         for other in [term - 1, term + 1] {
@@ -533,7 +533,7 @@ fn a_server_that_was_removed_is_not_brought_back_by_a_late_word_of_its_new_addre
 fn a_vote_in_the_last_term_of_all_does_not_make_a_server_useless() {
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
-        raft.propose(None, set("a", "1")).await.unwrap();
+        raft.submit(None, set("a", "1")).await.unwrap();
         let (send, saved) = tokio::sync::oneshot::channel();
         let vote = crate::storage::wal::Vote { term: u64::MAX, candidate: 666, committed: false };
         raft.inner.wal.save_vote(vote, Box::new(|result| drop(send.send(result))));
@@ -541,7 +541,7 @@ fn a_vote_in_the_last_term_of_all_does_not_make_a_server_useless() {
         raft.shutdown().await;
         for life in 2..5 {
             let raft = machine.start().await.unwrap();
-            raft.propose(None, set("a", &life.to_string())).await.unwrap();
+            raft.submit(None, set("a", &life.to_string())).await.unwrap();
             raft.shutdown().await;
         }
     });
@@ -562,7 +562,7 @@ fn an_entry_of_a_newer_version_stops_a_server_with_the_cure_and_stays() {
     }
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
-        raft.propose(None, set("a", "1")).await.unwrap();
+        raft.submit(None, set("a", "1")).await.unwrap();
         let newer = Newer { time: raft.view().state.log_time(), request: None, command: 250 };
         let write = raft.inner.raft.client_write(Proposal(codec::seal(&newer).unwrap().into()));
         let (_, failed) = futures_util::join!(write, raft.failed());

@@ -4,7 +4,6 @@
 //! one. Until then newer commands are refused. From then on older servers cannot join.
 
 use futures_util::future::join_all;
-use quorate_world::internal::Retry;
 use uuid::Uuid;
 
 use super::message::{ClusterVersionResponse, Join, Nothing, call};
@@ -15,6 +14,7 @@ use crate::limits;
 use crate::rpc::CallType;
 use crate::state::{BASE_VERSION, ClusterChange, Command, FACTS_VERSION, ISOLATION_VERSION, STATE_FORMAT, State};
 use crate::world::ProblemKind;
+use crate::world::retry::Retry;
 
 /// Refuses what needs a newer cluster version than this state has.
 pub(super) fn require(state: &State, needed: u8) -> Result<()> {

@@ -4,7 +4,8 @@
 //! newest view without a lock, and can keep it as long as they like.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
@@ -25,8 +26,6 @@ pub struct View {
 impl View {
     #[cfg(test)]
     pub(crate) fn at(revision: u64) -> View {
-        use quorate_state::internal::StateExt;
-
         let mut state = State::default();
         while state.revision() < revision {
             let command = crate::state::Command::KvSet {
@@ -66,7 +65,6 @@ pub trait Observer: Send + Sync {
     fn applied(&self, _term: u64, _entry: &Entry, _response: &Response, _state: &State) {}
 
     /// Follows [`Observer::applied`], with the refusal itself in place of its sentence.
-    #[doc(hidden)]
     fn concluded(&self, _entry: &Entry, _refusal: Option<&crate::state::refusal::Refusal>) {}
 }
 

@@ -10,16 +10,14 @@
 //!
 //! The guard of an enrolled host ends the handshake with a [`Proof`], which [`Guard::admit`] judges.
 
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll};
+use std::{fmt, io};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use quorate_world::internal::enrollment::{HostCertificate, Proof, Verifier, host};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
@@ -33,6 +31,8 @@ use super::error::Lost;
 use super::hold;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::tls::enrollment::host;
+use crate::tls::enrollment::host::{HostCertificate, Proof, Verifier};
 use crate::tls::mesh::Holder;
 use crate::tls::mutual::{self, Name, Side};
 use crate::tls::{Certificates, Credential};
@@ -99,9 +99,9 @@ struct Inner {
     rules: Mutex<Rules>,
     /// See [`Guard::admit_agents`].
     agents: Mutex<Vec<CertificateDer<'static>>>,
-    /// See [`GuardExt::set_host`].
+    /// See [`Guard::set_host`].
     host: Mutex<Option<(Hosts, HostCertificate)>>,
-    /// See [`GuardExt::set_in_place`].
+    /// See [`Guard::set_in_place`].
     in_place: Mutex<Option<InPlace>>,
     /// Set only on a server, all of whose guards share it.
     original: OnceLock<MetOriginal>,
@@ -142,28 +142,21 @@ struct AsHost {
 /// A peer that [`Guard::admit`] has yet to judge. `None` if the handshake has decided.
 pub(super) type Unjudged = Option<(Hosts, Proof)>;
 
-/// The methods of [`Guard`] that only quorate's own crates call.
-pub trait GuardExt {
+impl Guard {
     /// Makes new connections show this certificate to enrolled hosts, and lets `hosts` judge their peers.
     ///
     /// # Errors
     /// As [`Guard::change`].
-    fn set_host(&self, world: &World, hosts: &Hosts, certificate: &HostCertificate) -> Result<()>;
-
-    /// Comes before [`GuardExt::set_host`] on a host that has moved in place.
-    ///
-    /// # Errors
-    /// As [`Guard::change`].
-    fn set_in_place(&self, world: &World, in_place: InPlace) -> Result<()>;
-}
-
-impl GuardExt for Guard {
-    fn set_host(&self, world: &World, hosts: &Hosts, certificate: &HostCertificate) -> Result<()> {
+    pub fn set_host(&self, world: &World, hosts: &Hosts, certificate: &HostCertificate) -> Result<()> {
         let old = hold(&self.0.host).replace((hosts.clone(), certificate.clone()));
         if old.is_some_and(|(_, old)| old.is_same(certificate)) { Ok(()) } else { self.change(world, |_| {}) }
     }
 
-    fn set_in_place(&self, world: &World, in_place: InPlace) -> Result<()> {
+    /// Comes before [`Guard::set_host`] on a host that has moved in place.
+    ///
+    /// # Errors
+    /// As [`Guard::change`].
+    pub fn set_in_place(&self, world: &World, in_place: InPlace) -> Result<()> {
         let old = hold(&self.0.in_place).replace(in_place.clone());
         if old == Some(in_place) { Ok(()) } else { self.change(world, |_| {}) }
     }

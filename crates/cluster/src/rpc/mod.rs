@@ -40,38 +40,37 @@
 //! Start with [`Client::call`] and [`serve`]; then `frame`, `handshake`, `connection`.
 
 mod admission;
-pub(crate) mod call;
-pub(crate) mod client;
-mod compat;
+pub mod call;
+pub mod client;
 mod connection;
 mod dial;
-pub(crate) mod enrollment;
+pub mod enrollment;
 mod error;
 mod frame;
-pub(crate) mod guard;
+pub mod guard;
 mod handshake;
-pub(crate) mod lineage;
-pub(crate) mod pool;
+pub mod lineage;
+pub mod pool;
 mod queue;
-pub(crate) mod server;
+pub mod server;
 mod share;
 mod stream;
-pub(crate) mod table;
+pub mod table;
 mod tasks;
 #[cfg(test)]
 mod tests;
 mod watchdog;
 
-use crate::sync::MutexExt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use uuid::Uuid;
 
+use crate::sync::MutexExt;
+
 pub use admission::Admission;
 pub(crate) use call::{CallError, TypedCall};
 pub use client::Client;
-pub use compat::{Call, CallKind, StreamKind};
 pub use enrollment::exchange::{enroll, enroll_pinned};
 pub use error::{Refusal, RpcError};
 pub use guard::{Guard, Own, Rules};

@@ -38,7 +38,7 @@ pub async fn replace(
 ///
 /// # Errors
 /// As [`replace`].
-pub(crate) async fn replace_in_pieces(world: &World, path: &Path, pieces: Pieces<'_>) -> io::Result<()> {
+pub async fn replace_in_pieces(world: &World, path: &Path, pieces: Pieces<'_>) -> io::Result<()> {
     let first = pieces.next().unwrap_or_default();
     replace_with(world, path, Box::new(|_| first), pieces).await
 }

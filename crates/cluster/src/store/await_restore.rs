@@ -6,14 +6,12 @@
 //! A server that has no cluster yet cannot know whether another founder expects a restore, so it lets no request pass.
 
 use super::Store;
-use super::ext::StoreExt;
 use crate::api::NO_LEADER;
-use crate::busy;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::state::restore::Stage;
 use crate::state::{Command, State};
 use crate::world::ProblemKind;
+use crate::{busy, limits};
 
 impl Store {
     /// Whether the state of this server is older than the restore that its cluster was founded for.

@@ -7,10 +7,9 @@
 use std::future::Future;
 use std::time::Duration;
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use uuid::Uuid;
 
-use super::ext::StoreExt;
 use super::watch::Scope;
 use super::{Store, WriteError};
 use crate::error::{Error, Result};
@@ -29,7 +28,7 @@ impl Store {
     /// stays in the queue.
     ///
     /// # Errors
-    /// As [`StoreExt::submit`]. It is refused if the session does not exist.
+    /// As [`Store::submit`]. It is refused if the session does not exist.
     pub(crate) async fn acquire_lock(
         &self,
         origin: impl Into<GuardedOrigin>,

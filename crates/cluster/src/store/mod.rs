@@ -6,23 +6,23 @@
 //! Start with [`Store`]. Then read `query.rs` for reads that wait, and `watch.rs` for what wakes them. [`Store`]
 //! checks no rights: the request of a client goes through [`AuthorizedStore`].
 
-pub(crate) mod authorized;
+pub mod authorized;
 mod await_restore;
 mod cluster;
 pub mod etcd;
-pub(crate) mod ext;
 mod intervals;
 mod lock;
 mod members;
 mod query;
-pub(crate) mod restore;
+pub mod restore;
 mod sessions;
-pub(crate) mod stream;
+pub mod stream;
 mod unlogged;
 mod watch;
 mod write_error;
 pub mod zookeeper;
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,9 +35,11 @@ use crate::identity::Identity;
 use crate::leader::{Leader, Noted, requests};
 use crate::limits;
 use crate::opaque::Opaque;
+use crate::raft::room::DiskNeeds;
 use crate::raft::{self, Raft};
-use crate::state::State;
 use crate::state::catalog::Counts;
+use crate::state::refusal::TypedResponse;
+use crate::state::{Command, GuardedOrigin, LogTime, State};
 use crate::world::World;
 
 pub use crate::leader::Condition;
@@ -180,7 +182,6 @@ impl Store {
     }
 
     /// This server's part in raft. Only the program itself should need it.
-    #[doc(hidden)]
     pub fn raft(&self) -> &Raft {
         &self.inner.raft
     }
@@ -263,5 +264,39 @@ impl Store {
 
     pub fn world(&self) -> &World {
         &self.inner.world
+    }
+}
+
+impl Store {
+    pub fn disk_needs(&self) -> DiskNeeds {
+        self.inner.raft.disk_needs()
+    }
+
+    /// The log time of this moment, if this server leads.
+    pub fn log_now(&self) -> Option<LogTime> {
+        self.inner.raft.log_now()
+    }
+
+    /// Checks that this server votes and has caught up, and that the cluster has its data.
+    ///
+    /// # Errors
+    /// `Retry` or `Busy`, with what this server waits for.
+    pub async fn require_ready(&self) -> Result<()> {
+        self.inner.raft.require_ready().await?;
+        self.require_data().await
+    }
+
+    // Not an `async fn`, which would hold the arguments twice.
+    /// Writes a command to the log, and returns its result. It checks no rights: the command of a client goes through a
+    /// [`Writer`](super::authorized::Writer).
+    ///
+    /// # Errors
+    /// As `Raft::submit`: `Retry` if the command was certainly not applied, `Unknown` if it may have been (R3).
+    pub fn submit(
+        &self,
+        origin: impl Into<GuardedOrigin>,
+        command: impl Borrow<Command>,
+    ) -> impl Future<Output = Result<TypedResponse>> {
+        self.inner.raft.submit(origin, command)
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use super::Store;
 use super::watch::Scope;

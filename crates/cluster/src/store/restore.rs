@@ -8,25 +8,23 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use quorate_api::internal::{RestoreReport, RevivedToken};
-use quorate_base::internal::probe;
-use quorate_state::internal::KEPT_TOKEN_VERSION;
-use quorate_state::internal::fork::{BackupPosition, ForkView};
-use quorate_world::internal::Retry;
+use quorate_base::probe;
 use uuid::Uuid;
 
-use super::ext::StoreExt;
 use super::query::{Answer, ReadOptions};
 use super::{Found, Store};
+use crate::api::restore::{RestoreReport, RevivedToken};
 use crate::archive::{Archive, Capacity, Origin};
-use crate::busy;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::state::acl::{ANONYMOUS, Acl};
+use crate::state::cluster::KEPT_TOKEN_VERSION;
+use crate::state::fork::{BackupPosition, ForkView};
 use crate::state::refusal::{Refusal, TypedResponse};
 use crate::state::restore::{RestorePlan, Stage};
 use crate::state::users::Users;
 use crate::state::{ClusterChange, Command, FOOTPRINT_VERSION, Reply, State};
+use crate::world::retry::Retry;
+use crate::{busy, limits};
 
 /// A state to back up, and its origin.
 pub struct Backup {

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use uuid::Uuid;
 
-use super::ext::StoreExt;
 use super::{Store, WriteError};
 use crate::api::phrase::INVALID_SESSION_TTL;
 use crate::api::session::NewSession;

@@ -9,7 +9,8 @@
 use std::iter;
 use std::sync::Arc;
 
-use quorate_base::internal::{expensive_check, probe};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 
 use super::query::{Answer, ReadOptions};
 use super::watch::{Scope, Wait};

@@ -3,10 +3,7 @@
 //! The state machine itself runs it, on a copy that is then dropped. So the response is the one that the log would give,
 //! also to the repeat of a write that the state remembers (R3).
 
-use quorate_state::internal::StateExt;
-
 use super::Store;
-use super::ext::StoreExt;
 use crate::error::{Error, Result};
 use crate::state::refusal::TypedResponse;
 use crate::state::{Command, Entry, GuardedOrigin, State};

@@ -9,20 +9,21 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 
-use quorate_base::internal::{expensive_check, probe};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 
 use super::intervals::{Interval, Intervals};
-use crate::busy;
 use crate::error::Result;
-use crate::limits;
 use crate::raft::{Demand, Observer, View};
 use crate::state::etcd::{End, KeyRange};
 use crate::state::{Key, Subject, Touched};
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::world::ProblemKind;
+use crate::{busy, limits};
 
 /// The rows that a read waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -554,8 +555,9 @@ impl Drop for Wait {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use futures_util::FutureExt;
+
+    use super::*;
 
     fn key(key: &str) -> Scope {
         Scope::Key(Subject::Kv, key.into())

@@ -1,7 +1,6 @@
 //! Tests of each format, as editors and spreadsheets save it.
 
 use proptest::prelude::*;
-use quorate_state::internal::StateExt;
 use serde_json::{Value, json};
 
 use super::*;

@@ -5,9 +5,6 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use domain::base::MessageBuilder;
-use quorate_agent::internal::ForwarderExt;
-use quorate_cluster::internal::{CallType, TypedCall};
-use quorate_state::internal::enrollment::EnrollmentView;
 use serde::{Deserialize, Serialize};
 
 use super::answer::{Aliases, Better, Reply};
@@ -21,8 +18,11 @@ use crate::config::Dns;
 use crate::error::{Error, Result};
 use crate::forward::{Forwarder, Retry};
 use crate::limits;
+use crate::rpc::call::TypedCall;
+use crate::rpc::table::CallType;
 use crate::secret::Secret;
 use crate::state::State;
+use crate::state::enrollment::view::EnrollmentView;
 
 /// The number of this call in [`rpc`](crate::rpc).
 pub const CALL: u8 = CallType::Dns.number();

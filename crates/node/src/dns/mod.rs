@@ -22,5 +22,5 @@ mod wire;
 
 pub use distant::CALL;
 pub(crate) use resolver::Resolver;
-pub(crate) use server::{Server, Setup, start};
+pub(crate) use server::{Setup, start};
 pub(crate) use settings::SettingsCache;

@@ -6,7 +6,6 @@ use std::net::IpAddr;
 use domain::base::Header;
 use domain::base::header::HeaderCounts;
 use domain::base::iana::Rcode;
-use quorate_state::internal::enrollment::EnrollmentView;
 
 use super::answer::{Aliases, Better, Facts, Reply, answer};
 use super::question::Question;
@@ -16,14 +15,14 @@ use crate::acl::{AccessControl, Authorizer};
 use crate::api::query::Query;
 use crate::error::Result;
 use crate::forward::Forwarder;
-use crate::limits;
-use crate::prepared_query;
 use crate::secret::Secret;
 use crate::state::State;
+use crate::state::enrollment::view::EnrollmentView;
 use crate::store::{AuthorizedStore, Caller, Consistency, ReadOptions, Store};
 use crate::wan::Wan;
 use crate::wan::query::resolve_token;
 use crate::world::ProblemKind;
+use crate::{limits, prepared_query};
 
 /// Stands for the token of an enrolled host, which is valid only in its own datacenter. The server that answers uses its own.
 pub(super) const HOST_TOKEN: &str = "\0host";

@@ -11,8 +11,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use async_trait::async_trait;
 use domain::base::iana::OptRcode;
 use futures_util::future::join_all;
-use quorate_base::internal::probe;
-use quorate_world::internal::Retry;
+use quorate_base::probe;
 use tokio::sync::{Semaphore, watch};
 
 use super::answer::{Aliases, Better, Reply, foreign, reverse_lookup};
@@ -31,6 +30,7 @@ use crate::meter::Meter;
 use crate::secret::Secret;
 use crate::serve::{Accepted, Capacity, Port, Ports, Protocol, Reload};
 use crate::wan::Wan;
+use crate::world::retry::Retry;
 use crate::world::{BoxListener, BoxStream, FaultPoint, Requester, Socket, World};
 
 /// A running DNS server.
@@ -378,7 +378,7 @@ async fn connection(edge: Arc<Edge>, accepted: Accepted) {
     let Accepted { stream, client, mut stopping, seat, late, connection, .. } = accepted;
     tokio::select! {
         _ = stopping.wait_for(|stopping| *stopping) => {}
-        () = quorate_cluster::internal::evicted(&connection) => {}
+        () = crate::budget::eviction::evicted(&connection) => {}
         // An error on a connection concerns only its client.
         _ = converse(edge, stream, client) => {}
     }

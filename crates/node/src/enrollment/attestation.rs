@@ -1,13 +1,15 @@
 //! A server signs the revocations in each roll that it issues. So any host can bring them to a recovered cluster that has
 //! missed them, and no client agent can invent one.
 
-use quorate_cluster::internal::enrollment::server_in;
-use quorate_state::internal::enrollment::{EnrollmentView, PublicKey, Revocations, Roll};
-use quorate_world::internal::enrollment::{Proof, is_signed_by};
 use serde::{Deserialize, Serialize};
 
 use super::guards::PresentedIdentity;
+use crate::rpc::enrollment::endorsements::server_in;
 use crate::state::State;
+use crate::state::enrollment::recovery::Revocations;
+use crate::state::enrollment::roll::{PublicKey, Roll};
+use crate::state::enrollment::view::EnrollmentView;
+use crate::tls::enrollment::host::{Proof, is_signed_by};
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Attestation {
@@ -41,14 +43,14 @@ impl Attestation {
 
 #[cfg(test)]
 mod tests {
-    use quorate_cluster::internal::enrollment::Endorsements;
-    use quorate_state::internal::enrollment::Revoked;
-    use quorate_world::internal::enrollment::HostKey;
     use uuid::Uuid;
 
     use super::*;
     use crate::enrollment::messages::Base64Encoded;
     use crate::limits;
+    use crate::rpc::enrollment::endorsements::Endorsements;
+    use crate::state::enrollment::roll::Revoked;
+    use crate::tls::enrollment::host::HostKey;
 
     /// A message of an enrollment has at most 64 KiB.
     #[test]

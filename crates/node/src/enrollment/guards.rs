@@ -3,15 +3,17 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use quorate_cluster::internal::enrollment::{Endorsements, GossipExt, GuardExt, Hosts, InPlace, invite_host};
-use quorate_world::internal::enrollment::{HostCertificate, HostKey};
-
 use crate::error::Result;
 use crate::gossip::Gossip;
 use crate::raft::{Observer, View};
 use crate::rpc::Guard;
+use crate::rpc::enrollment::endorsements::Endorsements;
+use crate::rpc::enrollment::exchange::invite_host;
+use crate::rpc::enrollment::hosts::Hosts;
+use crate::rpc::guard::InPlace;
 use crate::state::Touched;
 use crate::sync::{Mutex, MutexExt};
+use crate::tls::enrollment::host::{HostCertificate, HostKey};
 use crate::world::World;
 
 /// How a host proves who it is.

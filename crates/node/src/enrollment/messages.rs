@@ -5,8 +5,6 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_cluster::internal::enrollment::Endorsements;
-use quorate_state::internal::enrollment::{OtherCas, Revocations, Roll};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
@@ -15,7 +13,11 @@ use uuid::Uuid;
 use super::attestation::Attestation;
 use crate::config::HostIdentity;
 use crate::error::Error;
+use crate::rpc::enrollment::endorsements::Endorsements;
 use crate::secret::Secret;
+use crate::state::enrollment::recovery::Revocations;
+use crate::state::enrollment::roll::Roll;
+use crate::state::enrollment::rotation::OtherCas;
 use crate::state::enrollment::{HostRow, NewHost, SecretHash};
 use crate::world::World;
 

@@ -5,8 +5,6 @@ pub(super) mod messages;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use quorate_state::internal::logins::{LOGINS_VERSION, NO_PASSWORD};
-use quorate_state::internal::{Cursor, role_names, user_names};
 
 use self::messages::{
     ChangePasswordRequest, GrantPermissionRequest, GrantRoleRequest, NameRequest, Permission, PermissionsResponse,
@@ -19,8 +17,11 @@ use super::status::{self, Code, Status};
 use crate::limits;
 use crate::secret::Secret;
 use crate::serve::Passwords;
+use crate::state::cluster::LOGINS_VERSION;
+use crate::state::cursor::{Cursor, role_names, user_names};
 use crate::state::etcd::{End, KeyRange};
 use crate::state::refusal::Refusal;
+use crate::state::users::change::NO_PASSWORD;
 use crate::state::users::{self, Change, Invalid, Password, ROOT, User, Users};
 use crate::state::{AclMode, Key, State, Subject};
 use crate::store::etcd::EtcdError;

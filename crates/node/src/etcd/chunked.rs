@@ -15,7 +15,6 @@ use futures_util::{Stream, StreamExt};
 use http::Response;
 use prost::Message as _;
 use prost::encoding::{self, WireType};
-use quorate_state::internal::Cursor;
 
 use super::Call;
 use super::auth::messages::{RolesResponse, UsersResponse};
@@ -30,6 +29,7 @@ use crate::budget::{Account, Permit, Resource};
 use crate::limits;
 use crate::serve::body::with_permit;
 use crate::serve::yield_now;
+use crate::state::cursor::Cursor;
 
 /// A response without the elements of its long lists.
 pub(super) struct Listed<M> {

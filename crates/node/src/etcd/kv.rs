@@ -6,7 +6,6 @@ use std::vec;
 use axum::body::Body;
 use bytes::Bytes;
 use http::Response;
-use quorate_state::internal::scanned;
 
 use super::chunked::{Element, List, Listed};
 use super::messages::{
@@ -19,6 +18,7 @@ use super::{Call, chunked, delay};
 use crate::budget::Resource;
 use crate::limits;
 use crate::state::Key;
+use crate::state::cursor::scanned;
 use crate::state::etcd::{
     Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Page, Put, Query, Relation, Scan, Sort, Target, Txn,
 };

@@ -6,7 +6,6 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http::Response;
-use quorate_cluster::internal::{EtcdStoreExt, LeaseLeft};
 use tokio::sync::Semaphore;
 
 use super::Call;
@@ -21,6 +20,7 @@ use super::transport::Outgoing;
 use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::Change;
+use crate::store::etcd::lease::LeaseLeft;
 
 pub(super) async fn grant(
     call: &Call,

@@ -21,7 +21,7 @@ pub mod messages;
 mod metrics;
 mod range_stream;
 mod requests;
-pub(crate) mod router;
+pub mod router;
 mod status;
 mod transport;
 mod upkeep;
@@ -33,9 +33,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
-use quorate_cluster::internal::{DenialReporter, EtcdStoreExt, EtcdWriter, on_pressure};
-use tokio::sync::Semaphore;
-use tokio::sync::watch as channel;
+use tokio::sync::{Semaphore, watch as channel};
 use uuid::Uuid;
 
 use self::messages::ResponseHeader;
@@ -44,10 +42,10 @@ use self::router::Router;
 use self::status::Status;
 use crate::acl::{Access, Authorizer, Bearer, Resource, Right};
 use crate::budget::Account;
+use crate::budget::eviction::on_pressure;
 use crate::config::{Config, Etcd};
 use crate::context::{Backend, Context};
 use crate::error::Result;
-use crate::limits;
 use crate::opaque::Opaque;
 use crate::secret::Secret;
 use crate::serve::backups::Permits;
@@ -56,10 +54,12 @@ use crate::serve::{
     certificates,
 };
 use crate::state::{SETTINGS_VERSION, State};
+use crate::store::authorized::DenialReporter;
 use crate::store::etcd::EtcdStore;
+use crate::store::etcd::writer::EtcdWriter;
 use crate::store::{Caller, Confirm, Store};
-use crate::tls;
 use crate::world::{Instant, World};
+use crate::{limits, tls};
 
 /// The protocol in messages.
 const NAME: &str = "etcd's API";

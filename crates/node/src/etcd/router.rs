@@ -7,7 +7,6 @@ use futures_util::future::BoxFuture;
 use http::header::{CONNECTION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
-use quorate_cluster::internal::AccountExt;
 use serde_json::json;
 
 use super::requests::{self, DecodedSize, Requests};

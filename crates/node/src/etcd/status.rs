@@ -131,8 +131,8 @@ impl Status {
 }
 
 /// Clients try another server after this code. The words for a missing leader would end their watches.
-impl From<quorate_cluster::internal::NearlyFull> for Status {
-    fn from(full: quorate_cluster::internal::NearlyFull) -> Status {
+impl From<crate::budget::admission::NearlyFull> for Status {
+    fn from(full: crate::budget::admission::NearlyFull) -> Status {
         Status::new(Code::Unavailable, full.to_string())
     }
 }

@@ -15,7 +15,6 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use quorate_cluster::internal::AccountExt;
 use serde_json::json;
 
 use super::json::Json;

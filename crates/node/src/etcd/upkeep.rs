@@ -1,7 +1,5 @@
 //! What a server does for etcd's API between calls: it notices a lost leader, and keeps its settings in the state.
 
-use quorate_cluster::internal::StoreExt;
-use quorate_world::internal::Retry;
 use tokio::sync::watch;
 
 use super::{Health, Service};
@@ -9,6 +7,7 @@ use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::etcd::{Change, KeySpace};
 use crate::state::{Command, ISOLATION_VERSION, SETTINGS_VERSION, State};
+use crate::world::retry::Retry;
 
 pub(super) struct Settings {
     /// It counts while this server leads.

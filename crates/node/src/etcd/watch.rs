@@ -19,8 +19,7 @@ use futures_util::StreamExt;
 use futures_util::stream::{self, AbortHandle, Abortable, BoxStream, SelectAll};
 use http::Response;
 use prost::Message;
-use quorate_base::internal::probe;
-use quorate_cluster::internal::{AccountExt, Changes, EtcdStoreExt, KeptView};
+use quorate_base::probe;
 
 use self::long::Long;
 use super::kv::key_value;
@@ -30,12 +29,14 @@ use super::requests::Requests;
 use super::status::{self, Code, Status};
 use super::transport::{Format, Outgoing};
 use super::{Call, Service};
+use crate::budget::eviction::KeptView;
 use crate::budget::{Permit, Resource};
 use crate::limits;
 use crate::serve::yield_now;
 use crate::state::State;
 use crate::state::etcd::{Event, KeyRange};
 use crate::store::AccessError;
+use crate::store::etcd::watch::Changes;
 use crate::store::etcd::{Batch, Watch};
 use crate::world::Sleep;
 

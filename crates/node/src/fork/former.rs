@@ -3,8 +3,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_cluster::internal::fork::FormerCluster;
-use quorate_state::internal::fork::ForkView;
 use uuid::Uuid;
 
 use super::LAN_MEMBERS;
@@ -12,7 +10,9 @@ use crate::api::time::date;
 use crate::config::Managed;
 use crate::enrollment::FORMER_CREDENTIALS;
 use crate::error::{Error, Result};
+use crate::gossip::known::FormerCluster;
 use crate::state::State;
+use crate::state::fork::ForkView;
 use crate::storage::small;
 use crate::world::World;
 use crate::{limits, raft, storage};

@@ -3,7 +3,7 @@
 //! A *fork* is a cluster that has started from a recovery, from the copy of an only server, or with `-init-from`.
 //! `node/recovery.rs` creates the first two. `rpc/lineage.rs` of the crate `cluster` has the rule by which hosts follow one.
 
-pub(crate) mod former;
+pub mod former;
 pub(crate) mod successor;
 
 /// The files in which gossip stores the addresses of known members.

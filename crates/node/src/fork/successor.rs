@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use quorate_base::internal::probe;
-use quorate_cluster::internal::fork::set_declared;
-use quorate_state::internal::fork::{ForkRow, ForkView};
+use quorate_base::probe;
 
 use crate::enrollment::{Duty, Inviter, while_leading};
 use crate::error::Result;
+use crate::gossip::successor::set_declared;
 use crate::gossip::{Gossip, Life, Member};
 use crate::limits;
 use crate::serve::missing::missing_agents;
 use crate::state::State;
+use crate::state::fork::{ForkRow, ForkView};
 use crate::store::Store;
 use crate::wan::Wan;
 

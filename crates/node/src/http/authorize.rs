@@ -1,7 +1,6 @@
 //! Checks the rights for requests that read no state, on servers and on client agents. Start with [`Call::admit`].
 
 use percent_encoding::percent_decode_str;
-use quorate_cluster::internal::DenialReporter;
 
 use super::Call;
 use super::server::reply::{Failure, Response};
@@ -9,6 +8,7 @@ use crate::acl::{Access, Authorizer, Bearer, Denied, Resource, Rights, UnknownTo
 use crate::context::{Backend, remote_rights};
 use crate::secret::Secret;
 use crate::store::AccessError;
+use crate::store::authorized::DenialReporter;
 
 impl Call {
     /// Checks that the cluster has its data, and the rights that the route declares, unless they depend on a key, a node or

@@ -42,7 +42,6 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::ArcSwap;
 use http::HeaderValue;
 use http::request::Parts;
-use quorate_cluster::internal::details::DetailSource;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use crate::agent::Agent;
@@ -52,6 +51,7 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::forward::{AnswerCache, SharedQueries};
 use crate::gossip::Gossip;
+use crate::gossip::diagnosis::DetailSource;
 use crate::meter::Meter;
 use crate::opaque::Opaque;
 use crate::replication::Replication;
@@ -64,17 +64,18 @@ use crate::world::World;
 use admission::{BodyPermits, Source};
 use extract::Query;
 use middleware::rates;
-pub use middleware::rates::Rates;
 use middleware::traffic::Traffic;
 use routes::Route;
 use server::reply::{Failure, Response};
-pub(crate) use server::{Forwarded, Server, start};
 use server::{offload, rendered};
 use server_call::ServerCall;
-pub use settings::Secure;
-pub(crate) use settings::Settings;
 use v1::activity::Activity;
 use v1::{monitor, snapshot, stream};
+
+pub use middleware::rates::Rates;
+pub(crate) use server::{Forwarded, start};
+pub use settings::Secure;
+pub(crate) use settings::Settings;
 
 /// A request that only the program around the node can fulfil.
 pub enum Ask {
@@ -234,7 +235,7 @@ impl Call {
         match admission::waits_of(&self.head, self.waits, &self.query) {
             0 => Ok(Permit::default()),
             waits => {
-                quorate_cluster::internal::AccountExt::admit_wait(&self.account)?;
+                self.account.admit_wait()?;
                 Ok(self.account.acquire_now(Resource::Waits, waits)?)
             }
         }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::HeaderMap;
-use quorate_base::internal::expensive_check;
+use quorate_base::probe::expensive_check;
 
 use super::server::document::{Chunked, Chunks, Document};
 use super::server::held::{self, Reservation};

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, select_all};
 use http::HeaderMap;
-use quorate_cluster::internal::{AuthorizedStoreExt, Writer};
 
 use super::lists::{self, ListQuery, Part, Table};
 use super::respond::Sharing;
@@ -19,6 +18,7 @@ use crate::api::json;
 use crate::budget::Resource;
 use crate::limits;
 use crate::state::{Command, Reply, State, Subject};
+use crate::store::authorized::Writer;
 use crate::store::{Answer, AuthorizedStore, Consistency, Found, ReadOptions, Scope, WriteOptions};
 
 /// A [`Call`] on a server. The methods here call the store as the client of the request.

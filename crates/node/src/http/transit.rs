@@ -4,7 +4,6 @@
 use axum::body::Body;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
-use quorate_cluster::internal::AccountExt;
 
 use super::admission::waits_of;
 use super::middleware::gate;

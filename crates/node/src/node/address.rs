@@ -4,14 +4,13 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
-use quorate_agent::internal::{AddressChoice, AddressFacts, choose_address};
-use quorate_world::internal::StartupWait;
-
 use super::Node;
 use crate::config::Config;
+use crate::config::advertise::{AddressChoice, AddressFacts, choose_address};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::storage::small;
+use crate::world::problems::StartupWait;
 use crate::world::{Interface, World};
 
 /// The file with the last address and its interface, as in `10.0.0.5 eth0`.

@@ -7,9 +7,6 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use quorate_agent::internal::ForwarderExt;
-use quorate_world::internal::Retry;
-use quorate_world::internal::enrollment::succession;
 use serde::{Deserialize, Serialize};
 
 use super::protection::Issued;
@@ -26,8 +23,10 @@ use crate::state::State;
 use crate::storage::small;
 use crate::store::{ReadOptions, Store};
 use crate::tls::Credential;
+use crate::tls::enrollment::succession;
 use crate::tls::issue::{self, KeyPair, Wanted};
 use crate::tokens::Tokens;
+use crate::world::retry::Retry;
 use crate::world::{ProblemKind, WallTime, World};
 
 /// The file with the certificate and its key.

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use quorate_cluster::internal::KEYRING_FILE;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
@@ -19,6 +18,7 @@ use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::gossip::Keyring;
+use crate::gossip::keyring::KEYRING_FILE;
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::catalog::Status;

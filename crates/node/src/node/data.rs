@@ -5,8 +5,6 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_cluster::internal::fork::FormerCluster;
-use quorate_cluster::internal::{KEYRING_FILE, NODE_ID_FILE, open_server_log};
 use uuid::Uuid;
 
 use super::consul;
@@ -14,7 +12,11 @@ use crate::config::{Config, Managed};
 use crate::enrollment::FORMER_CREDENTIALS;
 use crate::error::{Error, Result};
 use crate::fork::{LAN_MEMBERS, WAN_MEMBERS};
+use crate::gossip::keyring::KEYRING_FILE;
+use crate::gossip::known::FormerCluster;
 use crate::raft;
+use crate::raft::membership::cluster::NODE_ID_FILE;
+use crate::storage::wal::recover::open_server_log;
 use crate::storage::{self, CURE, Wal, original};
 use crate::tokens::{RESET, TOKENS};
 use crate::world::{Lock, World};

@@ -3,17 +3,16 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_agent::internal::describe_backups;
-use quorate_cluster::internal::details::DetailSource;
-use quorate_state::internal::enrollment::EnrollmentView;
-
 use super::protection::Protection;
 use crate::api::problem::{CertificateExpiry, NodeDetails, RunningRotation};
 use crate::api::rotation::RotationStep;
 use crate::api::time::date;
 use crate::backup::Backups;
+use crate::backup::details::describe_backups;
 use crate::config::{Config, Managed};
+use crate::gossip::diagnosis::DetailSource;
 use crate::state::State;
+use crate::state::enrollment::view::EnrollmentView;
 use crate::store::Store;
 use crate::tls::expiry::Role;
 use crate::world::WallTime;

@@ -4,8 +4,6 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join};
-use quorate_agent::internal::TokensExt;
-use quorate_cluster::internal::details::DiagnosisExt;
 use tokio::sync::{mpsc, watch};
 
 use super::auto_encrypt::{self, AutoEncryptClient};

@@ -4,8 +4,6 @@
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use quorate_cluster::internal::StoreExt;
-use quorate_world::internal::Retry;
 
 use crate::api::config_entry::{ConfigEntry, SERVICE_INTENTIONS};
 use crate::api::intention::DENY;
@@ -17,6 +15,7 @@ use crate::state::config::ConfigChange;
 use crate::state::replica::Dataset;
 use crate::state::{Command, SETTINGS_VERSION, State};
 use crate::store::{ReadOptions, Store};
+use crate::world::retry::Retry;
 
 /// A task that runs until it is dropped. `None` if the configuration has nothing to write.
 pub(super) fn task(store: &Store, config: &Config) -> Option<BoxFuture<'static, ()>> {

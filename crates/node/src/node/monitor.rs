@@ -5,10 +5,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_cluster::internal::StoreExt;
-use quorate_cluster::internal::enrollment::Hosts;
-use quorate_state::internal::enrollment::EnrollmentView;
-use quorate_world::internal::Cures;
 use tokio::sync::watch;
 
 use super::obstacles::{Importers, delayed_locks, lost_secrets};
@@ -18,11 +14,14 @@ use crate::context::Context;
 use crate::fork::former;
 use crate::gossip::Members;
 use crate::limits;
+use crate::rpc::enrollment::hosts::Hosts;
 use crate::seats::Seats;
 use crate::state::catalog::Status;
+use crate::state::enrollment::view::EnrollmentView;
 use crate::state::session::SERF_HEALTH;
 use crate::state::{State, Subject};
 use crate::telemetry::problems;
+use crate::world::problems::Cures;
 use crate::world::{ProblemKind, Usage, World};
 
 const MIB: u64 = limits::MIB as u64;

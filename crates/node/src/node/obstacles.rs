@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_state::internal::enrollment::EnrollmentView;
-use quorate_state::internal::{Blocked, blocked_locks};
 use uuid::Uuid;
 
 use crate::api::duration::GoDuration;
 use crate::limits;
+use crate::state::enrollment::view::EnrollmentView;
 use crate::state::migration::{Migration, Protocol};
+use crate::state::obstacles::{Blocked, blocked_locks};
 use crate::state::{LogTime, State};
 use crate::world::Instant;
 

@@ -5,15 +5,14 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 
 use futures_util::future::BoxFuture;
-use quorate_agent::internal::is_in_place;
 
 use super::{address, certificate_files, data, protection, require_gossip, server};
 use crate::config::Config;
+use crate::config::enrollment::in_place::is_in_place;
 use crate::error::Error;
 use crate::world::World;
 
 /// What would stop a node with this configuration from starting on this host.
-#[doc(hidden)]
 pub fn preflight<'a>(world: &'a World, config: &'a Config) -> BoxFuture<'a, Vec<Error>> {
     Box::pin(async move {
         let mut errors = Vec::from_iter(require_gossip(config).err());

@@ -4,14 +4,13 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use quorate_agent::internal::has_met_others;
-use quorate_agent::internal::is_in_place;
-use quorate_cluster::internal::KEYRING_FILE;
-
 use super::server;
 use crate::config::Config;
+use crate::config::enrollment::in_place::is_in_place;
+use crate::config::secrets::has_met_others;
 use crate::error::{Error, Result};
 use crate::gossip::Keyring;
+use crate::gossip::keyring::KEYRING_FILE;
 use crate::http::Secure;
 use crate::rpc::{Guard, Own};
 use crate::sync::{Mutex, MutexExt};

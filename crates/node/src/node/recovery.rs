@@ -7,10 +7,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_base::internal::probe;
-use quorate_cluster::internal::NODE_ID_FILE;
-use quorate_cluster::internal::fork::{ForkCause, ForkPlan, fork};
-use quorate_state::internal::fork::RememberedAddresses;
+use quorate_base::probe;
 use uuid::Uuid;
 
 use super::data::{self, Data};
@@ -19,8 +16,11 @@ use super::{OpenCheckpoint, server};
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::fork::{LAN_MEMBERS, WAN_MEMBERS};
+use crate::raft::membership::cluster::NODE_ID_FILE;
+use crate::raft::recovery::fork::{ForkCause, ForkPlan, fork};
 use crate::raft::recovery::{Election, Outcome, Peer, Peers, Survivor, enter_cluster};
 use crate::raft::{self, Cluster, Member, Raft, Records};
+use crate::state::fork::RememberedAddresses;
 use crate::storage::checkpoint::FjallCheckpoint;
 use crate::storage::{self, Wal, original, small};
 use crate::world::{Lock, World};

@@ -8,21 +8,19 @@ use tokio::sync::watch;
 
 use super::service::Service;
 use super::{OpenCheckpoint, Stopping, data};
-use crate::acl;
 use crate::config::Config;
 use crate::error::Result;
 use crate::gossip::Members;
 use crate::identity::Identity;
 use crate::leader::{self, Leader, News, Nodes};
-use crate::limits;
 use crate::raft::{Checkpoints, Cluster, Discovery, Member, Observer, Options, Raft};
-use crate::rpc;
 use crate::state::AutopilotConfig;
 use crate::state::acl::Change;
 use crate::state::history::Bounds;
 use crate::storage::{CheckpointStore, Wal, original};
 use crate::store::{Settings, Store, WatchIndex};
 use crate::world::World;
+use crate::{acl, limits, rpc};
 
 /// A server whose port is open, but that does not take part in raft yet.
 pub(super) struct Bound {
@@ -133,7 +131,7 @@ impl Server {
     }
 
     pub(super) fn admit_by_memory(&self, budgets: &Arc<crate::budget::Budgets>) {
-        self.rpc.iter().for_each(|rpc| quorate_cluster::internal::admit_by_memory(rpc, budgets));
+        self.rpc.iter().for_each(|rpc| crate::rpc::server::admit_by_memory(rpc, budgets));
     }
 
     pub(super) async fn shutdown(mut self) {

@@ -8,21 +8,19 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures_util::future::{Either, ready};
 use http::{HeaderMap, Request};
-use quorate_cluster::internal::{CallType, StreamType};
 
 use crate::agent::SyncService;
 use crate::context::{Context, remote_rights};
-use crate::dns;
 use crate::enrollment::Issuer;
 use crate::error::{Error, Result};
 use crate::forward::{self, Streams};
-use crate::gossip;
 use crate::http::Forwarded;
-use crate::raft;
+use crate::rpc::table::{CallType, StreamType};
 use crate::rpc::{self, Peer, Receiver, Sender};
 use crate::store::AuthorizedStore;
 use crate::wan::{Wan, WeakWan};
 use crate::world::World;
+use crate::{dns, gossip, raft};
 
 /// The port opens before the server is ready, so that an occupied port is noticed early.
 #[derive(Clone)]

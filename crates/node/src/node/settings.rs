@@ -7,12 +7,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use quorate_agent::internal::is_encrypted;
-use quorate_cluster::internal::StoreExt;
-use quorate_world::internal::Retry;
-
 use crate::acl::{AccessControl, ClusterView, Purpose};
 use crate::api::duration::GoDuration;
+use crate::backup::details::is_encrypted;
 use crate::config::Config;
 use crate::error::Result;
 use crate::limits;
@@ -22,6 +19,7 @@ use crate::state::{AclMode, ClusterChange, Command, FACTS_VERSION, State};
 use crate::store::{ReadOptions, Store};
 use crate::tokens::Tokens;
 use crate::world::ProblemKind;
+use crate::world::retry::Retry;
 
 /// The settings with which a request can get another answer at another server, or from another leader.
 pub(super) fn shared(config: &Config) -> SharedSettings {

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::HeaderValue;
-use quorate_cluster::internal::{CallType, StreamType};
 
 use super::server::{self, Server};
 use super::service::Service;
@@ -18,6 +17,7 @@ use crate::gossip::{self, Gossip, Keyring};
 use crate::identity::Identity;
 use crate::limits;
 use crate::replication::Source;
+use crate::rpc::table::{CallType, StreamType};
 use crate::rpc::{self, Peer, Receiver, Sender};
 use crate::storage::small;
 use crate::wan::{self, Setup, Wan};

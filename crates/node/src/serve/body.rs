@@ -7,7 +7,6 @@ use bytes::Bytes;
 use http::HeaderMap;
 use http::header::EXPECT;
 use http_body_util::BodyExt;
-use quorate_cluster::internal::is_free;
 
 use super::Response;
 use crate::budget::Permit;
@@ -61,7 +60,7 @@ pub(crate) fn with_whole_permit(bytes: Bytes, permit: Permit) -> Bytes {
             &self.0
         }
     }
-    if is_free(&permit) { bytes } else { Bytes::from_owner(Owner(bytes, permit)) }
+    if permit.is_free() { bytes } else { Bytes::from_owner(Owner(bytes, permit)) }
 }
 
 /// Keeps a value until the body of an answer is sent or dropped.

@@ -16,7 +16,6 @@ use futures_util::FutureExt;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use quorate_cluster::internal::{evicted, paced};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::watch;
 
@@ -25,9 +24,10 @@ use super::patience::{Patience, Watched};
 use super::rejections::Limit;
 use super::{Accepted, Port, Response, Tracked, http2};
 use crate::budget::Connection;
-use crate::limits;
-use crate::tls;
+use crate::budget::eviction::evicted;
+use crate::budget::pace::paced;
 use crate::world::{BoxListener, BoxStream, ProblemKind, World};
+use crate::{limits, tls};
 
 /// Answers the requests of a connection.
 pub(crate) trait Answers: Send + Sync + 'static {

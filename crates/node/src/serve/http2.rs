@@ -6,7 +6,8 @@ use std::convert::Infallible;
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::task::Poll;
 
@@ -23,7 +24,6 @@ use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use quorate_cluster::internal::{Unsent, evicted, is_still_late, must_pause, paced, stalled_for};
 use tokio::sync::watch;
 use tokio::task::coop::{has_budget_remaining, unconstrained};
 
@@ -32,6 +32,10 @@ use super::body::holding;
 use super::cork::Cork;
 use super::{Answers, Client};
 use crate::budget::Connection;
+use crate::budget::admission::is_still_late;
+use crate::budget::backlog::{Unsent, stalled_for};
+use crate::budget::eviction::evicted;
+use crate::budget::pace::{must_pause, paced};
 use crate::limits;
 use crate::seats::Seat;
 use crate::sync::{Mutex, MutexExt};

@@ -6,13 +6,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_base::internal::probe;
-use quorate_cluster::internal::{client_connections, is_nearly_full, late_connections, mark_late};
+use quorate_base::probe;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
 use super::rejections::{Limit, Rejections};
-use crate::budget::{Budgets, Connection};
+use crate::budget::admission::{is_nearly_full, late_connections, mark_late};
+use crate::budget::{Budgets, Connection, client_connections};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::limits;

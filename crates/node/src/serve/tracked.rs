@@ -5,10 +5,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use quorate_cluster::internal::Unsent;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::budget::Connection;
+use crate::budget::backlog::Unsent;
 use crate::world::BoxStream;
 
 /// A stream whose connection has a backlog while a write waits. It belongs below TLS, which has a buffer of its own.

@@ -5,9 +5,9 @@ use std::task::{Poll, Waker};
 
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
-use quorate_cluster::internal::KeptView;
 
 use crate::budget::Account;
+use crate::budget::eviction::KeptView;
 use crate::busy;
 use crate::error::{Error, Result};
 use crate::sync::{Mutex, MutexExt};

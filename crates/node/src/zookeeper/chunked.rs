@@ -9,7 +9,6 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
-use quorate_state::internal::{Cursor, child_names};
 
 use super::replies::{ReplyTo, end, failed, found, part};
 use super::wire::Writer;
@@ -17,6 +16,7 @@ use super::wire::opcode::{GET_CHILDREN, MULTI_READ};
 use crate::limits;
 use crate::serve::yield_now;
 use crate::state::Key;
+use crate::state::cursor::{Cursor, child_names};
 use crate::state::zookeeper::Code;
 use crate::store::zookeeper::Found;
 

@@ -11,7 +11,7 @@ mod metrics;
 mod pipeline;
 mod registry;
 mod replies;
-pub(crate) mod requests;
+pub mod requests;
 mod sasl;
 mod transport;
 pub mod wire;

@@ -11,7 +11,6 @@ use std::pin::Pin;
 use std::task::Poll;
 
 use futures_util::StreamExt;
-use quorate_cluster::internal::ZooKeeperSessionExt;
 use tokio::io::{AsyncWrite, AsyncWriteExt, WriteHalf};
 use tokio::sync::{mpsc, watch};
 

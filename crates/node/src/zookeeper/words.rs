@@ -3,8 +3,6 @@
 
 use std::iter::once;
 
-use quorate_cluster::internal::ZooKeeperStoreExt;
-
 use super::Service;
 use super::metrics::Traffic;
 use crate::budget::{Account, Permit, Resource};

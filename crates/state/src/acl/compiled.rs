@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::slice;
 use std::sync::Arc;
 
-use quorate_base::internal::expensive_check;
+use quorate_base::probe::expensive_check;
 use uuid::Uuid;
 
 use super::layers::Layers;

@@ -132,6 +132,6 @@ mod tests {
             r#"etcd_key:read on "/a" and the rest of the requested range (etcd_key_prefix)"#,
             "etcd_key:write on at least one name",
         ];
-        assert_eq!(refusals.map(|refusal| crate::acl::rights::DeniedExt::missing(&refusal.unwrap_err())), expected);
+        assert_eq!(refusals.map(|refusal| refusal.unwrap_err().missing()), expected);
     }
 }

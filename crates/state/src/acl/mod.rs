@@ -8,7 +8,7 @@
 mod authorize;
 mod authorizer;
 mod compiled;
-pub(crate) mod control;
+pub mod control;
 pub mod etcd;
 mod layers;
 mod permission;

@@ -186,7 +186,6 @@ impl Rights {
     }
 
     /// Whether all is denied only because the primary datacenter does not confirm the token.
-    #[doc(hidden)]
     pub fn is_unconfirmed(&self) -> bool {
         // A real token can have that accessor, too.
         self.0.bearer == Bearer::PRIMARY_DOWN
@@ -327,21 +326,15 @@ impl Rights {
     }
 }
 
-pub trait RightsExt {
+impl Rights {
     /// All that decides what an [`Authorizer`](super::Authorizer) with these rights shows of Consul's data. It leaves out the
     /// bearer, so tokens with the same policies have equal ones.
-    fn permissions(&self) -> (&[Arc<Rules>], Access);
-
-    /// About how much memory the rules take.
-    fn footprint(&self) -> usize;
-}
-
-impl RightsExt for Rights {
-    fn permissions(&self) -> (&[Arc<Rules>], Access) {
+    pub fn permissions(&self) -> (&[Arc<Rules>], Access) {
         (&self.0.rules.0, self.0.otherwise)
     }
 
-    fn footprint(&self) -> usize {
+    /// About how much memory the rules take.
+    pub fn footprint(&self) -> usize {
         self.0.rules.0.iter().map(|layer| layer.footprint()).sum()
     }
 }
@@ -380,20 +373,13 @@ impl Denied {
     }
 }
 
-/// The methods of [`Denied`] that only quorate's own crates call.
-pub trait DeniedExt {
-    fn bearer(&self) -> &Bearer;
-
-    /// The right, and the kind of rule that gives it if that is not obvious.
-    fn missing(&self) -> String;
-}
-
-impl DeniedExt for Denied {
-    fn bearer(&self) -> &Bearer {
+impl Denied {
+    pub fn bearer(&self) -> &Bearer {
         &self.bearer
     }
 
-    fn missing(&self) -> String {
+    /// The right, and the kind of rule that gives it if that is not obvious.
+    pub fn missing(&self) -> String {
         let (right, word) = (self.right(), self.resource.name());
         match self.extent {
             Extent::Prefix if self.name.is_some() => format!("{right} and all below it ({word}_prefix)"),

@@ -122,7 +122,6 @@ impl AccessControl {
     }
 
     /// [`Primary::is_pending`], in a secondary datacenter.
-    #[doc(hidden)]
     pub fn awaits_confirmation(&self) -> bool {
         self.is_secondary() && self.secondary.get().is_some_and(|secondary| secondary.primary.is_pending())
     }

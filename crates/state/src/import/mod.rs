@@ -22,10 +22,7 @@ use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 use self::framing::Framing;
-#[doc(hidden)]
-pub use self::record::default_port;
 use self::record::{Deferred, Record};
-pub use self::report::{Note, Report};
 use crate::api::duration::GoDuration;
 use crate::api::query::Query;
 use crate::api::register::Registration;
@@ -38,6 +35,9 @@ use crate::prepared_query;
 use crate::state::catalog::{Check, Node, Status};
 use crate::state::session::Behavior;
 use crate::state::{self, AutopilotConfig, Builder, Command, Key, Session, State};
+
+pub use self::record::default_port;
+pub use self::report::{Note, Report};
 
 /// Reads a backup of quorate, or a snapshot of Consul with its report. `now` is in milliseconds since 1970, and decides
 /// which tokens have expired.

@@ -57,7 +57,6 @@ impl Report {
     }
 
     /// Counts one more record under a sentence.
-    #[doc(hidden)]
     pub fn note(&mut self, sentence: &str, name: Option<&dyn Fn() -> String>) {
         let has_room = self.notes.len() < IMPORT_NOTES || self.notes.contains_key(sentence);
         let note =

@@ -4,7 +4,8 @@
 //! query, `${name.suffix}` for the rest, and `${match(N)}` for a group of the regular expression. `$${` stands for
 //! `${`.
 
-use quorate_api::internal::{metered_captures, steps};
+use quorate_api::pattern::metered::metered_captures;
+use quorate_api::steps;
 use regex::Captures;
 use serde_json::Value;
 

@@ -8,7 +8,7 @@
 
 mod copy;
 mod extension;
-pub(crate) mod identity;
+pub mod identity;
 mod kept;
 mod links;
 mod login;
@@ -19,12 +19,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
-
-pub(super) use copy::hashed_secret;
-pub use extension::{Extension, Owner, TemplatedPolicy};
-pub use identity::{IDENTITY_VERSION, Identity, IdentityChange};
-pub use links::Link;
-pub use login::{AuthMethod, BindingRule, Indexed};
 
 use super::catalog::node_key;
 use super::footprint::Collections;
@@ -38,6 +32,12 @@ use super::{BASE_VERSION, Key, LogTime, SETTINGS_VERSION, State, Step, Subject};
 use crate::codec::stored;
 use crate::limits::{DUE_TOKENS, MAX_ACL_LINKS, MAX_DESCRIPTION, MAX_NAME, MAX_POLICY, MAX_SECRET};
 use crate::secret::Secret;
+
+pub(super) use copy::hashed_secret;
+pub use extension::{Extension, Owner, TemplatedPolicy};
+pub use identity::{IDENTITY_VERSION, Identity, IdentityChange};
+pub use links::Link;
+pub use login::{AuthMethod, BindingRule, Indexed};
 
 /// The policy with all rights. It cannot be deleted, and its rules cannot change.
 pub const MANAGEMENT: Uuid = Uuid::from_u128(1);

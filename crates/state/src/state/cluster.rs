@@ -115,6 +115,12 @@ impl ClusterSettings {
 }
 
 impl State {
+    /// Whether this state follows today's rules. An empty state does not, nor does old data until a leader has raised
+    /// its version.
+    pub fn is_current(&self) -> bool {
+        self.cluster_version() >= super::OLDEST_RUNNING_FORMAT
+    }
+
     /// The format of this state, which all servers of the cluster support.
     pub fn cluster_version(&self) -> u8 {
         self.cluster.map_or(BASE_VERSION, |cluster| cluster.version)

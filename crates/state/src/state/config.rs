@@ -8,7 +8,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use quorate_api::internal::ConfigEntryExt;
 use serde::{Deserialize, Serialize};
 
 use super::catalog::node_key;

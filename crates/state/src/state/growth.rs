@@ -15,8 +15,9 @@ use super::{Command, Registration, State, acl, enrollment, users, zookeeper};
 use crate::limits::{LOCK_VALUE_ABOVE_QUOTA, REGISTRATION_MEMORY_DIVISOR, REGISTRATION_VISIT, REGISTRATION_WORK};
 
 impl State {
-    /// See [`StateExt::may_grow`](super::ext::StateExt::may_grow).
-    pub(super) fn command_may_grow(&self, command: &Command) -> bool {
+    /// Whether a command can add rows or enlarge them. A server that is short of memory or disk still takes the others:
+    /// deletions, releases, expiries and settings.
+    pub fn may_grow(&self, command: &Command) -> bool {
         match &*command.without_annotation() {
             Command::KvSet { .. }
             | Command::KvAcquire { .. }

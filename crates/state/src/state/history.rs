@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::Vector;
-use quorate_base::internal::expensive_check;
+use quorate_base::probe::expensive_check;
 use serde::{Deserialize, Serialize};
 
 use super::digest::{Digest, RowHash};

@@ -16,43 +16,39 @@ mod builder;
 mod capacity;
 pub mod catalog;
 mod ceiling;
-pub(crate) mod cluster;
+pub mod cluster;
 mod command;
 mod comparison;
 pub mod config;
-pub(crate) mod cursor;
+pub mod cursor;
 mod declared;
 mod delays;
 mod digest;
-#[doc(hidden)]
 pub mod enrollment;
 pub mod etcd;
-pub(crate) mod ext;
 mod facts;
 pub mod folder;
 mod footprint;
-pub(crate) mod fork;
+pub mod fork;
 mod growth;
 mod guard;
 pub mod history;
-#[doc(hidden)]
 pub mod index;
-pub(crate) mod internal_command;
+pub mod internal_command;
 mod invariants;
 mod key;
 mod kv;
 mod lease_ends;
 mod lifecycle;
-pub(crate) mod memory_plan;
-#[doc(hidden)]
+pub mod memory_plan;
 pub mod migration;
-pub(crate) mod obstacles;
+pub mod obstacles;
 pub mod query;
 mod queue;
 mod quota;
 mod recovery;
 pub mod refusal;
-pub(crate) mod relocation;
+pub mod relocation;
 pub mod replica;
 mod requests;
 pub mod restore;
@@ -67,6 +63,7 @@ mod tables;
 mod tombstones;
 mod tree;
 pub mod txn;
+mod untyped;
 pub mod users;
 mod work;
 pub mod zookeeper;
@@ -74,14 +71,29 @@ pub mod zookeeper;
 #[cfg(test)]
 mod tests;
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use quorate_base::probe;
+use quorate_base::probe::{expensive_check, is_observed};
+use uuid::Uuid;
+
+use crate::limits::MAX_REVISION;
+
+use delays::Delays;
+use refusal::{Refusal, Result, TypedResponse};
+use requests::{Admission, Place, Requests};
+use subject::Indexes;
+
 pub use acl::Acl;
 pub use authority::{Authority, AuthorityChange, AuthorityRow, RetiredRoot, Root, RootRow, Rotation};
 pub use autopilot::{Autopilot, AutopilotConfig, AutopilotRow};
 pub(crate) use builder::Builder;
 pub use capacity::QUOTA_EXCEEDED;
 pub use catalog::Catalog;
-pub use cluster::{BASE_VERSION, FACTS_VERSION, FOOTPRINT_VERSION, ISOLATION_VERSION, SETTINGS_VERSION};
-pub use cluster::{ClusterChange, MERGE_VERSION};
+pub use cluster::{
+    BASE_VERSION, ClusterChange, FACTS_VERSION, FOOTPRINT_VERSION, ISOLATION_VERSION, MERGE_VERSION, SETTINGS_VERSION,
+};
 pub use command::{Command, Entry, GROWN, LogTime, Origin, Registration, Reply, RequestId, Response};
 pub use comparison::{Difference, Mismatch};
 pub use digest::Digest;
@@ -95,22 +107,8 @@ pub use query::{Query, QueryRow, QueryTable};
 pub use queue::{Queues, Waiter};
 pub use quota::Quota;
 pub use session::{Session, SessionRow, SessionTable, Standing};
-pub use stored::{Loader, STATE_FORMAT, StoredRow};
+pub use stored::{Loader, OLDEST_RUNNING_FORMAT, STATE_FORMAT, StoredRow};
 pub use subject::Subject;
-
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-
-use quorate_base::internal::{expensive_check, is_observed, probe};
-use uuid::Uuid;
-
-use delays::Delays;
-use ext::StateExt;
-use refusal::{Refusal, Result, TypedResponse};
-use requests::{Admission, Place, Requests};
-use subject::Indexes;
-
-use crate::limits::MAX_REVISION;
 
 /// The replicated state. Cloning is O(1).
 ///
@@ -240,12 +238,13 @@ impl<'a> Step<'a> {
     }
 }
 
-impl StateExt for State {
-    fn own_work(&self, command: &Command, most: usize) -> usize {
-        work::own(self, command, most)
-    }
-
-    fn apply_entry(
+impl State {
+    /// Applies one log entry and appends the changed rows to `touched`. The same entries give the same state and the
+    /// same answers on every node.
+    ///
+    /// The work does not grow with the state. Only commands that delete a tree, a node or a session take as long as
+    /// these are large, which [`State::work`](super::State::work) estimates.
+    pub fn apply_entry(
         &mut self,
         term: u64,
         entry: &Entry,
@@ -288,16 +287,11 @@ impl StateExt for State {
         TypedResponse { revision: self.revision, reply }
     }
 
-    fn may_grow(&self, command: &Command) -> bool {
-        self.command_may_grow(command)
-    }
-
-    fn memory(&self) -> u64 {
+    /// The memory of all rows and their indexes, with the histories.
+    pub fn memory(&self) -> u64 {
         self.footprint()
     }
-}
 
-impl State {
     /// Executes a command. All its changes get the next revision. A command that changes nothing takes no revision.
     fn execute(&mut self, term: u64, command: &Command, touched: &mut Vec<Touched>) -> TypedResponse {
         // An empty store answers index 1, because 0 means "do not wait" to clients. So the first change has index 2,

@@ -34,13 +34,11 @@ mod evicted;
 mod responses;
 mod shares;
 
-use quorate_base::internal::{expensive_check, probe};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 use serde::{Deserialize, Serialize};
 
-pub(super) use self::evicted::EVICTED_IDS;
 use self::evicted::Evicted;
-#[cfg(test)]
-pub(super) use self::evicted::Hashes;
 use self::responses::Responses;
 use self::shares::{Share, Shares};
 use super::cluster::SHARES_VERSION;
@@ -54,6 +52,10 @@ use crate::limits::{
     KIB, MAX_ANSWERS, MAX_INCARNATIONS, MAX_PORTABLE_ENCODING, OPEN_REQUESTS, REQUEST_MEMORY, UNSHED_ANSWERS,
     UNSHED_INCARNATIONS,
 };
+
+pub(super) use self::evicted::EVICTED_IDS;
+#[cfg(test)]
+pub(super) use self::evicted::Hashes;
 
 /// One life of a writer, from its start to its end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -339,9 +341,10 @@ impl Requests {
 
 #[cfg(test)]
 mod tests {
+    use uuid::Uuid;
+
     use super::*;
     use crate::state::Reply;
-    use uuid::Uuid;
 
     const DONE: TypedResponse = TypedResponse { revision: 1, reply: Ok(Reply::Done(true)) };
 

@@ -20,13 +20,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use uuid::Uuid;
 
-pub(super) use self::plan::PLAN;
-pub use self::plan::RestorePlan;
-pub(super) use self::staged::StagedRows;
 use super::digest::{Digest, RowHash};
 use super::facts::RestoreOrigin;
 use super::kv::{KvRow, KvTable};
@@ -43,6 +40,10 @@ use crate::limits::{
     FOREIGN_JUMP, JUMP_PER_MILLISECOND, JUMP_TIMES, MAX_CHECKPOINT_KEY, MAX_RESTORE, MAX_REVISION, RESTORE_PART,
     RESTORE_PART_ROWS, RESTORE_PATIENCE, SEAL_PATIENCE,
 };
+
+pub(super) use self::plan::PLAN;
+pub use self::plan::RestorePlan;
+pub(super) use self::staged::StagedRows;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Stage {

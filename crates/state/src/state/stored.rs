@@ -13,16 +13,17 @@ use super::declared::Declared;
 use super::digest::{Digest, RowHash};
 use super::history::{self, History, Replaced};
 use super::lifecycle::Backup;
-use super::restore;
 use super::subject::Indexes;
 use super::table::{id, seal};
 use super::tables::TABLES;
-use super::{Key, LogTime, State, etcd};
+use super::{Key, LogTime, State, etcd, restore};
 use crate::codec::{self, CodecError, Grown, Stored};
 use crate::error::{Error, Result};
 
 /// The newest format of the state, and so the newest cluster version that this program supports.
 pub const STATE_FORMAT: u8 = 12;
+/// The format of the previous release. No node works beside an older one, or serves at a lower cluster version.
+pub const OLDEST_RUNNING_FORMAT: u8 = 12;
 
 /// A row in a checkpoint or a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -271,7 +272,7 @@ impl Loader {
     }
 
     /// Refuses the rows of a cluster that is newer than this program. [`Loader::finish`] does that too.
-    pub(super) fn check_version(&self) -> Result<()> {
+    pub fn check_version(&self) -> Result<()> {
         let cluster = self.header.as_ref().and_then(|header| header.cluster);
         State { cluster, ..State::default() }.check_version_up_to(self.format)
     }

@@ -5,7 +5,7 @@
 //! tombstone is removed, the floor rises to its revision. No list answers an index below the floor. So indexes do not
 //! go back even when tombstones are gone.
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 
 use super::digest::RowHash;

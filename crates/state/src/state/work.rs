@@ -24,11 +24,12 @@ impl State {
         }
         Estimate { state: self, most, is_own: false }.total(&entry.command)
     }
-}
 
-/// See [`StateExt::own_work`](super::ext::StateExt::own_work).
-pub(super) fn own(state: &State, command: &Command, most: usize) -> usize {
-    Estimate { state, most, is_own: true }.total(command)
+    /// [`State::work`](super::State::work) that is charged to the command's client. It leaves out the upkeep that any
+    /// entry would do in its place, such as dropping old history.
+    pub fn own_work(&self, command: &Command, most: usize) -> usize {
+        Estimate { state: self, most, is_own: true }.total(command)
+    }
 }
 
 struct Estimate<'a> {

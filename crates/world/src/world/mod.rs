@@ -14,10 +14,13 @@ mod fault_point;
 mod machine;
 mod memory;
 mod net;
-pub(crate) mod problems;
+#[doc(hidden)]
+pub mod problems;
 pub mod real;
-pub(crate) mod retry;
-pub(crate) mod scoped;
+#[doc(hidden)]
+pub mod retry;
+#[doc(hidden)]
+pub mod scoped;
 mod spawn;
 mod timeout;
 
@@ -27,6 +30,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+
+use timeout::Timeout;
 
 pub use clock::{Clock, Instant, Sleep, WallTime};
 pub use disk::{Disk, File, FileType, Lock, OpenMode};
@@ -40,7 +45,6 @@ pub use net::{
 };
 pub use problems::{Problem, ProblemKind, Problems, Severity};
 pub use spawn::{Abort, BoxTask, Given, Pool, Program, Spawn, Task, TaskLost};
-use timeout::Timeout;
 
 /// Cloning it copies five pointers.
 #[derive(Clone)]

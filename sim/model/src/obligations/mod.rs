@@ -21,13 +21,14 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use quorate_base::internal::Probe;
+use quorate_base::probe::Probe;
+use quorate_node::etcd::router::{etcd_call, etcd_calls};
 use quorate_node::http::parameters::{COMMON, FRESH, WAIT};
 use quorate_node::http::routes::{self, Route};
-use quorate_node::internal::{REFUSALS, etcd_call, etcd_calls, zookeeper_opcodes};
 use quorate_node::state::Command;
 use quorate_node::state::refusal::Refusal;
 use quorate_node::world::FaultPoint;
+use quorate_node::zookeeper::requests::zookeeper_opcodes;
 
 pub use self::coverage::{Coverage, Lists};
 
@@ -99,7 +100,7 @@ pub fn all() -> BTreeSet<Item> {
     all.extend(etcd_calls().map(|call| Item::new(Kind::Call, call)));
     all.extend(zookeeper_opcodes().map(|opcode| Item::new(Kind::Opcode, opcode)));
     all.extend(commands::all().iter().map(|name| Item::new(Kind::Command, name)));
-    all.extend(REFUSALS.iter().map(|name| Item::new(Kind::Refusal, name)));
+    all.extend(Refusal::NAMES.iter().map(|name| Item::new(Kind::Refusal, name)));
     all.extend(Probe::all().iter().map(|probe| Item::new(Kind::Probe, probe.name)));
     all.extend(FaultPoint::ALL.iter().map(|point| Item::new(Kind::FaultPoint, format!("{point:?}"))));
     all

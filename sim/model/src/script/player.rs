@@ -8,7 +8,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use goldenscript::{Command, Context, Runner};
-use quorate_cluster::internal::StoreExt;
 use quorate_node::codec;
 use quorate_node::state::folder::Stamp;
 use quorate_node::state::{self, Origin, migration};

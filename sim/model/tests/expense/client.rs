@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use quorate_cluster::internal::StoreExt;
 use quorate_model::script::notation::{Scope, Variables, jute, protobuf};
 use quorate_node::codec;
 use quorate_node::state::{Command, Origin, migration};

@@ -10,7 +10,7 @@ use std::future::poll_fn;
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use quorate_cluster::internal::charged_bytes;
+use quorate_cluster::budget::charged::charged_bytes;
 use quorate_node::raft::{Observer, View};
 use quorate_node::state::{Command, Entry, Reply, Response, State, Touched};
 use quorate_node::visits;

@@ -140,7 +140,8 @@ impl Search<'_> {
         if reply.is_success == seed.is_refused {
             return self.findings.add(format!("seed {:.100}", seed.request.to_string()), 0, reply.to_string());
         }
-        self.covered.extend(quorate_node::internal::etcd_call(seed.request.path()).map(|call| format!("call {call}")));
+        self.covered
+            .extend(quorate_node::etcd::router::etcd_call(seed.request.path()).map(|call| format!("call {call}")));
         if !seed.is_fixed {
             if let Some(route) = route_of(&seed.request) {
                 self.vary_parameters(route, seed).await;

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use quorate_agent::internal::InitFile;
+use quorate_agent::config::enrollment::init_file::InitFile;
 use quorate_model::{ok, status, text};
 use quorate_node::config::JoinToken;
 use serde_json::json;

@@ -318,7 +318,7 @@ impl Testbed {
     pub async fn unfollow(&self, name: &'static str) -> Checked {
         self.stop(name).await;
         let world = self.host(name).world.clone();
-        let outcome = world.enter(quorate_node::internal::unfollow(&world, Path::new("/data"))).await;
+        let outcome = world.enter(quorate_node::fork::former::unfollow(&world, Path::new("/data"))).await;
         outcome.map_err(|error| format!("{name} does not go back: {error}"))?;
         self.start(name, &[]).await
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use hyper::Method;
 use quorate::api::operator::RaftConfiguration;
 use quorate::state::FACTS_VERSION;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::{PATIENCE, restore_into};

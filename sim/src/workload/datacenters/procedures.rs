@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use hyper::Method;
 use quorate::state::FACTS_VERSION;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::copies::{create_token, version, works};

@@ -6,7 +6,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::{AGAIN, Drills, FORK, LOCK_DELAY, SIDE, admin_of, grants_no_lock, servers, spare};

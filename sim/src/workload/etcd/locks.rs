@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyper::Method;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::stream::Lines;

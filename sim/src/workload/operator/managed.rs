@@ -10,7 +10,7 @@ use std::time::Duration;
 use hyper::Method;
 use quorate::api::operator::RaftConfiguration;
 use quorate::config::JoinToken;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::{PATIENCE, PAUSE};

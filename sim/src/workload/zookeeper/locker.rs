@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use quorate::state::zookeeper::{Acl, Code};
 use quorate::zookeeper::wire::opcode;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use super::ZooKeeper;
 use super::session::{Broken, Connected, Connection, Session, report};

@@ -7,6 +7,10 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand};
 use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_api::api::join_token::{
+    CreateJoinTokenRequest, EnrolledHost, EnrollmentRequest, EnrollmentStatus, JoinTokenInfo,
+};
+use quorate_api::api::listed_join_token::ListedJoinToken;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -15,10 +19,6 @@ use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::table::columns;
 use crate::client::http::Request;
-use quorate_api::api::join_token::{
-    CreateJoinTokenRequest, EnrolledHost, EnrollmentRequest, EnrollmentStatus, JoinTokenInfo,
-};
-use quorate_api::internal::ListedJoinToken;
 
 #[derive(Subcommand)]
 #[command(after_help = "Examples:\n  \

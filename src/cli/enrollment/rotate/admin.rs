@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use clap::Args;
 use hyper::Method;
+use quorate_cluster::storage::small;
 use serde_json::json;
 use uuid::Uuid;
 
@@ -16,7 +17,6 @@ use crate::cli::context::Context;
 use crate::cli::contexts;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::http::Http;
-use crate::storage::small;
 
 const ADMIN: &str = "/v1/operator/rotation/admin";
 

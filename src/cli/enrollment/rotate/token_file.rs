@@ -8,10 +8,10 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
+use quorate_cluster::storage::small;
 use uuid::Uuid;
 
 use crate::limits;
-use crate::storage::small;
 use crate::world::{FileType, OpenMode, World};
 
 const VARIABLE: &str = "CONSUL_HTTP_TOKEN=";

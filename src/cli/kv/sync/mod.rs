@@ -16,10 +16,8 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use quorate_base::backoff::Backoff;
-use quorate_client::internal::Reporter;
+use quorate_client::folder::reporter::Reporter;
 use serde_json::json;
-
-pub use names::{RESERVED, collides, parents};
 
 use super::changes::{is_lock, is_marker};
 use super::{folder, printable};
@@ -32,7 +30,10 @@ use crate::client::folder::Follower;
 use crate::client::http::Http;
 use crate::limits;
 use crate::world::{Instant, World};
+
 use generations::{Directory, File, Files};
+
+pub use names::{RESERVED, collides, parents};
 
 /// Mirrors a folder of keys to a local directory, and runs a command after each change
 ///

@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use futures_util::future::try_join_all;
-use quorate_client::internal::Reporter;
+use quorate_client::folder::reporter::Reporter;
 
 use crate::api::folder::Host;
 use crate::cli::context::Context;

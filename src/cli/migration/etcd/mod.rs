@@ -17,6 +17,8 @@ use quorate_node::etcd::messages::{
     DeleteRangeRequest, Empty, Event, KeyValue, LeaseGrantRequest, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
     PutRequest, RangeRequest, RangeResponse, WatchCreateRequest, WatchResponse,
 };
+use quorate_state::state::Key;
+use quorate_state::state::etcd::KeyRow;
 use quorate_state::state::migration::{Record, Scope, Transaction};
 
 use self::connection::Connection;
@@ -26,8 +28,6 @@ use super::fatal;
 use super::source::{Changes, Endpoint, Records, Snapshot, Source};
 use crate::client::address::Address;
 use crate::limits;
-use crate::state::Key;
-use crate::state::etcd::KeyRow;
 use crate::world::World;
 
 const DELETE: i32 = 1;

@@ -7,9 +7,9 @@
 use bytes::Bytes;
 use prost::Message;
 use quorate_node::etcd::messages::{RangeRequest, RangeResponse};
+use quorate_state::state::etcd::{End, KeyRange};
 
 use crate::limits;
-use crate::state::etcd::{End, KeyRange};
 
 pub struct Pages {
     request: RangeRequest,

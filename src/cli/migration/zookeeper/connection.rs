@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use quorate_node::zookeeper::client::{Client, Reply};
 use quorate_node::zookeeper::wire::{EVENT, Hello, opcode};
+use quorate_state::state::zookeeper::{EventKind, path};
 use tokio::sync::mpsc;
 
 use crate::limits;
-use crate::state::zookeeper::{EventKind, path};
 use crate::world::{BoxStream, World};
 
 /// The xid of a ping.

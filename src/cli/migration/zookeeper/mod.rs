@@ -14,7 +14,9 @@ use std::ops::Bound::{Excluded, Unbounded};
 use indicatif::ProgressBar;
 use quorate_node::zookeeper::client::Reply;
 use quorate_node::zookeeper::wire::{Reader, opcode};
+use quorate_state::state::Key;
 use quorate_state::state::migration::{Record, Scope, Transaction};
+use quorate_state::state::zookeeper::{Acl, Grant, Identity, Stat, Znode, path};
 
 use self::session::{LOG_IN, Session};
 use self::write_back::WriteBack;
@@ -23,8 +25,6 @@ use super::fatal;
 use super::source::{Changes, Endpoint, Records, Snapshot, Source};
 use crate::client::address::Address;
 use crate::limits::{ZOOKEEPER_IMPORT_NAME, ZOOKEEPER_IMPORT_WINDOW as WINDOW};
-use crate::state::Key;
-use crate::state::zookeeper::{Acl, Grant, Identity, Stat, Znode, path};
 use crate::world::World;
 
 type Updates = Vec<(Key, Option<Record>)>;

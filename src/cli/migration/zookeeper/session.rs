@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, bail, ensure};
 use quorate_node::zookeeper::client::{Reply, sasl_response};
 use quorate_node::zookeeper::wire::{Malformed, Reader, Writer, opcode};
+use quorate_state::state::zookeeper::{Code, Identity, Stat, path};
 
 use super::connection::{Connection, Request};
 use super::window::Window;
 use crate::cli::migration::{Login, fatal};
 use crate::client::address::Address;
 use crate::limits;
-use crate::state::zookeeper::{Code, Identity, Stat, path};
 use crate::world::World;
 
 pub const LOG_IN: &str = "Set ZOOKEEPER_DIGEST or ZOOKEEPER_SASL to the user:password of its owner or of the superuser";

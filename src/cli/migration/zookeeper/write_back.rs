@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 
 use quorate_node::zookeeper::wire::{Writer, opcode};
 use quorate_state::state::migration::Record;
+use quorate_state::state::zookeeper::{Acl, Code, Credentials, Grant, Identity, Permission, Znode, path};
 
 use super::session::{Session, check_code};
 use super::{WINDOW, created};
 use crate::cli::migration::diff::Difference;
 use crate::cli::migration::{Endpoint, fatal};
-use crate::state::zookeeper::{Acl, Code, Credentials, Grant, Identity, Permission, Znode, path};
 
 const ANY_VERSION: i32 = -1;
 const PERSISTENT: i32 = 0;

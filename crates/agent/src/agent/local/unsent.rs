@@ -1,6 +1,7 @@
 //! Keeps track of what must be sent to the cluster, and when.
 
-use quorate_base::internal::{expensive_check, probe};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 
 use super::{Item, Local};
 use crate::state::catalog::Status;

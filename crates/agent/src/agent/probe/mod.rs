@@ -26,11 +26,10 @@ use crate::api::duration::GoDuration;
 use crate::state::catalog::Status;
 use crate::tls::{self, Certificates, Trust};
 use crate::world::World;
+
 pub use command::{Unended, run};
 pub(crate) use http::{Fetched, fetch_response};
-pub use http::{Question, fetch};
-#[doc(hidden)]
-pub use http::{basic, port};
+pub use http::{Question, basic, fetch, port};
 
 /// Filters of logs and rules of firewalls compare the whole text.
 const USER_AGENT: &str = "Consul Health Check";

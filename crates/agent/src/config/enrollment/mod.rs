@@ -2,9 +2,9 @@
 //!
 //! They expand to ordinary keys, so the rest of the node needs no second mode. Start with [`expand`].
 
-pub(crate) mod in_place;
-pub(crate) mod init_file;
-pub(crate) mod join_token;
+pub mod in_place;
+pub mod init_file;
+pub mod join_token;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 
 use self::in_place::Stage;
 use self::init_file::InitFile;
-pub use self::join_token::JoinToken;
 use self::join_token::primary_of;
 use super::{AutoEncrypt, address, certificates};
 use crate::config::merge::Merged;
@@ -26,6 +25,8 @@ use crate::limits;
 use crate::storage::small;
 use crate::tls::cluster_ca::Fingerprint;
 use crate::world::World;
+
+pub use self::join_token::JoinToken;
 
 /// The source of the expanded keys, in messages.
 pub(super) const SOURCE: &str = "the defaults of init and join_token";

@@ -3,16 +3,14 @@
 //! An entry is checked alone when it is read. What it needs of other entries is a list of [`Requirement`]s, which the
 //! state checks. Start with [`ConfigEntry::read`].
 
-pub(crate) mod ext;
 pub(super) mod schema;
 #[cfg(test)]
 mod tests;
 
 use serde_json::{Map, Value};
 
-use self::ext::ConfigEntryExt;
 use super::decode::same_name;
-use super::intention::Source;
+use super::intention::{self, InvalidSources, Source};
 
 pub const SERVICE_DEFAULTS: &str = "service-defaults";
 pub const PROXY_DEFAULTS: &str = "proxy-defaults";
@@ -213,5 +211,21 @@ impl ConfigEntry {
         body.extend(self.fields.clone());
         body.extend([("CreateIndex".into(), create_index.into()), ("ModifyIndex".into(), modify_index.into())]);
         Value::Object(body)
+    }
+}
+
+#[doc(hidden)]
+impl ConfigEntry {
+    /// Replaces the intentions.
+    ///
+    /// # Errors
+    /// One of them is invalid, or there is none. The state can store this error.
+    pub fn replace_sources(&mut self, mut sources: Vec<Source>) -> Result<(), InvalidSources> {
+        if sources.is_empty() {
+            return Err(InvalidSources::Empty);
+        }
+        intention::normalize(&mut sources, &self.name)?;
+        self.fields.insert("Sources".into(), serde_json::json!(sources));
+        Ok(())
     }
 }

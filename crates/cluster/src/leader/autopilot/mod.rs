@@ -17,7 +17,7 @@ mod plan;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 
 use super::Inner;

@@ -22,8 +22,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
-use quorate_base::internal::{expensive_check, probe};
-use quorate_state::internal::fork::ForkView;
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -39,6 +39,7 @@ use crate::raft::message::Ticket;
 use crate::raft::types::{LogId, Member, Vote, to_vote};
 use crate::raft::view::Published;
 use crate::rpc::{CallError, CallType, Refusal, RpcError, TypedCall};
+use crate::state::fork::ForkView;
 use crate::storage::{CURE, Wal, small};
 use crate::sync::MutexExt;
 use crate::world::{ProblemKind, World};

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::errors::{InitializeError, RaftError};
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use tokio::sync::{Semaphore, watch};
 use uuid::Uuid;
 

@@ -4,7 +4,7 @@
 //! when it gets a vote, and `roster.rs` makes the change. A server that returns with another address stays the same
 //! member.
 
-pub(crate) mod cluster;
+pub mod cluster;
 pub(super) mod join;
 mod readiness;
 pub(super) mod roster;
@@ -16,8 +16,7 @@ use futures_util::future::{join_all, select_ok};
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
-use quorate_base::internal::probe;
-use quorate_world::internal::Retry;
+use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -29,6 +28,7 @@ use crate::api::phrase::{NO_OTHER_PEER, NO_SUCH_PEER};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::TypedCall;
+use crate::world::retry::Retry;
 
 /// Leaves only the new voters of a joint membership. It changes no other membership.
 const SECOND_STEP: ChangeMembers<Uuid, Member> = ChangeMembers::AddVoterIds(BTreeSet::new());
@@ -123,7 +123,6 @@ impl Raft {
     }
 
     /// Lets a server that has left join again, because its operator has told it to.
-    #[doc(hidden)]
     pub fn allow_rejoin(&self) {
         self.inner.joining.may_rejoin.send_replace(true);
     }

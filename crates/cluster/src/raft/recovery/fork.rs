@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use quorate_state::internal::enrollment::recover_roll;
-use quorate_state::internal::fork::{RememberedAddresses, begin_fork};
 use uuid::Uuid;
 
 use super::Survivor;
 use crate::error::Result;
 use crate::raft::types::Member;
 use crate::rpc::lineage::{copy_of, successor};
+use crate::state::enrollment::recovery::recover_roll;
+use crate::state::fork::{RememberedAddresses, begin_fork};
 use crate::world::World;
 
 pub enum ForkCause {

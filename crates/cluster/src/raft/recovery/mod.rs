@@ -7,7 +7,7 @@
 //! Start with [`Survivor`]. `state/recovery.rs` says what happens to indexes, sessions and locks.
 
 mod election;
-pub(crate) mod fork;
+pub mod fork;
 mod peers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,8 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use openraft::EntryPayload;
-use quorate_base::internal::probe;
-use quorate_state::internal::StateExt;
+use quorate_base::probe;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
@@ -25,13 +24,12 @@ use super::integrity::recall;
 use super::membership::cluster;
 use super::types::{Member, Membership, StoredMembership, to_log_id, to_position, to_raft_entry};
 use super::view::View;
-use crate::codec;
 use crate::error::{Error, Result};
-use crate::rpc;
 use crate::state::{GuardedEntry, State};
 use crate::storage::wal::{Done, Position, Vote};
 use crate::storage::{CheckpointStore, Wal};
 use crate::world::World;
+use crate::{codec, rpc};
 
 pub(super) use election::RecoveryResponse;
 pub use election::{Election, Outcome};

@@ -1,6 +1,7 @@
 //! A server with little memory or disk, whose checkpoints are slow or fail.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::sync::watch;
 
@@ -81,14 +82,14 @@ fn a_bulk_writer_waits_for_a_slow_checkpoint_while_small_writes_and_deletions_pa
         let writer = raft.clone();
         let bulk = world.spawn(async move {
             for _ in 0..100 {
-                writer.propose(None, set("bulk", &"v".repeat(400_000))).await.unwrap();
+                writer.submit(None, set("bulk", &"v".repeat(400_000))).await.unwrap();
             }
         });
         until(world, || raft.inner.room.is_waiting()).await;
         let usage = raft.inner.wal.usage(0);
         assert!((20 * MIB..21 * MIB).contains(&usage.total) && usage.memory < 5 * MIB, "{usage:?}");
-        raft.propose(None, set("small", "1")).await.unwrap();
-        raft.propose(None, delete("small")).await.unwrap();
+        raft.submit(None, set("small", "1")).await.unwrap();
+        raft.submit(None, delete("small")).await.unwrap();
         assert!(raft.inner.room.is_waiting() && raft.inner.disk_fault().is_none());
         store.held.send_replace(false);
         bulk.await.unwrap();
@@ -101,7 +102,7 @@ fn a_long_log_is_replayed_from_the_disk() {
         let raft = machine.start().await.unwrap();
         store.held.send_replace(true);
         for number in 0..200 {
-            raft.propose(None, set(&format!("k{}", number % 7), &format!("{number:03}").repeat(30_000))).await.unwrap();
+            raft.submit(None, set(&format!("k{}", number % 7), &format!("{number:03}").repeat(30_000))).await.unwrap();
         }
         let last = get(&raft, "k3").await;
         raft.shutdown().await;
@@ -119,16 +120,16 @@ fn a_long_log_is_replayed_from_the_disk() {
 fn a_nearly_full_disk_refuses_growth_takes_deletions_and_recovers() {
     run_limited(|machine, store| async move {
         let (world, raft) = (&machine.world, machine.start().await.unwrap());
-        raft.propose(None, set("a", "1")).await.unwrap();
+        raft.submit(None, set("a", "1")).await.unwrap();
         store.free.store(20 * MIB, Relaxed);
         until(world, || raft.inner.disk_fault().is_some()).await;
-        let refusal = raft.propose(None, set("b", "1")).await.unwrap_err();
+        let refusal = raft.submit(None, set("b", "1")).await.unwrap_err();
         assert!(refusal.to_string().contains("nearly full"), "{refusal}");
         assert!(raft.is_writable(), "sessions expire");
-        raft.propose(None, delete("a")).await.unwrap();
+        raft.submit(None, delete("a")).await.unwrap();
         store.free.store(100 * MIB, Relaxed);
         until(world, || raft.inner.disk_fault().is_none()).await;
-        raft.propose(None, set("b", "1")).await.unwrap();
+        raft.submit(None, set("b", "1")).await.unwrap();
     });
 }
 
@@ -138,9 +139,9 @@ fn a_disk_that_stays_full_of_deleted_values_loses_its_history() {
     run_limited(|machine, store| async move {
         let (world, raft) = (&machine.world, machine.start().await.unwrap());
         for number in 0..20 {
-            raft.propose(None, set(&format!("k{number}"), &"v".repeat(400_000))).await.unwrap();
+            raft.submit(None, set(&format!("k{number}"), &"v".repeat(400_000))).await.unwrap();
         }
-        raft.propose(None, delete("k")).await.unwrap();
+        raft.submit(None, delete("k")).await.unwrap();
         let (bounds, full) = (raft.view().state.kv().history().bounds(), raft.view().state.total_bytes());
         checkpoint(world, &raft).await;
         store.free.store(31 * MIB, Relaxed);
@@ -155,15 +156,15 @@ fn a_checkpoint_without_room_gives_way_to_one_after_a_deletion() {
     run_limited(|machine, store| async move {
         let (world, raft) = (&machine.world, machine.start().await.unwrap());
         let bounds = crate::state::history::Bounds { revisions: 10, bytes: 4_096 };
-        raft.propose(None, Command::KeepHistory(bounds)).await.unwrap();
+        raft.submit(None, Command::KeepHistory(bounds)).await.unwrap();
         checkpoint(world, &raft).await;
-        raft.propose(None, set("large", &"v".repeat(400_000))).await.unwrap();
+        raft.submit(None, set("large", &"v".repeat(400_000))).await.unwrap();
         store.held.send_replace(true);
         store.free.store(100_000, Relaxed);
         raft.request_checkpoint();
         until(world, || store.held.receiver_count() > 0).await;
         store.held.send_replace(false);
-        raft.propose(None, delete("large")).await.unwrap();
+        raft.submit(None, delete("large")).await.unwrap();
         checkpoint(world, &raft).await;
     });
 }

@@ -157,7 +157,7 @@ fn entries_do_not_wake_the_tasks_that_wait_for_another_leader() {
         changes.wait_for(|now| now.committed_membership_config.voter_ids().count() == 2).await.unwrap();
         let mut leadership = follower.inner.leadership.clone();
         leadership.mark_unchanged();
-        follower.propose(None, set("k", "v")).await.unwrap();
+        follower.submit(None, set("k", "v")).await.unwrap();
         assert!(!changes.has_changed().unwrap());
         assert!(!leadership.has_changed().unwrap());
     });
@@ -278,7 +278,7 @@ async fn goes_on(world: &World, servers: &[Server]) {
     let leads = || servers.iter().find(|server| server.raft.is_leader());
     until(world, || leads().is_some()).await;
     leads().unwrap().raft.step_down().await;
-    while servers[0].raft.propose(None, set("k", "v")).await.is_err() {
+    while servers[0].raft.submit(None, set("k", "v")).await.is_err() {
         world.sleep(Duration::from_millis(5)).await;
     }
     for server in servers {

@@ -70,7 +70,7 @@ fn a_new_command_waits_for_the_last_server_and_then_no_old_server_joins() {
             quota: None,
         });
         for server in [&one, &two] {
-            let refusal = server.propose(None, &command).await.unwrap_err().to_string();
+            let refusal = server.submit(None, &command).await.unwrap_err().to_string();
             assert!(refusal.contains("needs cluster version 8, and the cluster has version 7"), "{refusal}");
         }
 
@@ -79,11 +79,11 @@ fn a_new_command_waits_for_the_last_server_and_then_no_old_server_joins() {
             world.sleep(Duration::from_millis(5)).await;
         }
         assert!(!two.view().state.enforces_agent_tokens(), "it was not created with this version");
-        assert_eq!(two.propose(None, &command).await.unwrap().reply, Reply::Done(true));
+        assert_eq!(two.submit(None, &command).await.unwrap().reply, Ok(Reply::Done(true)));
 
         let follower = if one.leads_in().is_some() { &two } else { &one };
         let unknown = Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT + 1, new: false });
-        let refusal = follower.propose(None, unknown).await.unwrap_err().to_string();
+        let refusal = follower.submit(None, unknown).await.unwrap_err().to_string();
         assert!(refusal.contains("only the leader raises the cluster version"), "{refusal}");
 
         let (three, _, _port) = start(world, 3, Discovery::default()).await;
@@ -100,7 +100,7 @@ fn a_new_command_waits_for_the_last_server_and_then_no_old_server_joins() {
 fn the_first_write_of_a_new_cluster_is_applied_under_its_version() {
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
-        raft.propose(None, set("a", "1")).await.unwrap();
+        raft.submit(None, set("a", "1")).await.unwrap();
         assert_eq!(raft.view().state.cluster_version(), STATE_FORMAT);
     });
 }

@@ -2,12 +2,12 @@
 //!
 //! The server that enrolls another one signs its key. Start with [`server_in`].
 
-use quorate_state::internal::enrollment::{PublicKey, Roll};
-use quorate_world::internal::enrollment::{HostKey, Proof, is_signed_by};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::limits;
+use crate::state::enrollment::roll::{PublicKey, Roll};
+use crate::tls::enrollment::host::{HostKey, Proof, is_signed_by};
 
 /// How a server has come into the roll: each endorsement is signed by the key before it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

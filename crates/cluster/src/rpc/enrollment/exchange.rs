@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use quorate_world::internal::enrollment::{HostCertificate, Proof, host};
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_rustls::TlsConnector;
@@ -17,6 +16,8 @@ use crate::limits;
 use crate::rpc::guard::{ENROLLMENT, Unjudged};
 use crate::rpc::{Guard, Service};
 use crate::tls::cluster_ca::{self, Fingerprint};
+use crate::tls::enrollment::host;
+use crate::tls::enrollment::host::{HostCertificate, Proof};
 use crate::tls::explain;
 use crate::world::{BoxStream, World};
 

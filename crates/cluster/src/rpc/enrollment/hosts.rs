@@ -6,8 +6,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock, Weak};
 
 use async_trait::async_trait;
-use quorate_state::internal::enrollment::{EnrollmentView, HostKeys, PublicKey, Roll};
-use quorate_world::internal::enrollment::Proof;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -15,6 +13,9 @@ use super::endorsements::server_in;
 use super::trust::{Exclusion, KnownHosts, Port, Role};
 use crate::limits;
 use crate::state::State;
+use crate::state::enrollment::roll::{HostKeys, PublicKey, Roll};
+use crate::state::enrollment::view::EnrollmentView;
+use crate::tls::enrollment::host::Proof;
 
 /// Answers the enrollments of hosts that have proven their keys.
 #[async_trait]

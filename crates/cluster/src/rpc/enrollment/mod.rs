@@ -3,7 +3,7 @@
 //! Start with `trust.rs`, which decides who may connect. `hosts.rs` keeps what that decision needs up to date, and
 //! `endorsements.rs` lets a node with an old roll recognize a newer server. `exchange.rs` carries an enrollment.
 
-pub(crate) mod endorsements;
-pub(crate) mod exchange;
-pub(crate) mod hosts;
+pub mod endorsements;
+pub mod exchange;
+pub mod hosts;
 pub(super) mod trust;

@@ -6,12 +6,13 @@
 
 use std::sync::Arc;
 
-use quorate_state::internal::enrollment::{Datacenters, HostKeys, Roll};
-use quorate_world::internal::enrollment::Proof;
 use uuid::Uuid;
 
 use super::endorsements::server_in;
 use super::hosts::Invitation;
+use crate::state::enrollment::datacenters::Datacenters;
+use crate::state::enrollment::roll::{HostKeys, Roll};
+use crate::tls::enrollment::host::Proof;
 
 /// The pool of nodes to which a connection belongs.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -113,14 +114,12 @@ fn if_certified(proof: &Proof, role: Role) -> Result<Role, Exclusion> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_state::internal::enrollment::Revoked;
-
-    use quorate_world::internal::enrollment::HostKey;
-
     use super::*;
     use crate::limits;
     use crate::rpc::enrollment::endorsements::Endorsements;
     use crate::rpc::enrollment::hosts::Hosts;
+    use crate::state::enrollment::roll::Revoked;
+    use crate::tls::enrollment::host::HostKey;
 
     struct Server(Uuid, HostKey, Endorsements);
 

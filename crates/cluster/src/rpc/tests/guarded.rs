@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use super::*;
-use crate::rpc::guard::{GuardExt, InPlace, Rules};
+use crate::rpc::guard::{InPlace, Rules};
 use crate::tls::Credential;
 
 fn rules(keys: &[&str]) -> Rules {

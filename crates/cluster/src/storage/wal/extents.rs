@@ -8,7 +8,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
-use quorate_base::internal::expensive_check;
+use quorate_base::probe::expensive_check;
 
 use super::frame::{self, ALIGN, FrameHeader, SegmentHeader};
 use super::record::Record;

@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use quorate_base::internal::expensive_check;
+use quorate_base::probe::expensive_check;
 
 use super::record::Record;
 use super::{Durable, Position, Vote};

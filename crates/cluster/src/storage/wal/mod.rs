@@ -81,7 +81,7 @@ mod frame;
 mod latency;
 mod ledger;
 mod record;
-pub(crate) mod recover;
+pub mod recover;
 mod segment;
 mod shared;
 mod tail;
@@ -95,7 +95,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use tokio::sync::mpsc;
 
 use self::extents::Extents;

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use futures_util::future::BoxFuture;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use super::Wal;
 use super::extents::Extents;

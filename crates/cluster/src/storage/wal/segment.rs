@@ -14,7 +14,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use tokio::sync::{mpsc, oneshot};
 
 use super::frame::{FIRST_FRAME, SegmentHeader};

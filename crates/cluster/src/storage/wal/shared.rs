@@ -5,7 +5,8 @@
 
 use std::collections::VecDeque;
 
-use quorate_base::internal::{expensive_check, probe};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 
 use super::extents::Extents;
 use super::record::Record;

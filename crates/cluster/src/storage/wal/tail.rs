@@ -4,7 +4,8 @@
 
 use std::collections::VecDeque;
 
-use quorate_base::internal::{expensive_check, probe};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 
 use super::record::{ENTRY_OVERHEAD, Record};
 use super::{EntryKind, LogEntry, Position, Vote};

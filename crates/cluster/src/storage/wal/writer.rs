@@ -8,7 +8,8 @@
 use std::io;
 use std::sync::Arc;
 
-use quorate_base::internal::{expensive_check, probe};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 use tokio::sync::{mpsc, oneshot};
 
 use super::Position;

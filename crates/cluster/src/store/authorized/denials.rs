@@ -7,8 +7,6 @@ use std::fmt::Display;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use quorate_state::internal::DeniedExt;
-
 use super::Caller;
 use crate::acl::{Bearer, Denied};
 use crate::world::{ProblemKind, World};

@@ -1,14 +1,12 @@
 //! Changes of a whole folder, which can take several entries (C2).
 
-use quorate_state::internal::StateExt;
 use uuid::Uuid;
 
-use super::{AccessError, AuthorizedStoreExt, Writer};
+use super::{AccessError, Writer};
 use crate::error::Error;
 use crate::limits;
 use crate::state::folder::{Commit, Edit, FolderChange, Outcome};
 use crate::state::{Command, Entry, Reply};
-use crate::store::ext::StoreExt;
 use crate::store::{ReadOptions, WriteError};
 use crate::world::FaultPoint;
 

@@ -40,10 +40,10 @@ use crate::sync::Mutex;
 pub use caller::{Caller, Confirm};
 pub use denials::DenialReporter;
 pub use group::CallerGroup;
-pub use stream::{AuthorizedStream, AuthorizedStreamExt};
+pub use stream::AuthorizedStream;
 pub use validate::WriteOptions;
+pub use write::Writer;
 pub(super) use write::attempts_exhausted;
-pub use write::{AuthorizedStoreExt, Writer};
 
 /// Why the request of a caller has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

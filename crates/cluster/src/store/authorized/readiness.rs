@@ -48,7 +48,6 @@ impl AuthorizedStore {
     ///
     /// # Errors
     /// There is no leader, or as [`AuthorizedStore::wait_for_token`].
-    #[doc(hidden)]
     pub async fn knows_token(&self, caller: &Caller) -> Result<bool, Error> {
         self.wait_for_token(caller).await?;
         if self.authorizer_here(caller).is_ok() {

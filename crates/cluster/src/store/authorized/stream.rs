@@ -47,14 +47,9 @@ impl AuthorizedStore {
     }
 }
 
-/// The methods of [`AuthorizedStream`] that only quorate's own crates call.
-pub trait AuthorizedStreamExt {
+impl AuthorizedStream {
     /// [`AuthorizedStream::ready`] within a budget, for a thread that also serves others.
-    fn scan(&mut self, budget: &mut ScanBudget) -> Option<Scanned>;
-}
-
-impl AuthorizedStreamExt for AuthorizedStream {
-    fn scan(&mut self, budget: &mut ScanBudget) -> Option<Scanned> {
+    pub fn scan(&mut self, budget: &mut ScanBudget) -> Option<Scanned> {
         while !self.revoked {
             let found = self.stream.scan(budget)?;
             if self.stream.is_over() {

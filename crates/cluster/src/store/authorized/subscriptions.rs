@@ -131,7 +131,6 @@ impl AuthorizedStore {
 
 #[cfg(test)]
 mod tests {
-    use quorate_state::internal::StateExt;
 
     use super::*;
     use crate::secret::Secret;

@@ -15,10 +15,12 @@ use crate::raft::{Cluster, Member, Options, Raft};
 use crate::secret::Secret;
 use crate::state::acl::{Change, Grants, Policy, Token};
 use crate::state::catalog::Node;
-use crate::state::{AutopilotConfig, ClusterChange, Command, Registration, Reply, Subject};
+use crate::state::refusal::Refusal;
+use crate::state::txn::{KvVerb, Operation};
+use crate::state::{AutopilotConfig, ClusterChange, Command, Registration, Reply, STATE_FORMAT, Subject};
 use crate::storage::checkpoint::MemoryCheckpoint;
 use crate::storage::wal::Wal;
-use crate::store::{Answer, Event, Found, Scope, WatchIndex};
+use crate::store::{Answer, Event, Found, Scope, WatchIndex, WriteError};
 use crate::world::{MemoryDisk, World, real};
 
 /// The secret of the one token, and the ids of it and of its policy.
@@ -96,7 +98,7 @@ async fn start(world: &World) -> (Raft, Leader, Server) {
 
 impl Server {
     async fn apply(&self, command: Command) {
-        assert_eq!(self.store.unchecked().write(None, command).await.unwrap().reply, Reply::Done(true));
+        assert_eq!(self.store.unchecked().submit(None, command).await.unwrap().reply, Ok(Reply::Done(true)));
     }
 
     async fn change(&self, change: Change) {
@@ -132,17 +134,17 @@ fn register(node: &str) -> Command {
     Command::Register(Box::new(Registration { node, ..Registration::default() }))
 }
 
-fn is_denied<T>(result: Result<T, AccessError>) -> bool {
-    matches!(result, Err(AccessError::Denied(_)))
+fn is_denied<T>(result: Result<T, impl Into<WriteError>>) -> bool {
+    matches!(result.map_err(Into::into), Err(WriteError::Failed(AccessError::Denied(_))))
 }
 
 #[test]
 fn a_caller_reads_and_writes_what_its_token_allows() {
     run(async |server| {
         let store = &server.store;
-        assert_eq!(store.write(&client(TOKEN), None, set("app/a")).await, Ok(Reply::Done(true)));
-        assert!(is_denied(store.write(&client(TOKEN), None, set("other")).await));
-        assert_eq!(store.write(&client("wrong"), None, set("app/a")).await, Err(UnknownToken.into()));
+        assert_eq!(store.writer(&client(TOKEN)).write(set("app/a")).await, Ok(Reply::Done(true)));
+        assert!(is_denied(store.writer(&client(TOKEN)).write(set("other")).await));
+        assert_eq!(store.writer(&client("wrong")).write(set("app/a")).await, Err(UnknownToken.into()));
         let answer = server.get(&client(TOKEN), 0).await.unwrap();
         assert_eq!(answer.value, Some(answer.index));
         assert!(is_denied(server.get(&client(""), 0).await));
@@ -194,17 +196,17 @@ fn only_an_agent_of_this_datacenter_is_exempt_and_only_for_its_own_node() {
             Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: Some(on), lock_delay: None, quota: None })
         };
         server.apply(enforce(true)).await;
-        assert!(is_denied(store.sync(&agent("dc1"), None, register("c1")).await));
+        assert!(is_denied(store.writer(&agent("dc1")).sync(register("c1")).await));
 
         server.apply(enforce(false)).await;
-        assert!(is_denied(store.sync(&client(""), None, register("c1")).await));
-        assert!(is_denied(store.sync(&agent("dc2"), None, register("c1")).await));
-        assert!(is_denied(store.sync(&agent("dc1"), None, register("c2")).await));
+        assert!(is_denied(store.writer(&client("")).sync(register("c1")).await));
+        assert!(is_denied(store.writer(&agent("dc2")).sync(register("c1")).await));
+        assert!(is_denied(store.writer(&agent("dc1")).sync(register("c2")).await));
         assert!(matches!(
-            store.sync(&agent("dc1"), None, set("app/a")).await,
-            Err(AccessError::Failed(Error::Request(_)))
+            store.writer(&agent("dc1")).sync(set("app/a")).await,
+            Err(WriteError::Failed(AccessError::Failed(Error::Request(_))))
         ));
-        assert_eq!(store.sync(&agent("dc1"), None, register("c1")).await, Ok(Reply::Done(true)));
+        assert_eq!(store.writer(&agent("dc1")).sync(register("c1")).await, Ok(Reply::Done(true)));
     });
 }
 
@@ -219,33 +221,20 @@ fn a_replaced_recovery_token_counts_no_more_for_a_running_request() {
 }
 
 #[test]
-fn released_functions_give_the_sentence_of_a_refusal() {
-    use crate::state::refusal::Refusal;
-    use crate::state::txn::{Failure, KvVerb, Operation};
-    use crate::state::{QUOTA_EXCEEDED, RequestId, STATE_FORMAT};
-    use crate::store::WriteError;
-
+fn every_way_to_write_returns_the_refusal() {
     run(async |server| {
-        let store = &server.store;
         let caller = client(TOKEN);
+        let writer = || server.store.writer(&caller);
         server.apply(Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: true })).await;
-        let id = Some(RequestId { incarnation: Uuid::max(), born: 0, sequence: 1, acknowledged_below: 1 });
         let txn =
             Command::Txn([KvVerb::Get, KvVerb::Delete].map(|verb| Operation::Kv { key: "app/a".into(), verb }).into());
-        let rolled_back = Reply::RolledBack(vec![Failure { operation: 0, why: "key \"app/a\" doesn't exist".into() }]);
-        assert_eq!(store.write(&caller, id, txn.clone()).await, Ok(rolled_back.clone()));
-        server.apply(set("app/a")).await;
-        assert_eq!(store.unchecked().write(id, txn).await.unwrap().reply, rolled_back);
-        let refused = store.unchecked().raft().propose(None, set("")).await.unwrap().reply;
-        assert_eq!(refused, Reply::Refused("the key is empty".into()));
-        let no_session = Error::from(Refusal::SessionNotFound { session: ACCESSOR });
-        assert_eq!(store.lock(&caller, None, "app/l".into(), ACCESSOR, None).await, Err(no_session.into()));
+        assert!(matches!(writer().write(txn).await, Err(WriteError::Refused(Refusal::RolledBack(_)))));
+        let no_session = WriteError::Refused(Refusal::SessionNotFound { session: ACCESSOR });
+        assert_eq!(writer().lock("app/l".into(), ACCESSOR, None).await, Err(no_session));
 
         let quota = ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota: Some(1) };
         server.apply(Command::Cluster(quota)).await;
-        let typed = store.writer(&caller).write(set("app/b")).await;
-        assert!(matches!(typed, Err(WriteError::Refused(Refusal::QuotaExceeded { quota: 1, .. }))), "{typed:?}");
-        let released = store.write(&caller, None, set("app/b")).await;
-        assert!(matches!(released, Err(AccessError::Failed(Error::Operator(why))) if why.starts_with(QUOTA_EXCEEDED)));
+        let full = writer().write(set("app/b")).await;
+        assert!(matches!(full, Err(WriteError::Refused(Refusal::QuotaExceeded { quota: 1, .. }))), "{full:?}");
     });
 }

@@ -11,13 +11,12 @@ use bytes::Bytes;
 
 use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::Bearer;
-use crate::busy;
 use crate::error::Error;
 use crate::state::folder::{Commit, FolderChange, KeyWrite, Rules, Stamp};
 use crate::state::{Command, Key, State, Subject};
 use crate::store::ReadOptions;
 use crate::turns::Turns;
-use crate::{limits, validation};
+use crate::{busy, limits, validation};
 
 /// What the parsers of a server share.
 pub(super) struct Parsers {
@@ -180,7 +179,7 @@ impl AuthorizedStore {
     /// Frees what the parsers have compiled: schemas, and the rules of tokens.
     pub(crate) fn drop_caches(&self) {
         self.0.parsers.schemas.clear();
-        quorate_state::internal::shed_compiled_rules(&self.0.access);
+        crate::acl::control::shed_compiled_rules(&self.0.access);
     }
 
     /// Runs a parser on another thread, in the caller's turn.

@@ -9,16 +9,15 @@ use super::validate::Validated;
 use super::{AccessError, AuthorizedStore, Caller, Confirm, WriteOptions, stopped};
 use crate::acl::{self, Access, Authorizer, Permission, Resource, Rights};
 use crate::api::session::NewSession;
-use crate::busy;
 use crate::error::Error;
 use crate::leader::guarded::{self, Guard};
 use crate::leader::requests;
-use crate::limits;
 use crate::state::folder::{Commit, FolderChange};
 use crate::state::txn::{self, Operation};
 use crate::state::{Command, GuardedOrigin, IdempotencyKey, Key, Quota, Reply, Session, State, Subject, etcd};
 use crate::store::{Alive, ReadOptions, WriteError, unlogged};
 use crate::world::{FaultPoint, World};
+use crate::{busy, limits};
 
 /// A command that its caller may send. The default is that of a cluster without access control.
 #[derive(Default)]
@@ -49,7 +48,7 @@ struct Attempt {
     unlogged: Option<Box<State>>,
 }
 
-/// The writes of one caller. [`AuthorizedStoreExt::writer`] returns one.
+/// The writes of one caller. [`AuthorizedStore::writer`] returns one.
 #[must_use]
 pub struct Writer<'a> {
     pub(super) store: &'a AuthorizedStore,
@@ -58,14 +57,9 @@ pub struct Writer<'a> {
     options: &'a WriteOptions,
 }
 
-/// The methods of [`AuthorizedStore`] that only quorate's own crates call.
-pub trait AuthorizedStoreExt {
+impl AuthorizedStore {
     /// Writes with the rights of this caller, without a request id and without options.
-    fn writer<'a>(&'a self, caller: &'a Caller) -> Writer<'a>;
-}
-
-impl AuthorizedStoreExt for AuthorizedStore {
-    fn writer<'a>(&'a self, caller: &'a Caller) -> Writer<'a> {
+    pub fn writer<'a>(&'a self, caller: &'a Caller) -> Writer<'a> {
         static NO_OPTIONS: WriteOptions = WriteOptions { message: String::new(), expire: None };
         Writer { store: self, caller, request: None, options: &NO_OPTIONS }
     }

@@ -1,8 +1,7 @@
 //! What the results of a transaction cost, estimated from the counts of its ranges without a visit of their rows.
 
-use quorate_state::internal::etcd_changes;
-
 use crate::limits;
+use crate::state::cursor::etcd_changes;
 use crate::state::etcd::{Block, End, Executed, KeyRange, KeySpace, Op, OpResult, Query, Scan, Txn};
 
 fn count(keys: &KeySpace, range: &KeyRange) -> usize {

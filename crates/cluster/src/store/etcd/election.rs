@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 
-use super::ext::EtcdStoreExt;
 use super::lock::{deletion, first_of, first_rows, queue_of, single};
 use super::watch::Changes;
 use super::writer::EtcdWriter;
@@ -14,8 +13,7 @@ use super::{Batch, EtcdError, EtcdStore, Transacted};
 use crate::limits;
 use crate::state::Key;
 use crate::state::etcd::{Event, KeyRange, KeyRow, Op, Query, Refusal, Target, Txn};
-use crate::store::WriteError;
-use crate::store::{Caller, Consistency};
+use crate::store::{Caller, Consistency, WriteError};
 
 /// The first key of an election.
 #[non_exhaustive]
@@ -113,7 +111,7 @@ impl EtcdStore {
             store.world().timeout(limits::ETCD_RIGHTS_CHECK, wakes.next()).await;
             // Other tasks run while it goes through a long history.
             let pause = || store.world().sleep(Duration::from_millis(1));
-            match store.here(|state| self.next_changes(caller, &mut watch, state))? {
+            match store.here(|state| self.changes(caller, &mut watch, state))? {
                 Changes::Batch(Batch::Compacted(_)) => return Ok(None),
                 Changes::Batch(Batch::Events { events, .. }) if !events.is_empty() => {
                     return Ok(events.into_iter().next());

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_state::internal::{Cursor, check_lease_not_copied, etcd_leases, keys_of_lease};
-
 use super::writer::EtcdWriter;
 use super::{EtcdError, EtcdStore};
 use crate::acl::{self, Access, Resource};
@@ -11,10 +9,11 @@ use crate::error::Error;
 use crate::leader::{Left, Renewed, guarded, requests};
 use crate::limits;
 use crate::state::Key;
+use crate::state::cursor::{Cursor, etcd_leases, keys_of_lease};
+use crate::state::etcd::migration::check_lease_not_copied;
 use crate::state::etcd::{Change, Lease};
-use crate::store::WriteError;
 use crate::store::authorized::attempts_exhausted;
-use crate::store::{Caller, ReadOptions};
+use crate::store::{Caller, ReadOptions, WriteError};
 
 /// The id that no lease has. So it has no keys.
 const NO_LEASE: i64 = 0;
@@ -86,8 +85,11 @@ impl EtcdStore {
         Err(attempts_exhausted(self.store().world()).into())
     }
 
-    /// See [`EtcdStoreExt::lease_with_keys`](super::ext::EtcdStoreExt::lease_with_keys).
-    pub(super) async fn find_lease(
+    /// A lease, and its keys if they are asked for. `None` if it does not exist.
+    ///
+    /// # Errors
+    /// The caller may not use leases or read those keys, or there is no leader.
+    pub async fn lease_with_keys(
         &self,
         caller: &Caller,
         id: i64,
@@ -108,8 +110,11 @@ impl EtcdStore {
         Ok(Some((LeaseLeft { lease, left }, keys_of_lease(space, shown))))
     }
 
-    /// See [`EtcdStoreExt::lease_ids`](super::ext::EtcdStoreExt::lease_ids).
-    pub(super) async fn list_leases(&self, caller: &Caller) -> Result<impl Cursor<i64> + use<>, EtcdError> {
+    /// The ids of all leases.
+    ///
+    /// # Errors
+    /// The caller may not read the keys of all leases, or there is no leader.
+    pub async fn lease_ids(&self, caller: &Caller) -> Result<impl Cursor<i64> + use<>, EtcdError> {
         let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
         let (keys, authorizer) = (view.state.etcd(), self.authorized.authorizer(caller, &view.state)?);
         let ids = etcd_leases(keys).map(|lease| lease.id);

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::select;
-use quorate_base::internal::probe;
+use quorate_base::probe;
 
 use super::writer::EtcdWriter;
 use super::{EtcdError, EtcdStore, Transacted};
@@ -24,9 +24,7 @@ use crate::state::etcd::{
     Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Put, Query, Refusal, Relation, Sort, Target, Txn,
 };
 use crate::state::{Command, Key, State, Subject};
-use crate::store::WriteError;
-use crate::store::ext::StoreExt;
-use crate::store::{Consistency, Scope};
+use crate::store::{Consistency, Scope, WriteError};
 use crate::world::FaultPoint;
 
 /// One call's position in the queue of a lock or an election.

@@ -4,12 +4,11 @@
 
 mod cost;
 mod election;
-pub(crate) mod ext;
-pub(crate) mod lease;
+pub mod lease;
 mod lock;
 mod snapshots;
-pub(crate) mod watch;
-pub(crate) mod writer;
+pub mod watch;
+pub mod writer;
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -18,13 +17,12 @@ use self::snapshots::Snapshots;
 use super::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
 use crate::acl::{self, Access, Denied};
 use crate::budget::{Account, Permit, Resource};
-use crate::busy;
 use crate::error::Error;
-use crate::limits;
 use crate::state::etcd::{
     End, Executed, Invalid, KeyRange, KeySpace, Op, OpResult, Query, Refusal, Scan, Snapshot, Txn,
 };
 use crate::turns::Turns;
+use crate::{busy, limits};
 
 pub use election::{Leader, Observer};
 pub use lease::LeaseStatus;
@@ -284,3 +282,10 @@ type Charged<T> = (T, Option<Permit>);
 
 /// The keys at an earlier revision, if the history reaches back to it.
 type Past<'a> = dyn Fn(u64) -> Option<Snapshot> + 'a;
+
+impl EtcdStore {
+    /// Frees all cached earlier revisions, with the replaced rows that they keep. It can take as long as those are many.
+    pub fn shed_caches(&self) {
+        self.snapshots.evict(std::time::Duration::ZERO);
+    }
+}

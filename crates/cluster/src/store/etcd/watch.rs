@@ -6,13 +6,14 @@
 use std::sync::Arc;
 
 use futures_util::stream::{self, Stream};
-use quorate_base::internal::{expensive_check, probe};
-use quorate_state::internal::{Cursor, etcd_changes};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 
 use super::{EtcdError, EtcdStore};
 use crate::acl::{Access, Authorizer};
 use crate::limits;
 use crate::state::State;
+use crate::state::cursor::{Cursor, etcd_changes};
 use crate::state::etcd::{Event, KeyRange, KeyRow, KeySpace};
 use crate::state::history::History;
 use crate::store::watch::Wait;
@@ -96,13 +97,11 @@ impl EtcdStore {
         Ok((Watch { range, wait, position: start.saturating_sub(1), start, has_started }, revision))
     }
 
-    /// See [`EtcdStoreExt::changes`](super::ext::EtcdStoreExt::changes).
-    pub(super) fn next_changes(
-        &self,
-        caller: &Caller,
-        watch: &mut Watch,
-        state: &State,
-    ) -> Result<Changes, AccessError> {
+    /// The next changes of a watch in a state of this server. No state may be older than the one before.
+    ///
+    /// # Errors
+    /// The caller has lost the right to the range.
+    pub fn changes(&self, caller: &Caller, watch: &mut Watch, state: &State) -> Result<Changes, AccessError> {
         self.permit(caller, state, |rights| rights.demand_range(&watch.range, Access::Read))?;
         let delivered = watch.position;
         let changes = watch.advance(state.etcd(), self.store().world().entropy.portion(limits::ETCD_WATCH_SCAN));

@@ -5,7 +5,6 @@ use crate::budget::{Account, Permit, Resource};
 use crate::error::Error;
 use crate::state::etcd::{Change, Executed, OpResult, Txn};
 use crate::state::{Command, Reply, users};
-use crate::store::authorized::AuthorizedStoreExt;
 use crate::store::{Caller, Consistency, WriteError};
 
 /// The calls of one caller that can write. etcd's protocol has neither request ids nor options.
@@ -80,5 +79,12 @@ impl EtcdWriter<'_> {
             Reply::Done(true) => Ok(()),
             other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}")).into()),
         }
+    }
+}
+
+impl EtcdStore {
+    /// Writes with the rights of this caller.
+    pub fn writer<'a>(&'a self, caller: &'a Caller) -> EtcdWriter<'a> {
+        EtcdWriter { keys: self, caller }
     }
 }

@@ -9,28 +9,17 @@ use crate::error::Result;
 use crate::state::zookeeper::{Permission, path};
 use crate::state::{Key, State};
 
-/// The methods of [`ZooKeeperStore`] that only quorate's own crates call. Each step locks a table only for a moment, so
-/// the lists are no snapshot.
-pub trait ZooKeeperStoreExt {
+impl ZooKeeperStore {
     /// The paths that connections to this server watch, in order, each with their sessions.
-    fn watches_by_path(&self) -> impl Iterator<Item = (Key, BTreeSet<i64>)>;
-
-    /// The session of each connection that has a watch, with its paths.
-    fn watches_by_session(&self) -> impl Iterator<Item = (i64, impl Iterator<Item = Key>)>;
-
-    /// Whether a client may know of a path: it is valid, and the client may list the nearest ancestor that exists.
-    fn may_see(&self, client: &Client, state: &State, path: &str) -> bool;
-}
-
-impl ZooKeeperStoreExt for ZooKeeperStore {
-    fn watches_by_path(&self) -> impl Iterator<Item = (Key, BTreeSet<i64>)> {
+    pub fn watches_by_path(&self) -> impl Iterator<Item = (Key, BTreeSet<i64>)> {
         self.merged_paths().map(move |path| {
             let sessions = self.tables.iter().flat_map(|table| table.sessions_of(&path)).collect();
             (path, sessions)
         })
     }
 
-    fn watches_by_session(&self) -> impl Iterator<Item = (i64, impl Iterator<Item = Key>)> {
+    /// The session of each connection that has a watch, with its paths.
+    pub fn watches_by_session(&self) -> impl Iterator<Item = (i64, impl Iterator<Item = Key>)> {
         self.tables.iter().flat_map(|table| {
             let connections = successors(table.connection_after(0), move |(id, _)| table.connection_after(*id));
             connections.map(move |(id, session)| {
@@ -39,7 +28,8 @@ impl ZooKeeperStoreExt for ZooKeeperStore {
         })
     }
 
-    fn may_see(&self, client: &Client, state: &State, path: &str) -> bool {
+    /// Whether a client may know of a path: it is valid, and the client may list the nearest ancestor that exists.
+    pub fn may_see(&self, client: &Client, state: &State, path: &str) -> bool {
         let Ok(rights) = self.rights(&client.caller, state) else { return false };
         // A client can watch any text, of any length and with line breaks.
         if !path::is_valid(path) {

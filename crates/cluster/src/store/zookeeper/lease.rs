@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use tokio::sync::{Notify, mpsc, oneshot};
 use uuid::Uuid;
 

@@ -17,18 +17,17 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use quorate_world::internal::Retry;
 
 use self::lease::Renewals;
 use self::watches::WatchTable;
 use super::{AccessError, AuthorizedStore, Caller, Scope, Store};
 use crate::budget::{Account, Host};
-use crate::busy;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::state::zookeeper::{Change, Credentials, Handshake, Outcome};
 use crate::state::{Command, GuardedOrigin, Key, Quota, Reply, State, Subject};
 use crate::world::ProblemKind;
+use crate::world::retry::Retry;
+use crate::{busy, limits};
 
 pub use lease::{Ended, Lease};
 pub use read::{Found, Query, Read, Resumed};

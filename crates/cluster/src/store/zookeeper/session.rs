@@ -7,21 +7,19 @@
 
 use std::sync::Arc;
 
-use quorate_state::internal::{Cursor, ephemerals};
-
 use super::read::Reader;
 use super::rights::Need;
 use super::watches::{Locked, Watcher};
 use super::{Client, Found, Read, Resumed, Rights, Watches, ZooKeeperStore};
 use crate::acl::Access;
 use crate::budget::{Permit, Resource};
-use crate::busy;
 use crate::error::{Error, Result};
-use crate::limits;
+use crate::state::cursor::{Cursor, ephemerals};
 use crate::state::zookeeper::{self, Batch, Code, Credentials, Event, Failure, Op, Outcome, Request, Written};
 use crate::state::{GuardedOrigin, State, Subject};
 use crate::store::{Caller, ReadOptions};
 use crate::world::ProblemKind;
+use crate::{busy, limits};
 
 pub struct Session {
     store: Arc<ZooKeeperStore>,
@@ -32,24 +30,17 @@ pub struct Session {
     deferred: Vec<(Resumed, Permit)>,
 }
 
-/// The methods of [`Session`] that only quorate's own crates call.
-pub trait ZooKeeperSessionExt {
+impl Session {
     /// The paths of its ephemeral nodes in the newest state of this server, and the zxid of that state.
-    fn ephemerals(&self) -> Result<(u64, impl Cursor<String> + use<Self>)>;
-
-    /// Fires the watches of all connections for the events so far, in steps. A call that changes watches would do that at
-    /// once.
-    fn catch_up(&self) -> impl Future<Output = ()> + Send;
-}
-
-impl ZooKeeperSessionExt for Session {
-    fn ephemerals(&self) -> Result<(u64, impl Cursor<String> + use<>)> {
+    pub fn ephemerals(&self) -> Result<(u64, impl Cursor<String> + use<>)> {
         let view = self.store.store().inner.raft.view();
         let namespace = self.reader(&view.state)?.namespace;
         Ok((namespace.zxid(), ephemerals(namespace, self.row.id)))
     }
 
-    fn catch_up(&self) -> impl Future<Output = ()> + Send {
+    /// Fires the watches of all connections for the events so far, in steps. A call that changes watches would do that at
+    /// once.
+    pub fn catch_up(&self) -> impl Future<Output = ()> + Send {
         self.watcher.catch_up()
     }
 }

@@ -13,21 +13,20 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorate_base::internal::expensive_check;
-use quorate_state::internal::znode_events_after;
-use quorate_world::internal::Retry;
+use quorate_base::probe::expensive_check;
 use tokio::sync::Notify;
 
 use crate::budget::{Account, Permit, Resource};
-use crate::busy;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::raft::View;
+use crate::state::cursor::znode_events_after;
 use crate::state::zookeeper::{Code, Event, EventKind};
 use crate::state::{Key, Subject};
 use crate::store::{Scope, Store};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
+use crate::world::retry::Retry;
 use crate::world::{FaultPoint, ProblemKind};
+use crate::{busy, limits};
 
 /// Kinds of watches. A connection can have several on one path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

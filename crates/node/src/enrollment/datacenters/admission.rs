@@ -3,18 +3,16 @@
 //! Each server uses the token once, however often it asks: the first is known by its key, and the others by their tickets.
 //! [`next_step`] decides.
 
-use quorate_cluster::internal::StoreExt;
-use quorate_state::internal::enrollment::{
-    Datacenter, DatacenterChange, DatacenterRow, EnrollmentView, PublicKey, Roll,
-};
-use quorate_world::internal::enrollment::Proof;
-
 use super::OtherDatacenters;
 use super::messages::{Application, Response};
 use crate::enrollment::messages::{Base64Encoded, EnrollError};
 use crate::state::Command;
 use crate::state::enrollment::SecretHash;
+use crate::state::enrollment::datacenters::{Datacenter, DatacenterChange, DatacenterRow};
+use crate::state::enrollment::roll::{PublicKey, Roll};
+use crate::state::enrollment::view::EnrollmentView;
 use crate::state::refusal::Refusal;
+use crate::tls::enrollment::host::Proof;
 
 /// What the primary datacenter knows of an application.
 struct Observed<'a> {
@@ -73,7 +71,7 @@ impl OtherDatacenters {
     pub(super) async fn admit(&self, proof: &Proof, application: Application) -> Result<Response, EnrollError> {
         let Application { datacenter: ref name, id, ticket, .. } = application;
         let token = SecretHash::of(&application.join_secret);
-        let is_other = quorate_agent::internal::datacenter_name(name).as_ref() == Ok(name)
+        let is_other = crate::config::rules::datacenter_name(name).as_ref() == Ok(name)
             && *name != self.store.identity().datacenter;
         if self.primary.is_some() || !is_other {
             return Err(EnrollError::Rejected("these servers are not the primary datacenter of this one".into()));

@@ -10,14 +10,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use quorate_base::internal::probe;
-use quorate_cluster::internal::StoreExt;
-use quorate_cluster::internal::enrollment::{enroll_host, server_in};
-use quorate_cluster::internal::fork::ForkSighting;
-use quorate_state::internal::FORK_VERSION;
-use quorate_state::internal::enrollment::{Datacenter, DatacenterChange, EnrollmentView, Report, Roll};
-use quorate_state::internal::fork::{ForkChange, ForkView, is_same_cluster};
-use quorate_world::internal::enrollment::Proof;
+use quorate_base::probe;
 
 use super::OtherDatacenters;
 use super::messages::{ClusterIdentity, Request, Response, decode};
@@ -27,8 +20,17 @@ use crate::enrollment::messages::EnrollError;
 use crate::enrollment::server_name;
 use crate::error::Result;
 use crate::limits;
+use crate::rpc::enrollment::endorsements::server_in;
+use crate::rpc::enrollment::exchange::enroll_host;
+use crate::rpc::lineage::ForkSighting;
+use crate::state::cluster::FORK_VERSION;
+use crate::state::enrollment::datacenters::{Datacenter, DatacenterChange, Report};
+use crate::state::enrollment::roll::Roll;
+use crate::state::enrollment::view::EnrollmentView;
+use crate::state::fork::{ForkChange, ForkView, is_same_cluster};
 use crate::state::{Command, State};
 use crate::sync::MutexExt;
+use crate::tls::enrollment::host::Proof;
 
 /// A server that has finished its handshake.
 pub(super) struct Answer {
@@ -158,10 +160,10 @@ impl OtherDatacenters {
 
 #[cfg(test)]
 mod tests {
-    use quorate_cluster::internal::fork::Stay;
     use uuid::Uuid;
 
     use super::*;
+    use crate::rpc::lineage::Stay;
 
     #[test]
     fn a_fork_is_told_from_its_original_although_they_share_a_key() {

@@ -1,12 +1,12 @@
 //! What the servers of different datacenters send each other, in JSON.
 
-use quorate_state::internal::enrollment::Report;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::enrollment::messages::{Base64Encoded, EnrollError};
 use crate::secret::Secret;
 use crate::state::enrollment::SecretHash;
+use crate::state::enrollment::datacenters::Report;
 
 #[derive(Serialize, Deserialize)]
 pub(in crate::enrollment) enum Request {

@@ -16,11 +16,6 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use quorate_cluster::internal::enrollment::{Federation, GossipExt};
-use quorate_state::internal::enrollment::{DatacenterRow, Datacenters, EnrollmentView, Report};
-use quorate_state::internal::fork::ForkView;
-use quorate_world::internal::Retry;
-use quorate_world::internal::enrollment::Proof;
 
 use self::following::Follower;
 use self::messages::Request;
@@ -30,11 +25,17 @@ use super::leader::while_leading;
 use super::messages::{Base64Encoded, EnrollError};
 use crate::gossip::{Gossip, Keyring, Life};
 use crate::limits;
+use crate::rpc::enrollment::hosts::Federation;
 use crate::state::State;
+use crate::state::enrollment::datacenters::{DatacenterRow, Datacenters, Report};
+use crate::state::enrollment::view::EnrollmentView;
+use crate::state::fork::ForkView;
 use crate::store::{ReadOptions, Store};
 use crate::sync::Mutex;
+use crate::tls::enrollment::host::Proof;
 use crate::wan::Wan;
 use crate::wan::keyring::PoolKeys;
+use crate::world::retry::Retry;
 
 /// A server's part in the exchanges between datacenters.
 pub(super) struct OtherDatacenters {

@@ -5,17 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use quorate_cluster::internal::StoreExt;
-use quorate_cluster::internal::enrollment::{enroll_host, is_rebuilt_from, server_in};
-use quorate_state::internal::enrollment::{
-    Datacenter, DatacenterChange, DatacenterRow, Datacenters, Directory, EnrollmentView, Report, Roll,
-};
-use quorate_world::internal::enrollment::Proof;
 use uuid::Uuid;
 
 use super::messages::{Request, Response, decode};
@@ -26,8 +21,16 @@ use crate::enrollment::server_name;
 use crate::error::{Error, Result};
 use crate::gossip::Life;
 use crate::limits;
+use crate::rpc::enrollment::endorsements::{is_rebuilt_from, server_in};
+use crate::rpc::enrollment::exchange::enroll_host;
+use crate::state::enrollment::datacenters::{
+    Datacenter, DatacenterChange, DatacenterRow, Datacenters, Directory, Report,
+};
+use crate::state::enrollment::roll::Roll;
+use crate::state::enrollment::view::EnrollmentView;
 use crate::state::{Command, Reply, State};
 use crate::tls::cluster_ca;
+use crate::tls::enrollment::host::Proof;
 use crate::world::{Instant, ProblemKind};
 
 /// The last report to a datacenter.

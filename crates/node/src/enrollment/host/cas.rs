@@ -1,15 +1,14 @@
 //! The CAs that an enrolled host has: the one that signs, and the next and former ones of a rotation.
 
-use quorate_state::internal::enrollment::OtherCas;
-use quorate_world::internal::enrollment::succession;
-
 use super::credentials::Credentials;
 use super::{Host, certificate};
 use crate::config::Managed;
 use crate::limits;
 use crate::lineage::lineage;
+use crate::state::enrollment::rotation::OtherCas;
 use crate::storage::small;
 use crate::tls::cluster_ca::{self, Fingerprint};
+use crate::tls::enrollment::succession;
 
 impl Credentials {
     /// `in_use` is the fingerprint in the host's join token, which must stay known for the next start.

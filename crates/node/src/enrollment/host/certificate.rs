@@ -3,9 +3,6 @@
 use std::ops::Range;
 use std::path::Path;
 
-use quorate_state::internal::enrollment::OtherCas;
-use quorate_world::internal::enrollment::HostCertificate;
-
 use super::credentials::Credentials;
 use super::{Host, in_place, write};
 use crate::config::Managed;
@@ -14,9 +11,11 @@ use crate::enrollment::names::{common_names, server_name};
 use crate::error::Result;
 use crate::limits;
 use crate::lineage::lineage;
+use crate::state::enrollment::rotation::OtherCas;
 use crate::storage::small;
 use crate::tls::ca::Description;
 use crate::tls::cluster_ca;
+use crate::tls::enrollment::host::HostCertificate;
 use crate::world::World;
 
 /// The file with the certificate and its key. Empty if it cannot be read.

@@ -5,10 +5,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_cluster::internal::enrollment::Endorsements;
-use quorate_state::internal::enrollment::{OtherCas, Report, Roll};
-use quorate_state::internal::fork::BackupPosition;
-use quorate_world::internal::enrollment::HostKey;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -16,10 +12,16 @@ use crate::config::{HostIdentity, Managed};
 use crate::enrollment::attestation::Attestation;
 use crate::enrollment::messages::Base64Encoded;
 use crate::error::{Error, Result};
+use crate::rpc::enrollment::endorsements::Endorsements;
 use crate::secret::Secret;
+use crate::state::enrollment::datacenters::Report;
+use crate::state::enrollment::roll::Roll;
+use crate::state::enrollment::rotation::OtherCas;
 use crate::state::enrollment::{JoinTokenRow, SecretHash};
+use crate::state::fork::BackupPosition;
 use crate::storage::small;
 use crate::tls::cluster_ca::Fingerprint;
+use crate::tls::enrollment::host::HostKey;
 use crate::world::World;
 
 /// The file with the credentials of the cluster that this host has last left.

@@ -6,10 +6,10 @@
 
 use std::net::SocketAddr;
 
-use quorate_cluster::internal::enrollment::{is_rebuilt_from, server_in};
-use quorate_cluster::internal::fork::{ForkSighting, Stay};
-use quorate_state::internal::enrollment::Roll;
-use quorate_world::internal::enrollment::Proof;
+use crate::rpc::enrollment::endorsements::{is_rebuilt_from, server_in};
+use crate::rpc::lineage::{ForkSighting, Stay};
+use crate::state::enrollment::roll::Roll;
+use crate::tls::enrollment::host::Proof;
 
 /// What vouches for a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

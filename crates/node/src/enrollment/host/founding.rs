@@ -2,16 +2,13 @@
 //!
 //! The first server stores all that it gets with one write, and each start repeats the other steps until they are done.
 
-use quorate_agent::internal::primary_of;
-use quorate_cluster::internal::enrollment::{Endorsements, enroll_host};
-use quorate_state::internal::enrollment::{DatacenterChange, OtherCas, Report, RollChange};
-use quorate_world::internal::enrollment::{HostCertificate, HostKey, Proof};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
 use super::Host;
 use super::init::commit;
 use super::join::Via;
+use crate::config::enrollment::join_token::primary_of;
 use crate::config::{Config, JoinToken};
 use crate::enrollment::datacenters::messages::{Application, Request, Response, decode};
 use crate::enrollment::messages::{self, Base64Encoded, EnrollError};
@@ -19,13 +16,19 @@ use crate::enrollment::{leader, server_name};
 use crate::error::{Error, Result};
 use crate::gossip::Keyring;
 use crate::limits;
+use crate::rpc::enrollment::endorsements::Endorsements;
+use crate::rpc::enrollment::exchange::enroll_host;
 use crate::secret::Secret;
 use crate::state::Command;
+use crate::state::enrollment::datacenters::{DatacenterChange, Report};
+use crate::state::enrollment::roll::RollChange;
+use crate::state::enrollment::rotation::OtherCas;
 use crate::state::enrollment::{CaRow, Change, SecretHash};
 use crate::state::refusal::Refusal;
 use crate::state::replica::{Dataset, ReplicaChange, Source};
 use crate::store::Store;
 use crate::tls::cluster_ca;
+use crate::tls::enrollment::host::{HostCertificate, HostKey, Proof};
 use crate::tls::issue::Issued;
 
 impl Host {

@@ -3,7 +3,6 @@
 //! A server enrolls with its own state, which has the CA, so the first one needs no other. Until the roll begins, enrolled
 //! hosts know each other by that CA, and all other peers by the gossip key or the operator's certificates.
 
-use quorate_cluster::internal::enrollment::{Hosts, InPlace};
 use uuid::Uuid;
 
 use super::Host;
@@ -11,6 +10,8 @@ use super::credentials::Credentials;
 use crate::enrollment::names::server_name;
 use crate::error::Result;
 use crate::raft;
+use crate::rpc::enrollment::hosts::Hosts;
+use crate::rpc::guard::InPlace;
 use crate::tls::issue;
 
 /// What the guards need of such a host. Its peers could not verify it before it has a certificate, so it has no CA then.

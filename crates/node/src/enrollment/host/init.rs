@@ -6,33 +6,35 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
-use quorate_agent::internal::{BackupReader, Identity, InitFile, has_implied_deny};
-use quorate_base::internal::probe;
-use quorate_cluster::internal::KEYRING_FILE;
-use quorate_cluster::internal::StoreExt;
-use quorate_cluster::internal::enrollment::Endorsements;
-use quorate_state::internal::enrollment::{EnrollmentView, RollChange};
-use quorate_state::internal::fork::{BackupPosition, ForkChange};
-use quorate_state::internal::{FORK_VERSION, ROLL_VERSION};
-use quorate_world::internal::Retry;
-use quorate_world::internal::enrollment::HostKey;
+use quorate_base::probe;
 
 use super::credentials::Credentials;
 use super::{Host, write};
 use crate::archive::{Archive, Purpose};
 use crate::backup::Decoder;
+use crate::backup::reading::{BackupReader, Identity};
+use crate::config::enrollment::in_place::has_implied_deny;
+use crate::config::enrollment::init_file::InitFile;
 use crate::config::{Config, HostIdentity, Managed};
 use crate::enrollment::messages::Base64Encoded;
 use crate::enrollment::{leader, messages};
 use crate::error::{Error, Result};
 use crate::gossip::Keyring;
+use crate::gossip::keyring::KEYRING_FILE;
+use crate::rpc::enrollment::endorsements::Endorsements;
 use crate::secret::Secret;
+use crate::state::cluster::{FORK_VERSION, ROLL_VERSION};
+use crate::state::enrollment::roll::RollChange;
+use crate::state::enrollment::view::EnrollmentView;
 use crate::state::enrollment::{CaRow, Change};
+use crate::state::fork::{BackupPosition, ForkChange};
 use crate::state::{Command, State};
 use crate::store::Store;
 use crate::tls::cluster_ca::{self, Fingerprint};
+use crate::tls::enrollment::host::HostKey;
 use crate::tls::issue::Issued;
 use crate::world::World;
+use crate::world::retry::Retry;
 use crate::{acl, limits};
 
 pub(crate) const ADMIN_ENV: &str = "admin.env";

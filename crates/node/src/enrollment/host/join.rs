@@ -2,24 +2,23 @@
 
 use std::net::IpAddr;
 
-use quorate_agent::internal::{has_implied_deny, has_token_file};
-use quorate_base::internal::probe;
-use quorate_cluster::internal::KEYRING_FILE;
-use quorate_cluster::internal::enrollment::adopt_keys;
-use quorate_cluster::internal::fork::FormerCluster;
-use quorate_state::internal::enrollment::Revocations;
-use quorate_world::internal::StartupWait;
-use quorate_world::internal::enrollment::HostKey;
+use quorate_base::probe;
 
 use super::Host;
 use crate::backoff::Backoff;
 use crate::config::Join;
+use crate::config::enrollment::in_place::{has_implied_deny, has_token_file};
 use crate::enrollment::messages::{Base64Encoded, EnrollError, EnrollRequest, EnrollResponse, Grant};
 use crate::error::{Error, Result};
+use crate::gossip::keyring::{KEYRING_FILE, adopt_keys};
+use crate::gossip::known::FormerCluster;
 use crate::gossip::{Encrypt, Keyring};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::enrollment::SecretHash;
+use crate::state::enrollment::recovery::Revocations;
+use crate::tls::enrollment::host::HostKey;
+use crate::world::problems::StartupWait;
 
 /// Whom a host asks.
 #[derive(Clone, Copy)]

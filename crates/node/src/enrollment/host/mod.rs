@@ -23,31 +23,34 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use quorate_agent::internal::{InitFile, has_met_others, is_in_place};
-use quorate_base::internal::probe;
-use quorate_cluster::internal::NODE_ID_FILE;
-use quorate_cluster::internal::enrollment::Hosts;
-use quorate_world::internal::enrollment::HostKey;
+use quorate_base::probe;
 use uuid::Uuid;
 
 use self::credentials::Credentials;
-pub(crate) use self::credentials::FORMER_CREDENTIALS;
-pub(crate) use self::init::ADMIN_ENV;
 use super::datacenters::OtherDatacenters;
 use super::guards::{Guards, Inviter};
 use super::issuer::Issuer;
 use super::{leader, messages};
+use crate::config::enrollment::in_place::is_in_place;
+use crate::config::enrollment::init_file::InitFile;
+use crate::config::secrets::has_met_others;
 use crate::config::{Config, HostIdentity, Managed};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::gossip::{Gossip, Keyring};
+use crate::raft::membership::cluster::NODE_ID_FILE;
 use crate::raft::{self, Observer};
 use crate::rpc::Guard;
+use crate::rpc::enrollment::hosts::Hosts;
 use crate::secret::Secret;
 use crate::storage::small;
 use crate::store::Store;
+use crate::tls::enrollment::host::HostKey;
 use crate::wan::Wan;
 use crate::world::World;
+
+pub(crate) use self::credentials::FORMER_CREDENTIALS;
+pub(crate) use self::init::ADMIN_ENV;
 
 /// This node as an enrolled host, or as one that is about to enroll.
 pub(crate) struct Host {

@@ -3,17 +3,18 @@
 //! A tool gives the same file to every machine that replaces the first server. Such a machine must not create a second
 //! cluster with the secrets of the first.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-
-use quorate_agent::internal::InitFile;
-use quorate_cluster::internal::enrollment::{Endorsements, enroll_host};
-use quorate_world::internal::enrollment::{HostCertificate, HostKey, Proof};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use crate::api::time::date;
 use crate::config::Config;
+use crate::config::enrollment::init_file::InitFile;
 use crate::enrollment::names::server_name;
 use crate::error::{Error, Result};
 use crate::limits;
+use crate::rpc::enrollment::endorsements::Endorsements;
+use crate::rpc::enrollment::exchange::enroll_host;
+use crate::tls::enrollment::host::{HostCertificate, HostKey, Proof};
 use crate::world::World;
 
 /// # Errors

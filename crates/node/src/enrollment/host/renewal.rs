@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_base::internal::probe;
-use quorate_cluster::internal::enrollment::Notice;
+use quorate_base::probe;
 
 use super::Host;
 use super::join::Via;
@@ -11,6 +10,7 @@ use crate::enrollment::messages::EnrollError;
 use crate::enrollment::names::other_servers;
 use crate::gossip::{Gossip, Keyring, Life, Member};
 use crate::limits;
+use crate::rpc::enrollment::hosts::Notice;
 use crate::tokens::Tokens;
 use crate::world::{Instant, ProblemKind};
 

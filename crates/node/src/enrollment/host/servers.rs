@@ -4,10 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::OnceLock;
 
-use quorate_base::internal::probe;
-use quorate_cluster::internal::enrollment::{Endorsements, enroll_host};
-use quorate_cluster::internal::fork::FormerCluster;
-use quorate_world::internal::enrollment::{HostCertificate, HostKey, Proof};
+use quorate_base::probe;
 use uuid::Uuid;
 
 use super::Host;
@@ -15,6 +12,10 @@ use super::following::{Round, Step, Voucher, Wanted, next_step, voucher};
 use crate::enrollment::messages::{EnrollError, EnrollRequest, EnrollResponse};
 use crate::enrollment::names::server_name;
 use crate::error::Error;
+use crate::gossip::known::FormerCluster;
+use crate::rpc::enrollment::endorsements::Endorsements;
+use crate::rpc::enrollment::exchange::enroll_host;
+use crate::tls::enrollment::host::{HostCertificate, HostKey, Proof};
 use crate::{limits, rpc};
 
 type Outcome = Result<EnrollResponse, EnrollError>;

@@ -3,9 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use quorate_base::internal::probe;
-use quorate_state::internal::ROLL_VERSION;
-use quorate_state::internal::enrollment::{EnrollmentView, PublicKey, Revocations, Roll, RollChange, RollRow};
+use quorate_base::probe;
 use uuid::Uuid;
 
 use crate::enrollment::messages::{Base64Encoded, EnrollError, EnrollRequest};
@@ -13,6 +11,10 @@ use crate::gossip::{Life, Member};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::catalog::Status;
+use crate::state::cluster::ROLL_VERSION;
+use crate::state::enrollment::recovery::Revocations;
+use crate::state::enrollment::roll::{PublicKey, Roll, RollChange, RollRow};
+use crate::state::enrollment::view::EnrollmentView;
 use crate::state::enrollment::{Change, HostRow, JoinTokenRow, NewHost, SecretHash};
 use crate::state::refusal::Refusal;
 use crate::state::session::SERF_HEALTH;

@@ -10,12 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use quorate_base::internal::probe;
-use quorate_cluster::internal::StoreExt;
-use quorate_cluster::internal::enrollment::Registrar;
-use quorate_state::internal::ROLL_VERSION;
-use quorate_state::internal::enrollment::{EnrollmentView, OtherCas, PublicKey, RollChange};
-use quorate_state::internal::fork::ForkView;
+use quorate_base::probe;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -26,8 +21,14 @@ use super::messages::{self, Base64Encoded, EnrollError, EnrollRequest, EnrollRes
 use super::names::{common_names, other_servers};
 use crate::gossip::{Gossip, Keyring, Member, Members};
 use crate::lineage::lineage;
+use crate::rpc::enrollment::hosts::Registrar;
 use crate::secret::Secret;
+use crate::state::cluster::ROLL_VERSION;
+use crate::state::enrollment::roll::{PublicKey, RollChange};
+use crate::state::enrollment::rotation::OtherCas;
+use crate::state::enrollment::view::EnrollmentView;
 use crate::state::enrollment::{CaRow, HostRow, NewHost};
+use crate::state::fork::ForkView;
 use crate::state::refusal::Refusal;
 use crate::state::{Command, State};
 use crate::store::{ReadOptions, Store};

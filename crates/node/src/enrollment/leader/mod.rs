@@ -11,16 +11,17 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::OptionFuture;
-use quorate_world::internal::Retry;
 
 use self::notices::{Announcer, Notices};
 use self::roll::RollKeeper;
-pub(super) use self::roll::{rebuild_key, rebuild_key_of_ca};
 use self::rotation::RotationDriver;
 use super::datacenters::OtherDatacenters;
 use crate::error::Result;
 use crate::gossip::Gossip;
 use crate::store::Store;
+use crate::world::retry::Retry;
+
+pub(super) use self::roll::{rebuild_key, rebuild_key_of_ca};
 
 /// Work that a server repeats while it leads.
 #[async_trait]

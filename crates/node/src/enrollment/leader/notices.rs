@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::{StreamExt, stream};
-use quorate_base::internal::probe;
-use quorate_cluster::internal::enrollment::GossipExt;
-use quorate_state::internal::enrollment::EnrollmentView;
+use quorate_base::probe;
 use uuid::Uuid;
 
 use super::Duty;
 use crate::error::Result;
 use crate::gossip::{Gossip, Life, Member, Members};
 use crate::limits;
+use crate::state::enrollment::view::EnrollmentView;
 use crate::store::Store;
 use crate::sync::{Mutex, MutexExt};
 

@@ -5,8 +5,6 @@
 use std::iter::Peekable;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use quorate_cluster::internal::LongRevision;
-use quorate_state::internal::Cursor;
 
 use super::Options;
 use crate::error::Error;
@@ -16,6 +14,8 @@ use crate::etcd::messages::WatchResponse;
 use crate::etcd::transport::{Chunks, Format, in_chunks};
 use crate::limits;
 use crate::serve::yield_now;
+use crate::state::cursor::Cursor;
+use crate::store::etcd::watch::LongRevision;
 
 const TOO_LONG: &str = "the events of one revision are larger than 2 GiB: watch with fragment, or without prev_kv";
 

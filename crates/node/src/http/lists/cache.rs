@@ -13,7 +13,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::HeaderMap;
 use hyper::body::Body as _;
-use quorate_base::internal::{expensive_check, probe};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
 use super::messages::{Position, Update};

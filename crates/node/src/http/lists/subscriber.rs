@@ -7,12 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderMap;
-use quorate_agent::internal::sharing::{self, Queries, Source, Waiting};
-use quorate_base::internal::{expensive_check, probe};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 use tokio::sync::oneshot;
 
 use super::messages::{Class, Grant, NewSubscription, PollRequest, PollResponse, Position};
 use crate::error::Error;
+use crate::forward::queries;
+use crate::forward::queries::{Queries, Source, Waiting};
 use crate::http::server::shared_body::SharedBody;
 use crate::limits;
 use crate::secret::Secret;
@@ -65,7 +67,7 @@ pub struct Request {
     pub index: u64,
 }
 
-pub type Poll = sharing::Poll<Request>;
+pub type Poll = queries::Poll<Request>;
 
 impl Query {
     pub fn send(self, reply: Reply) {

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode};
-use quorate_base::internal::{expensive_check, probe};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex as AsyncMutex, watch};
@@ -21,18 +22,17 @@ use super::rows::Delta;
 use super::{ListQuery, Table};
 use crate::acl::Rights;
 use crate::budget::Resource;
-use crate::context;
 use crate::error::Error;
 use crate::http::server::held::Reservation;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server::take_all;
 use crate::http::{Outcome, ServerCall};
-use crate::limits;
 use crate::lru::Lru;
 use crate::state::{ISOLATION_VERSION, State};
 use crate::store::{Answer, Caller, CallerGroup, Found, ReadOptions};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{FaultPoint, Instant};
+use crate::{context, limits};
 
 type Shared = Arc<AsyncMutex<Subscription>>;
 

@@ -6,15 +6,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
 use axum::body::Body;
 use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, HeaderValue, Request, StatusCode};
 use http_body_util::BodyExt;
-use quorate_agent::internal::sharing::{Line, Registration};
-use quorate_base::internal::{expensive_check, probe};
+use quorate_base::probe;
+use quorate_base::probe::expensive_check;
 use tokio::sync::{Notify, oneshot};
 
 use super::messages::{Class, POLL, PollResponse};
@@ -23,6 +24,7 @@ use super::subscriber::{self, Poll, Query, Reply, Subscriber};
 use super::{REARRANGING, parameters, target};
 use crate::budget::Account;
 use crate::error::Error;
+use crate::forward::line::{Line, Registration};
 use crate::forward::{self, Content, Forwarder, OtherDatacenter};
 use crate::http::middleware::{self, gate};
 use crate::http::server::held;

@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_api::internal::WriterExt;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -265,7 +264,8 @@ impl Chunked for Document {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+    use std::sync::atomic::AtomicUsize;
+    use std::sync::atomic::Ordering::Relaxed;
 
     use proptest::prelude::*;
     use serde_json::json;

@@ -13,7 +13,6 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::body::{Body as _, Frame, SizeHint};
-use quorate_cluster::internal::AccountExt;
 
 use super::reply::{Failure, Response};
 use crate::budget::Resource::{self, Answers};

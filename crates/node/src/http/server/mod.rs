@@ -16,8 +16,6 @@ use std::sync::{Arc, Weak};
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use axum::body::Body;
-use quorate_agent::internal::AnswerCacheExt;
-use quorate_cluster::internal::{evicted, on_pressure, paced};
 use tokio::sync::Semaphore;
 
 use self::offload::Offload;
@@ -30,6 +28,8 @@ use super::v1::folder::Canaries;
 use super::v1::{activity, metrics};
 use super::{Edge, NodeParts, Settings};
 use crate::budget::Memory;
+use crate::budget::eviction::{evicted, on_pressure};
+use crate::budget::pace::paced;
 use crate::config::Config;
 use crate::context::{self, Context};
 use crate::error::{Error, Result};

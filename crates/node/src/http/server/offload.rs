@@ -6,21 +6,22 @@
 
 use std::future::pending;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use axum::body::Body;
 use futures_util::stream;
-use quorate_api::internal::{REQUEST_STEPS, steps};
-use quorate_cluster::internal::{AccountExt, Turns};
+use quorate_api::limits::REQUEST_STEPS;
+use quorate_api::steps;
+use quorate_cluster::turns::Turns;
 
 use super::reply::Failure;
 use crate::budget::{Account, Client, Host};
-use crate::busy;
 use crate::error::Error;
 use crate::http::Call;
-use crate::limits;
 use crate::serve::view;
 use crate::world::World;
+use crate::{busy, limits};
 
 pub fn busy() -> Error {
     busy::client_excess("Too many expensive reads wait on this server; repeat the request later")

@@ -5,11 +5,11 @@
 //! first (R1, A1). It takes a kept body only if that body was made from the same rows for the same audience.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use http::request::Parts;
-use quorate_base::internal::probe;
-use quorate_state::internal::RightsExt;
+use quorate_base::probe;
 use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
 

@@ -11,13 +11,12 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, VARY, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
-use quorate_cluster::internal::NearlyFull;
 
 use super::offload::Offload;
-use crate::acl::Denied;
-use crate::acl::UnknownToken;
+use crate::acl::{Denied, UnknownToken};
 use crate::api::phrase::NO_LEADER;
 use crate::budget::Account;
+use crate::budget::admission::NearlyFull;
 use crate::error::Error;
 use crate::forward::ELSEWHERE;
 use crate::http::extract;

@@ -12,21 +12,17 @@ use std::time::Duration;
 
 use axum::body::Body;
 use http::{HeaderMap, Method, StatusCode};
-use quorate_state::internal::create_token;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
 use self::lookup::{made, resolve, stored};
 use self::shown::{behind, policy_of, role_of, token_of};
-use crate::acl;
-use crate::acl::Purpose;
 use crate::acl::templates::is_identity_name;
-use crate::acl::{Access, Authorizer, Resource, Rules};
-use crate::api::acl as api;
+use crate::acl::{Access, Authorizer, Purpose, Resource, Rules};
 use crate::api::decode::Unknown;
 use crate::api::login::Extended;
-use crate::api::{json, phrase, time};
+use crate::api::{acl as api, json, phrase, time};
 use crate::http::parameters::{FRESH, Parameter, WAIT, flag, text};
 use crate::http::routes::{By, Content, Handler, Right, Route, ServerHandler, boxed};
 use crate::http::server::body::{self, Limit};
@@ -34,8 +30,8 @@ use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::Reuse;
 use crate::http::{Call, Outcome, ServerCall, extract};
-use crate::limits;
 use crate::secret::Secret;
+use crate::state::acl::identity::create_token;
 use crate::state::acl::{
     ANONYMOUS, Change, Extension, Grants, IDENTITY_VERSION, Identity, IdentityChange, Link, NodeIdentity, Owner,
     Policy, Role, ServiceIdentity, Token, TokenRow,
@@ -43,8 +39,8 @@ use crate::state::acl::{
 use crate::state::refusal::TypedResponse;
 use crate::state::{Acl, Command, GuardedOrigin, Reply, State, Subject};
 use crate::store::{Found, Scope};
-use crate::tokens;
 use crate::world::WallTime;
+use crate::{acl, limits, tokens};
 
 const WITH_POLICY: Parameter = text("policy", "Only results linked to the policy with this id.");
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use http::{HeaderMap, Method};
-use quorate_state::internal::CatalogExt;
 
 use super::visible::Visible;
 use crate::acl::{Access, Authorizer};
@@ -14,8 +13,7 @@ use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::register::Deregistration;
 use crate::convert::filter::{CatalogInstance, selector};
-use crate::convert::to_api;
-use crate::convert::to_state;
+use crate::convert::{to_api, to_state};
 use crate::filter::Filter;
 use crate::http::extract::{self, Query};
 use crate::http::lists::{Part, Table};
@@ -177,7 +175,7 @@ pub async fn services(call: ServerCall) -> Outcome {
     call.answer_list((Scope::Prefix(Subject::NodeServices, "".into()), Subject::Service), services).await
 }
 
-/// The name and the tag in one of [`CatalogExt::offers`].
+/// The name and the tag in one of [`Catalog::offers`].
 fn split_offer(offer: &Key) -> (&str, Option<&str>) {
     let offer = str::from_utf8(offer.as_bytes()).unwrap_or_default();
     offer.split_once('\0').map_or((offer, None), |(name, tag)| (name, Some(tag)))

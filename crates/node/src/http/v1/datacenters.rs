@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use http::{HeaderMap, Method};
-use quorate_state::internal::enrollment::EnrollmentView;
 
 use crate::api::datacenter::{Federation, Link, Replica};
 use crate::api::metrics::Labels;
@@ -12,6 +11,7 @@ use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Edge, Outcome, ServerCall};
 use crate::replication::{ReplicaStatus, Replication};
+use crate::state::enrollment::view::EnrollmentView;
 use crate::state::replica::Dataset;
 use crate::telemetry::log::timestamp;
 use crate::telemetry::metrics::Metric;

@@ -2,12 +2,11 @@
 //!
 //! The table is a snapshot, so the whole list shows one moment, even if it is sent slowly.
 
-use quorate_state::internal::key_count;
-
 use crate::acl::{Access, Authorizer, Resource};
 use crate::api::json::{Style, Writer};
 use crate::api::kv::KvEntryRef;
 use crate::http::server::document::{Chunked, Chunks};
+use crate::state::cursor::key_count;
 use crate::state::{Key, KvRow, KvTable};
 
 /// What the list shows of each key.

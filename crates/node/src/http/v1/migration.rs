@@ -4,11 +4,9 @@
 
 use axum::body::Body;
 use http::{HeaderMap, Method};
-use quorate_state::internal::StateExt;
 
 use crate::acl::{Authorizer, Denied, Resource};
 use crate::api::json;
-use crate::codec;
 use crate::error::Error;
 use crate::http::parameters::{Parameter, text};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
@@ -16,12 +14,12 @@ use crate::http::server::body::Limit;
 use crate::http::server::held;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
-use crate::limits;
 use crate::state::etcd::KeyRange;
 use crate::state::migration::Protocol::{self, Etcd, ZooKeeper};
 use crate::state::migration::{Action, Change};
 use crate::state::{Command, Entry, State};
 use crate::store::ReadOptions;
+use crate::{codec, limits};
 
 const PAGE: &[Parameter] =
     &[text("root", "The prefix, or the path of the subtree."), text("after", "The last name of the previous page.")];

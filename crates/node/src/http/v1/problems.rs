@@ -1,10 +1,10 @@
 //! `/v1/agent/problems` and `/v1/operator/problems`: what is wrong with this node, or with all members.
 
 use http::{HeaderMap, Method};
-use quorate_cluster::internal::details::{DiagnosisExt, local_details};
 
 use crate::api::json;
 use crate::api::problem::Diagnosis;
+use crate::gossip::diagnosis::local_details;
 use crate::gossip::local_diagnosis;
 use crate::http::parameters::{Parameter, flag};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};

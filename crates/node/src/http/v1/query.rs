@@ -2,27 +2,26 @@
 
 use axum::body::Body;
 use http::{HeaderMap, Method, StatusCode};
-use quorate_agent::internal::find_instances;
 use uuid::Uuid;
 
 use super::acl;
 use super::health::service_entries;
 use crate::acl::{Access, Authorizer, Resource};
 use crate::api::decode::Unknown;
-use crate::api::json;
-use crate::api::phrase;
 use crate::api::query::{Created, Execution, Explanation, Origin, Query};
-use crate::http::extract;
+use crate::api::{json, phrase};
 use crate::http::parameters::{CACHED, FRESH, NEAR, WAIT, flag, number};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, seen};
-use crate::http::{Call, Outcome, ServerCall};
-use crate::prepared_query::{self, near::Asking};
+use crate::http::{Call, Outcome, ServerCall, extract};
+use crate::prepared_query::near::Asking;
+use crate::prepared_query::{self};
 use crate::state::{Command, Key, QueryRow, Reply, State, Subject, catalog};
 use crate::store::{Answer, Found, Scope};
+use crate::wan::found::find_instances;
 use crate::wan::query::{fail_over, resolve_token};
 
 pub static ROUTES: &[Route] = &[

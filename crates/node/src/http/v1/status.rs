@@ -1,7 +1,6 @@
 //! `/v1/status`: the leader and the voters, as this server sees them, and whether this agent is ready.
 
 use http::{HeaderMap, Method, StatusCode};
-use quorate_cluster::internal::StoreExt;
 use serde::de::IgnoredAny;
 
 use crate::api::json;

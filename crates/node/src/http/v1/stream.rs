@@ -9,10 +9,10 @@ use std::sync::Arc;
 use axum::body::Body;
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method};
-use quorate_cluster::internal::{AuthorizedStreamExt, KeptView, LongChanges, ScanBudget, Scanned};
 
 use super::listing;
 use crate::api::json::{Style, Writer};
+use crate::budget::eviction::KeptView;
 use crate::budget::{Account, Permit, Resource};
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, duration, flag, number, text};
@@ -23,6 +23,7 @@ use crate::http::{Edge, Outcome, ServerCall};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::{Change, Key, KvRow};
+use crate::store::stream::{LongChanges, ScanBudget, Scanned};
 use crate::store::{AuthorizedStream, Event};
 
 pub const ROUTE: &str = "/v1/watch";

@@ -1,17 +1,17 @@
 //! `/v1/operator/successor`: declares a fork the successor of its original, and takes a datacenter back from a fork.
 
 use http::{HeaderMap, Method, StatusCode};
-use quorate_api::internal::SuccessorStatus;
-use quorate_state::internal::enrollment::EnrollmentView;
-use quorate_state::internal::fork::{ForkChange, ForkView};
 
 use crate::acl::Authorizer;
 use crate::api::json;
+use crate::api::successor::SuccessorStatus;
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::no_state;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::serve::missing::missing_agents;
+use crate::state::enrollment::view::EnrollmentView;
+use crate::state::fork::{ForkChange, ForkView};
 use crate::state::{Reply, State};
 use crate::store::ReadOptions;
 

@@ -1,12 +1,12 @@
 //! `PUT /v1/txn`: executes several operations, all or none.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use axum::body::Body;
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
-use quorate_cluster::internal::DenialReporter;
 use uuid::Uuid;
 
 use crate::acl::{Authorizer, Permission};
@@ -18,8 +18,7 @@ use crate::api::txn::{
     TxnResult,
 };
 use crate::budget::Resource;
-use crate::convert::to_api;
-use crate::convert::to_state;
+use crate::convert::{to_api, to_state};
 use crate::http::parameters::FRESH;
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
@@ -32,6 +31,7 @@ use crate::state::etcd::KeyRange;
 use crate::state::refusal::{FailedOperation, Refusal};
 use crate::state::txn::{self, CatalogVerb, Given, KvVerb, Operation};
 use crate::state::{Command, Key, KvRow, KvTable, Reply, State};
+use crate::store::authorized::DenialReporter;
 use crate::store::{AccessError, Consistency, ReadOptions, WriteError};
 
 pub static ROUTES: &[Route] = &[Route {

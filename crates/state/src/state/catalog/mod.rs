@@ -7,8 +7,8 @@
 //! A read that waits for a service waits for the service's name in lower case and a zero byte. It also wakes up when a
 //! check or a node of an instance changes.
 
-pub(crate) mod ext;
 mod node_delta;
+mod parts;
 mod places;
 mod write;
 
@@ -20,16 +20,15 @@ use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
-use super::footprint::Collections;
-use super::footprint::offer_footprint;
+use super::footprint::{Collections, offer_footprint};
 use super::table::{self, Row, Table};
 use super::{GROWN, Key};
 use crate::api::catalog::Mesh;
 use crate::api::sidecar::PROXY;
 use crate::codec::{Grown, Stored};
 use crate::coordinate::Coordinate;
-
 use crate::state::index::{OrdMap, OrdSet};
+
 pub use node_delta::NodeDelta;
 
 /// The status of a check. The best is the smallest.

@@ -37,7 +37,6 @@ impl State {
     ///
     /// # Errors
     /// [`Error::TooLarge`].
-    #[doc(hidden)]
     pub fn check_work(&self, all: &Registration) -> Result<(), Error> {
         self.check_copies_of(all).map_err(|refusal| Error::TooLarge(refusal.to_string()))
     }

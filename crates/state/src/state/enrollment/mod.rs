@@ -3,15 +3,15 @@
 //! The state has only hashes of the secrets of join tokens and hosts. One entry uses a join token, records the host and
 //! creates its ACL token, so no crash leaves half a host. [`Change`] writes these tables, and `view.rs` reads them.
 
-pub(crate) mod datacenters;
+pub mod datacenters;
 pub(crate) mod in_place;
-pub(crate) mod recovery;
-pub(crate) mod roll;
-pub(crate) mod rotation;
+pub mod recovery;
+pub mod roll;
+pub mod rotation;
 #[cfg(test)]
 pub(super) mod tests;
-pub(crate) mod token_labels;
-pub(crate) mod view;
+pub mod token_labels;
+pub mod view;
 
 use std::sync::Arc;
 
@@ -96,7 +96,10 @@ pub enum Change {
     /// Records the CA and the first server. The reply is `false` if there is a CA.
     Init(CaRow, NewHost),
     /// Also deletes the join tokens that have expired.
-    CreateToken { token: JoinTokenRow, now: u64 },
+    CreateToken {
+        token: JoinTokenRow,
+        now: u64,
+    },
     /// By id. The reply is `false` if there is none, also for the next.
     RevokeToken(String),
     /// By name. Also deletes its ACL token.
@@ -109,12 +112,12 @@ pub enum Change {
         replaces: Option<Uuid>,
     },
     /// Revokes a host, unless it has returned to the catalog or its name has a new owner.
-    ExpireHost { name: String, accessor: Uuid },
-    #[doc(hidden)]
+    ExpireHost {
+        name: String,
+        accessor: Uuid,
+    },
     Roll(roll::Sealed),
-    #[doc(hidden)]
     Rotate(rotation::RotationChange),
-    #[doc(hidden)]
     Internal(super::internal_command::SealedCommand),
 }
 

@@ -3,7 +3,6 @@
 use super::recovery::{Revocations, recover_roll};
 use super::roll::{RebuildKey, RollChange};
 use super::*;
-use crate::state::ext::StateExt;
 use crate::state::refusal::TypedResponse;
 use crate::state::{Command, Entry, LogTime};
 

@@ -111,7 +111,6 @@ impl KeySpace {
     }
 
     /// Whether the comparisons could visit too many keys. The log has no budget for them, so ask before it.
-    #[doc(hidden)]
     pub fn compares_too_much(&self, txn: &Txn) -> bool {
         let ranges = txn.comparisons().filter(|compare| compare.range.end != End::Single);
         let visits: usize = ranges.map(|compare| self.rows.count_within(&compare.range)).sum();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_base::internal::expensive_check;
+use quorate_base::probe::expensive_check;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 

@@ -8,7 +8,7 @@
 mod claims;
 mod execute;
 mod lease;
-pub(crate) mod migration;
+pub mod migration;
 mod range;
 mod retention;
 mod scan;

@@ -4,7 +4,6 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::state::ext::StateExt;
 use crate::state::restore::Stage;
 use crate::state::{
     ClusterChange, Command, Entry, ISOLATION_VERSION, LogTime, Reply, SETTINGS_VERSION, STATE_FORMAT, Standing, State,

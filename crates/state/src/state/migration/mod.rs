@@ -14,7 +14,7 @@ pub(super) mod tests;
 
 use std::sync::Arc;
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 

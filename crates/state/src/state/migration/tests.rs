@@ -3,7 +3,6 @@
 use super::*;
 use crate::codec;
 use crate::state::etcd::{self, KeyRow};
-use crate::state::ext::StateExt;
 use crate::state::refusal::TypedResponse;
 use crate::state::restore::Stage;
 use crate::state::{Command, Entry, STATE_FORMAT, Standing};

@@ -25,7 +25,7 @@ macro_rules! refusals {
         }
 
         impl Refusal {
-            pub(crate) const NAMES: &[&str] = &[$(stringify!($name)),+];
+            pub const NAMES: &[&str] = &[$(stringify!($name)),+];
         }
 
         impl std::fmt::Display for Refusal {

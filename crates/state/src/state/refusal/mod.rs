@@ -3,22 +3,22 @@
 //! Start at `table.rs`, which lists all refusals. `response.rs` stores them and sends them to other servers, and
 //! `legacy.rs` reads the sentences that took their place up to format 9. `blame.rs` says which of them an operator must see.
 
-pub(crate) mod blame;
+pub mod blame;
 mod declare;
 mod fields;
 mod legacy;
 mod response;
 mod table;
 
-pub use fields::{Diagnostic, Entity, Field, InvalidEtcdKey, InvalidZnode, Unmet};
-pub use response::{EncodedResponse, TypedResponse};
-pub use table::Refusal;
-
 use serde::{Deserialize, Serialize};
 
 use super::txn::Failure;
 use super::{Reply, folder};
 use crate::error::Error;
+
+pub use fields::{Diagnostic, Entity, Field, InvalidEtcdKey, InvalidZnode, Unmet};
+pub use response::{EncodedResponse, TypedResponse};
+pub use table::Refusal;
 
 pub(super) type Result<T, E = Refusal> = std::result::Result<T, E>;
 

@@ -8,12 +8,9 @@
 mod lineage;
 mod records;
 
-use quorate_base::internal::probe;
+use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
-
-pub use lineage::{Ancestor, Lineage};
-pub use records::{Item, Record, Update};
 
 use super::acl::{ANONYMOUS, Change, INITIAL_TOKEN};
 use super::table::{self, Row, Table};
@@ -24,6 +21,9 @@ use crate::codec::stored;
 use crate::error::Error;
 use crate::limits::MAX_REPLICAS;
 use crate::state::refusal::{Refusal, Result};
+
+pub use lineage::{Ancestor, Lineage};
+pub use records::{Item, Record, Update};
 
 /// A part of the refusal of a write to a replica.
 pub const READ_ONLY_COPY: &str = "are a read-only copy from datacenter";

@@ -5,7 +5,7 @@
 //!
 //! Start at [`Change`].
 
-pub(crate) mod change;
+pub mod change;
 pub(super) mod tables;
 
 use std::sync::Arc;
@@ -14,12 +14,13 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-pub use self::change::{Change, Invalid};
 use super::etcd::KeyRange;
 use super::index::{OrdMap, OrdSet};
 use super::table::Table;
 use super::{Key, State};
 use crate::secret::Secret;
+
+pub use self::change::{Change, Invalid};
 
 /// The name of the role that may do everything, and of a user who has it while authentication is enabled.
 pub const ROOT: &str = "root";

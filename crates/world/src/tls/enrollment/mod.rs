@@ -3,7 +3,11 @@
 mod authority;
 #[doc(hidden)]
 pub mod cluster_ca;
-pub(crate) mod host;
-pub(crate) mod lineage;
-pub(crate) mod paths;
-pub(crate) mod succession;
+#[doc(hidden)]
+pub mod host;
+#[doc(hidden)]
+pub mod lineage;
+#[doc(hidden)]
+pub mod paths;
+#[doc(hidden)]
+pub mod succession;

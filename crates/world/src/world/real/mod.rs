@@ -10,7 +10,8 @@ mod blocking;
 pub mod child;
 mod clock;
 mod disk;
-pub(crate) mod heap;
+#[doc(hidden)]
+pub mod heap;
 mod net;
 mod output;
 pub mod owner;
@@ -35,7 +36,8 @@ use super::{Abort, BoxTask, Entropy, Given, Machine, Program, Spawn, Usage, Worl
 pub use clock::RealClock;
 pub use disk::RealDisk;
 pub use net::RealNetwork;
-pub(crate) use platform::systemd;
+#[doc(hidden)]
+pub use platform::systemd;
 pub use platform::{Signals, is_file_name, sync_dir};
 
 pub fn world() -> World {

@@ -6,7 +6,7 @@ use super::*;
 use crate::rpc::TypedCall;
 
 async fn replicate(servers: &[Server]) {
-    servers[0].raft.propose(None, set("k", "v")).await.unwrap();
+    servers[0].raft.submit(None, set("k", "v")).await.unwrap();
     for server in servers {
         assert_eq!(get(&server.raft, "k").await.as_deref(), Some("v"));
     }

@@ -28,7 +28,7 @@ fn a_renewal_rides_only_on_a_round_that_begins_after_it() {
 fn a_follower_catches_up_with_each_acknowledged_write() {
     run(3, |_, servers| async move {
         for value in 0..20 {
-            servers[0].raft.propose(None, set("k", &value.to_string())).await.unwrap();
+            servers[0].raft.submit(None, set("k", &value.to_string())).await.unwrap();
             let acknowledged = servers[0].raft.view().state.revision();
             let follower = &servers[1 + value % 2].raft;
             while follower.catch_up().await.is_err() {

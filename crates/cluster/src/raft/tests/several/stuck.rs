@@ -76,10 +76,10 @@ fn a_leader_with_a_stuck_disk_hands_over() {
         let [one, two, three] = &servers[..] else { unreachable!() };
         settle(&world, &servers).await;
         one.disk.stuck.send_replace(true);
-        one.raft.propose(None, set("a", "1")).await.unwrap();
+        one.raft.submit(None, set("a", "1")).await.unwrap();
         until(&world, || two.raft.is_leader() || three.raft.is_leader()).await;
         assert_eq!(one.raft.resignations(), 1);
-        two.raft.propose(None, set("a", "2")).await.unwrap();
+        two.raft.submit(None, set("a", "2")).await.unwrap();
         until(&world, || one.raft.lags()).await;
         one.disk.stuck.send_replace(false);
         until(&world, || !one.raft.lags()).await;
@@ -91,16 +91,16 @@ fn a_leader_with_a_stuck_disk_hands_over() {
 fn while_all_disks_are_stuck_the_leader_stays_answers_reads_and_names_the_cause() {
     run(3, |world, servers| async move {
         let leader = &servers[0].raft;
-        leader.propose(None, set("a", "1")).await.unwrap();
+        leader.submit(None, set("a", "1")).await.unwrap();
         settle(&world, &servers).await;
         let term = leader.leads_in();
         servers.iter().for_each(|server| _ = server.disk.stuck.send_replace(true));
         // A write that stays open keeps the followers' logs busy.
         let writer = leader.clone();
-        world.spawn(async move { writer.propose(None, set("a", "2")).await });
+        world.spawn(async move { writer.submit(None, set("a", "2")).await });
         until(&world, || servers.iter().all(|server| server.raft.inner.appendable().is_err())).await;
         assert_eq!(get(leader, "a").await.as_deref(), Some("1"));
-        let refusal = leader.propose(None, set("a", "3")).await.unwrap_err();
+        let refusal = leader.submit(None, set("a", "3")).await.unwrap_err();
         assert!(refusal.to_string().contains("has not finished a write"), "{refusal}");
         assert_eq!((leader.leads_in(), leader.resignations()), (term, 0));
     });
@@ -115,7 +115,7 @@ fn a_write_keeps_its_permit_until_it_is_applied_also_if_its_client_leaves() {
         disk.stuck.send_replace(true);
         let (before, value) = (raft.inner.wal.bytes(), "v".repeat(100_000));
         tokio::select! {
-            written = raft.propose(None, set("a", &value)) => panic!("{written:?}"),
+            written = raft.submit(None, set("a", &value)) => panic!("{written:?}"),
             () = until(&world, || raft.inner.wal.bytes() >= before + 100_000) => {}
         }
         assert!(raft.inner.admission.admitted() > 0);
@@ -132,7 +132,7 @@ fn a_follower_is_no_successor_before_its_stall_would_make_a_leader_resign() {
         let [one, two, _] = &servers[..] else { unreachable!() };
         settle(&world, &servers).await;
         two.disk.stuck.send_replace(true);
-        one.raft.propose(None, set("a", "1")).await.unwrap();
+        one.raft.submit(None, set("a", "1")).await.unwrap();
         until(&world, || two.raft.inner.wal.stall() >= limits::SLOW_SYNC / 2).await;
         assert!(two.raft.role(Default::default()).await.unfit);
     });
@@ -146,7 +146,7 @@ fn a_follower_tells_its_leader_how_many_fit_peers_it_reaches() {
         let peers = async || two.raft.role(crate::raft::message::RoleRequest { leader: Some(one.id) }).await.fit_peers;
         assert_eq!(peers().await, 1);
         three.disk.stuck.send_replace(true);
-        one.raft.propose(None, set("a", "1")).await.unwrap();
+        one.raft.submit(None, set("a", "1")).await.unwrap();
         until(&world, || three.raft.inner.disk_fault().is_some()).await;
         assert_eq!(peers().await, 0);
     });
@@ -160,7 +160,7 @@ fn a_late_response_does_not_confirm_a_later_request_without_entries() {
         let [leader, follower] = &servers[..] else { unreachable!() };
         // The first entries travel in calls, and the later ones in a stream.
         for value in ["1", "2", "3"] {
-            leader.raft.propose(None, set("a", value)).await.unwrap();
+            leader.raft.submit(None, set("a", value)).await.unwrap();
             settle(&world, &servers).await;
         }
         until(&world, || leader.raft.view().state.cluster_version() >= crate::state::FACTS_VERSION).await;
@@ -168,7 +168,7 @@ fn a_late_response_does_not_confirm_a_later_request_without_entries() {
         let before = follower.raft.inner.wal.last();
         servers.iter().for_each(|server| _ = server.disk.stuck.send_replace(true));
         let writer = leader.raft.clone();
-        let write = world.spawn(async move { writer.propose(None, set("a", "4")).await });
+        let write = world.spawn(async move { writer.submit(None, set("a", "4")).await });
         until(&world, || follower.raft.inner.wal.last() != before).await;
 
         // The follower refuses all further requests, among them the one that announces the commit.
@@ -192,11 +192,11 @@ fn a_snapshot_of_entries_that_are_in_the_log_is_acknowledged_only_after_their_sy
     run(3, |world, servers| async move {
         let [leader, follower, _] = &servers[..] else { unreachable!() };
         for value in ["1", "2"] {
-            leader.raft.propose(None, set("a", value)).await.unwrap();
+            leader.raft.submit(None, set("a", value)).await.unwrap();
             settle(&world, &servers).await;
         }
         follower.disk.stuck.send_replace(true);
-        leader.raft.propose(None, set("a", "3")).await.unwrap();
+        leader.raft.submit(None, set("a", "3")).await.unwrap();
         let view = leader.raft.view();
         until(&world, || follower.raft.view().applied >= view.applied).await;
 

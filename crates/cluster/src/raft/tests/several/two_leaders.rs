@@ -40,7 +40,7 @@ fn a_server_that_is_rolled_back_to_when_it_was_alone_stops_and_the_others_contin
         stop(rolled_back).await;
         let records = records(&World { disk: old_disk, ..world.clone() }, Path::new("")).await.unwrap();
         assert_eq!(records.refused, Some(error), "it must not start again");
-        while others[0].raft.propose(None, set("k", "v")).await.is_err() {
+        while others[0].raft.submit(None, set("k", "v")).await.is_err() {
             world.sleep(Duration::from_millis(5)).await;
         }
         assert_eq!(get(&others[1].raft, "k").await.as_deref(), Some("v"));

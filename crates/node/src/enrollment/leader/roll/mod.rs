@@ -8,10 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate_base::internal::probe;
-use quorate_state::internal::ROLL_VERSION;
-use quorate_state::internal::enrollment::{EnrollmentView, RebuildKey, Roll, RollChange};
-use quorate_world::internal::enrollment::HostKey;
+use quorate_base::probe;
 use uuid::Uuid;
 
 use self::plan::{Observed, RaftMember, Step, next_steps};
@@ -21,8 +18,12 @@ use crate::gossip::{Gossip, Life, Member, Members};
 use crate::limits;
 use crate::raft::Server;
 use crate::secret::Secret;
+use crate::state::cluster::ROLL_VERSION;
+use crate::state::enrollment::roll::{RebuildKey, Roll, RollChange};
+use crate::state::enrollment::view::EnrollmentView;
 use crate::state::{Command, State};
 use crate::store::Store;
+use crate::tls::enrollment::host::HostKey;
 
 pub(in crate::enrollment) fn rebuild_key(key: &HostKey) -> RebuildKey {
     RebuildKey { public: key.public(), private: Secret(key.pem()) }

@@ -1,7 +1,8 @@
 //! Decides what the leader does about the roll. Start with [`next_steps`].
 
-use quorate_state::internal::enrollment::RollRow;
 use uuid::Uuid;
+
+use crate::state::enrollment::roll::RollRow;
 
 /// What the leader sees besides the roll.
 #[derive(Default)]
@@ -71,10 +72,9 @@ fn is_safe_to_start(servers: &[RaftMember]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use quorate_state::internal::enrollment::Roll;
-
     use super::*;
     use crate::secret::Secret;
+    use crate::state::enrollment::roll::Roll;
 
     const IDS: [Uuid; 3] = [Uuid::from_u128(1), Uuid::from_u128(2), Uuid::from_u128(3)];
 

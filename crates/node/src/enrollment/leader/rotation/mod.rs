@@ -10,11 +10,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use quorate_base::internal::probe;
-use quorate_cluster::internal::enrollment::GossipExt;
-use quorate_state::internal::enrollment::{
-    EnrollmentView, ROTATION_NAMES, Roll, RotationAction, RotationProgress, RotationRow,
-};
+use quorate_base::probe;
+use quorate_state::limits::ROTATION_NAMES;
 use uuid::Uuid;
 
 use self::plan::{Observed, Step, is_overlap_over, key_changes, next_step};
@@ -26,6 +23,9 @@ use crate::error::{Error, Result};
 use crate::gossip::{Gossip, KeyStep, Life};
 use crate::limits;
 use crate::state::State;
+use crate::state::enrollment::roll::Roll;
+use crate::state::enrollment::rotation::{RotationAction, RotationProgress, RotationRow};
+use crate::state::enrollment::view::EnrollmentView;
 use crate::store::{ReadOptions, Store};
 use crate::world::Instant;
 

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use quorate_state::internal::enrollment::{RotationProgress, RotationRow};
-
 use crate::api::rotation::RotationStep;
 use crate::gossip::KeyStep;
 use crate::limits;
+use crate::state::enrollment::rotation::{RotationProgress, RotationRow};
 
 /// What this leader has seen of the rotation's present step.
 pub(super) struct Observed {

@@ -7,8 +7,6 @@ use std::time::Duration;
 use axum::body::Body;
 use futures_util::future::try_join_all;
 use http::{Method, StatusCode};
-use quorate_agent::internal::{LoginAttempt, why_unbound};
-use quorate_cluster::internal::StoreExt;
 use uuid::Uuid;
 
 use super::{
@@ -27,7 +25,9 @@ use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
 use crate::login::Verified;
+use crate::login::attempt::LoginAttempt;
 use crate::login::binding::{self, Bound};
+use crate::login::unbound::why_unbound;
 use crate::secret::Secret;
 use crate::state::acl::{
     AuthMethod, BindingRule, Change, Extension, IDENTITY_VERSION, IdentityChange, Indexed, Link, Token,

@@ -1,6 +1,5 @@
 //! Tokens, policies and roles as the API shows them.
 
-use quorate_state::internal::{spelled_accessor, subject_of};
 use serde_json::Value;
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
@@ -11,6 +10,7 @@ use crate::api::login::Extended;
 use crate::http::Call;
 use crate::http::server::document::Document;
 use crate::state::Acl;
+use crate::state::acl::identity::{spelled_accessor, subject_of};
 use crate::state::acl::{
     Extension, Grants, NodeIdentity, Owner, Policy, PolicyRow, Role, RoleRow, ServiceIdentity, Token, TokenRow,
 };

@@ -7,9 +7,6 @@ use std::collections::BTreeSet;
 
 use axum::body::Body;
 use http::{HeaderMap, Method, StatusCode};
-use quorate_state::internal::enrollment::{EnrollmentView, RebuildKey, RollChange};
-use quorate_state::internal::{InternalCommand, ROLL_VERSION};
-use quorate_world::internal::enrollment::HostKey;
 
 use crate::acl::Authorizer;
 use crate::api::decode::Unknown;
@@ -23,9 +20,14 @@ use crate::http::server_call::no_state;
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::secret::Secret;
+use crate::state::cluster::ROLL_VERSION;
+use crate::state::enrollment::roll::{RebuildKey, RollChange};
+use crate::state::enrollment::view::EnrollmentView;
+use crate::state::internal_command::InternalCommand;
 use crate::state::{AclMode, State};
 use crate::store::ReadOptions;
 use crate::tls::cluster_ca;
+use crate::tls::enrollment::host::HostKey;
 use crate::wan::Wan;
 
 pub static ROUTES: &[Route] = &[

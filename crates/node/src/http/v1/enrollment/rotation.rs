@@ -8,18 +8,13 @@ use axum::body::Body;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, Method, StatusCode};
-use quorate_cluster::internal::AuthorizedStoreExt;
-use quorate_state::internal::enrollment::{
-    EnrollmentView, FormerCa, MAX_FORMER_CAS, NextCa, ROTATION_NAMES, RotationAction, RotationPlan, RotationRow,
-};
-use quorate_world::internal::enrollment::{Library, Lineage, succession};
+use quorate_state::limits::{MAX_FORMER_CAS, ROTATION_NAMES};
 
 use crate::acl::{self, Authorizer};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::rotation::{AdminToken, FormerCaStatus, RotatedSecret, RotationRequest, RotationStatus, RotationStep};
 use crate::api::time::date;
-use crate::codec;
 use crate::http::parameters::FRESH;
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
@@ -28,15 +23,20 @@ use crate::http::server_call::no_state;
 use crate::http::v1::acl::primary;
 use crate::http::{Outcome, ServerCall};
 use crate::leader::authority;
-use crate::limits;
 use crate::lineage::lineage;
 use crate::secret::Secret;
 use crate::state::enrollment::CaRow;
+use crate::state::enrollment::rotation::{FormerCa, NextCa, RotationAction, RotationPlan, RotationRow};
+use crate::state::enrollment::view::EnrollmentView;
 use crate::state::{AuthorityChange, Command, Reply, State};
 use crate::store::ReadOptions;
 use crate::tls::cluster_ca;
+use crate::tls::enrollment::lineage::Lineage;
+use crate::tls::enrollment::paths::Library;
+use crate::tls::enrollment::succession;
 use crate::tls::issue::{Issued, Wanted};
 use crate::world::World;
+use crate::{codec, limits};
 
 const WRITE: &[Right] = &[Right::Acl(Access::Write)];
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_api::internal::steps;
+use quorate_api::steps;
 
 use crate::api::folder::Host;
 use crate::api::rollout::{OPT_IN_FILTER, OPT_IN_META};

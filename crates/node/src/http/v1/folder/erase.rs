@@ -6,7 +6,6 @@ use axum::body::Body;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use memchr::memmem::Finder;
-use quorate_cluster::internal::AuthorizedStoreExt;
 
 use super::prefix;
 use crate::acl::{self, Authorizer};

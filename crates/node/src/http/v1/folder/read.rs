@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use http::{HeaderMap, StatusCode};
-use quorate_api::internal::steps;
+use quorate_api::steps;
 
 use super::search::Search;
 use super::{Canaries, date, gone, no_draft, prefix};

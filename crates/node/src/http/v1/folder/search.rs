@@ -1,6 +1,6 @@
 //! The search for a text in the keys and values of a folder, in any case.
 
-use quorate_api::internal::steps;
+use quorate_api::steps;
 use regex::bytes::{Regex, RegexBuilder};
 
 use crate::budget::{Permit, Resource};

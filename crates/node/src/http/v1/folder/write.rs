@@ -4,8 +4,6 @@ use std::collections::BTreeSet;
 
 use axum::body::Body;
 use http::{HeaderMap, StatusCode};
-use quorate_cluster::internal::AuthorizedStoreExt;
-use quorate_state::internal::INSTANCE_VERSION;
 
 use super::{no_draft, prefix, rollout};
 use crate::api::decode::Unknown;
@@ -16,6 +14,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
+use crate::state::cluster::INSTANCE_VERSION;
 use crate::state::folder::{self, Commit, Edit, FolderChange, Format, NewDraft, Report, Rule, Value};
 use crate::state::{ISOLATION_VERSION, Key, Reply};
 use crate::store::{ReadOptions, WriteOptions};

@@ -10,11 +10,11 @@ use axum::body::Body;
 use http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use hyper::body::Body as _;
-use quorate_cluster::internal::{Restorer, RunningRestore, restore_as};
 
 use crate::api::json;
 use crate::archive::Purpose;
 use crate::backup::{Decoder, Encoder};
+use crate::budget::admission::RunningRestore;
 use crate::error::Error;
 use crate::http::parameters::{FRESH, flag};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
@@ -23,6 +23,7 @@ use crate::http::{Outcome, ServerCall};
 use crate::import::{Decoded, Note};
 use crate::limits;
 use crate::serve::backups::{self, Permits};
+use crate::store::restore::{Restorer, restore_as};
 
 pub static ROUTES: &[Route] = &[
     Route {

@@ -4,9 +4,9 @@ use axum::body::Body;
 use bytes::Bytes;
 use http::StatusCode;
 use http_body_util::BodyExt;
-use quorate_cluster::internal::RunningRestore;
 
 use crate::backup::Decoder;
+use crate::budget::admission::RunningRestore;
 use crate::error::{Error, Result};
 use crate::http::server::reply::Failure;
 use crate::limits;

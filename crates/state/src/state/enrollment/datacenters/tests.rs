@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::secret::Secret;
-use crate::state::ext::StateExt;
 use crate::state::fork::ForkChange;
 use crate::state::{Entry, LogTime, Reply};
 

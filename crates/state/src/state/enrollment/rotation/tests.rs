@@ -1,7 +1,6 @@
 //! Tests the entries of proposers that race with each other, and the hosts that no test with nodes can have.
 
 use super::*;
-use crate::state::ext::StateExt;
 use crate::state::{Entry, LogTime, Reply, enrollment};
 
 fn begin(id: Uuid, compromised: bool) -> RotationAction {

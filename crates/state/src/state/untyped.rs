@@ -1,12 +1,10 @@
-//! Released functions whose signatures the product no longer uses.
+//! Applies an entry, with the sentence of a refusal.
 
-use crate::internal::StateExt;
+use super::{Entry, Response, State, Subject, Touched};
 use crate::limits::TOUCHED_KEYS;
-use crate::state::refusal::TypedResponse;
-use crate::state::{Entry, Guard, Response, State, Subject, Touched};
 
 impl State {
-    /// [`StateExt::apply_entry`] with the sentence of a refusal, at every cluster version, and with each key of a
+    /// [`State::apply_entry`] with the sentence of a refusal, at every cluster version, and with each key of a
     /// deleted tree in `touched`.
     pub fn apply(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> Response {
         let before = (self.work(entry, TOUCHED_KEYS) == TOUCHED_KEYS).then(|| self.kv().clone());
@@ -22,21 +20,5 @@ impl State {
             }
         }
         response
-    }
-
-    #[doc(hidden)]
-    pub fn apply_typed(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> TypedResponse {
-        self.apply_entry(term, entry, None, touched)
-    }
-
-    #[doc(hidden)]
-    pub fn apply_guarded(
-        &mut self,
-        term: u64,
-        entry: &Entry,
-        guard: Option<Guard>,
-        touched: &mut Vec<Touched>,
-    ) -> TypedResponse {
-        self.apply_entry(term, entry, guard, touched)
     }
 }

@@ -1,23 +1,17 @@
-//! The methods of [`Catalog`] that only quorate's own crates call.
+//! Parts of the [`Catalog`] that are read without a copy of their rows.
 
 use super::{Catalog, inner_key, node_key};
 use crate::state::Key;
 
-pub trait CatalogExt {
+impl Catalog {
     /// What [`Catalog::services`] copies: the name of each service, and after it `NAME\0TAG` for each of its tags.
-    fn offers(&self) -> impl Iterator<Item = &Key>;
-
-    /// Shares the rows of one node, at a cost that does not depend on their number. The result has no indexes: it finds rows
-    /// only by the node and their ids, and must never be changed.
-    fn rows_on(&self, node: &str) -> Catalog;
-}
-
-impl CatalogExt for Catalog {
-    fn offers(&self) -> impl Iterator<Item = &Key> {
+    pub fn offers(&self) -> impl Iterator<Item = &Key> {
         self.offered.keys()
     }
 
-    fn rows_on(&self, node: &str) -> Catalog {
+    /// Shares the rows of one node, at a cost that does not depend on their number. The result has no indexes: it finds rows
+    /// only by the node and their ids, and must never be changed.
+    pub fn rows_on(&self, node: &str) -> Catalog {
         let (prefix, mut part) = (inner_key(node, ""), Catalog::default());
         if let Some(row) = self.node(node) {
             part.nodes.insert(node_key(node), row.clone());
@@ -31,7 +25,6 @@ impl CatalogExt for Catalog {
 mod tests {
     use std::sync::Arc;
 
-    use super::*;
     use crate::state::catalog::{Node, Service};
     use crate::state::{Command, Entry, LogTime, Registration, State};
 

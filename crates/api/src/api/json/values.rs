@@ -1,4 +1,4 @@
-//! The methods of [`Writer`] that only quorate's own crates call. They put values that serde writes into a document.
+//! Puts values that serde writes into the document of a [`Writer`].
 
 use serde::Serialize;
 
@@ -6,19 +6,10 @@ use super::{Style, Writer, string_length};
 
 const INFALLIBLE: &str = "a struct with string keys serializes";
 
-pub trait WriterExt {
+#[doc(hidden)]
+impl Writer {
     /// Writes a small value.
-    fn value(&mut self, value: &impl Serialize);
-
-    /// Writes a value that is compact JSON already.
-    fn encoded(&mut self, compact: &[u8]);
-
-    /// [`Writer::field`] for any name.
-    fn name(&mut self, name: &str);
-}
-
-impl WriterExt for Writer {
-    fn value(&mut self, value: &impl Serialize) {
+    pub fn value(&mut self, value: &impl Serialize) {
         if self.style == Style::Compact {
             serde_json::to_writer(&mut self.out, value).expect(INFALLIBLE);
         } else {
@@ -27,7 +18,8 @@ impl WriterExt for Writer {
         }
     }
 
-    fn encoded(&mut self, compact: &[u8]) {
+    /// Writes a value that is compact JSON already.
+    pub fn encoded(&mut self, compact: &[u8]) {
         if self.style == Style::Compact {
             return self.out.extend_from_slice(compact);
         }
@@ -53,7 +45,8 @@ impl WriterExt for Writer {
         }
     }
 
-    fn name(&mut self, name: &str) {
+    /// [`Writer::field`] for any name.
+    pub fn name(&mut self, name: &str) {
         self.element();
         serde_json::to_writer(&mut self.out, name).expect(INFALLIBLE);
         self.out.extend_from_slice(if self.style == Style::Compact { b":" } else { b": " });
