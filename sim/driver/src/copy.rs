@@ -8,9 +8,9 @@ use std::path::Path;
 use crate::patch::Sources;
 use crate::workspace::{self, Workspace};
 
-/// Directories and files that make a build. Some tests include pages of the manual, and the unit for systemd.
-const PARTS: [&str; 11] =
-    ["src", "crates", "examples", "sim", "jepsen", "benches", "tests", "docs", "packaging", "Cargo.toml", "Cargo.lock"];
+/// Directories and files that make a build. The simulator includes a page of the manual.
+const PARTS: [&str; 10] =
+    ["src", "crates", "examples", "sim", "jepsen", "benches", "tests", "docs", "Cargo.toml", "Cargo.lock"];
 
 /// Makes the copy of this name equal to these sources. `flags` has additional arguments of rustc, each with its crate.
 ///

@@ -8,7 +8,6 @@
 mod copy;
 mod coverage;
 mod engines;
-mod fixes;
 mod hunt;
 mod mutants;
 mod pages;

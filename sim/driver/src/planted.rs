@@ -4,7 +4,6 @@
 //! bugs, and a process runs with one of them or with none. The switch and the bugs exist only in a copy of the sources
 //! under the target directory, never in the product. A seed counts only if it fails with the bug and passes without it.
 //! `--sabotage NAME` takes the same build for whatever else engines can do.
-//! Some bugs are not for the simulator: an ordinary test must find them (`fixes.rs`).
 //!
 //! A patch that cannot be applied is a failure, and so is a bug that is not found.
 //!
@@ -21,7 +20,6 @@ use std::time::Instant;
 
 use crate::copy;
 use crate::engines::{self, ENGINES, Engine};
-use crate::fixes;
 use crate::parallel::check_all;
 use crate::patch::Sources;
 use crate::seeds::{Find, Run, Seeds};
@@ -54,10 +52,8 @@ pub struct Bug {
     pub name: String,
     what: String,
     after: String,
-    /// For the engine: `--nodes 1`. Or for `cargo test`: `--lib path::of::test`.
-    pub arguments: Vec<String>,
-    /// Whether a test must find it, and not the simulator.
-    tested: bool,
+    /// For the engine: `--nodes 1`.
+    arguments: Vec<String>,
     patch: String,
 }
 
@@ -71,9 +67,8 @@ pub struct Outcome {
     pub seconds: f64,
 }
 
-/// Hunts the bugs that are named, or all; returns whether each was found. With `--tests`, runs the tests that must find
-/// the others. With `--sweep`, hunts them together and without their arguments. With `--check`, only finds out whether
-/// all of them can be planted, and have their seeds.
+/// Hunts the bugs that are named, or all; returns whether each was found. With `--sweep`, hunts them together and without
+/// their arguments. With `--check`, only finds out whether all of them can be planted, and have their seeds.
 ///
 /// # Errors
 /// If a name is unknown, a bug cannot be planted, a file cannot be read or written, or the copy does not build.
@@ -82,15 +77,9 @@ pub fn main(mut arguments: Vec<String>) -> io::Result<bool> {
     let sources = plant(&bugs)?;
     let seeds = Seeds::read(workspace::simulator().join("planted/seeds.txt"))?;
     if arguments == ["--check"] {
-        seeds.check(&Vec::from_iter(bugs.iter().filter(|bug| !bug.tested).map(|bug| bug.name.as_str())))?;
+        seeds.check(&Vec::from_iter(bugs.iter().map(|bug| bug.name.as_str())))?;
         println!("{} known bugs can be planted together", bugs.len());
         return Ok(true);
-    }
-    let tested = arguments.iter().any(|argument| argument == "--tests");
-    let bugs: Vec<Bug> = bugs.into_iter().filter(|bug| bug.tested == tested).collect();
-    if tested {
-        arguments.retain(|argument| argument != "--tests");
-        return fixes::main(&make_copy(&sources)?, &choose(&bugs, &arguments)?);
     }
     let profile = Profile::take(&mut arguments, Profile::Optimized)?;
     if arguments.iter().any(|argument| argument == "--sweep") {
@@ -165,7 +154,7 @@ fn make_copy(sources: &Sources) -> io::Result<Workspace> {
     copy::make("planted", sources, &[])
 }
 
-/// All bugs that the simulator must find, a line each.
+/// All bugs, a line each.
 ///
 /// # Errors
 /// If they cannot be read.
@@ -174,7 +163,7 @@ pub fn list() -> io::Result<String> {
         let arguments = bug.arguments.join(" ");
         format!("  {:<30}{}: {}  {arguments}", bug.name, bug.after, bug.what).trim_end().to_owned() + "\n"
     };
-    let lines: String = all()?.iter().filter(|bug| !bug.tested).map(line).collect();
+    let lines: String = all()?.iter().map(line).collect();
     Ok(format!("planted bugs (--sabotage NAME), and the arguments with which they are hunted\n{lines}"))
 }
 
@@ -303,13 +292,12 @@ impl Bug {
         let head =
             |key: &str| patch.lines().find_map(|line| line.strip_prefix(key)).map(|value| value.trim().to_owned());
         let must = |key: &str| head(key).ok_or_else(|| io::Error::other(format!("{name}.patch has no line {key:?}")));
-        let tested = head("Test:").is_some();
-        let arguments = head(if tested { "Test:" } else { "Arguments:" }).unwrap_or_default();
+        let arguments = head("Arguments:").unwrap_or_default();
         // Without a scenario, the hunt for one bug needs all clients. The model's are among them.
-        let has_chosen = tested || arguments.contains("--scenario") || arguments.contains("model-first");
+        let has_chosen = arguments.contains("--scenario") || arguments.contains("model-first");
         let all_clients = if has_chosen { "" } else { "--disable model-first" };
         let arguments = arguments.split_whitespace().chain(all_clients.split_whitespace()).map(str::to_owned).collect();
-        Ok(Bug { what: must("What:")?, after: must("After:")?, arguments, tested, name, patch })
+        Ok(Bug { what: must("What:")?, after: must("After:")?, arguments, name, patch })
     }
 
     fn plant(&self, sources: &mut Sources) -> Result<(), String> {
@@ -334,7 +322,7 @@ mod tests {
 
     #[test]
     fn no_hunt_draws_a_small_run() {
-        for bug in all().unwrap().iter().filter(|bug| !bug.tested) {
+        for bug in all().unwrap() {
             let arguments = bug.arguments.join(" ");
             assert!(arguments.contains("--scenario") || arguments.contains("model-first"), "{}", bug.name);
         }

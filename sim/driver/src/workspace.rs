@@ -68,7 +68,7 @@ pub fn target() -> io::Result<PathBuf> {
 
 /// One of the directories that `cargo metadata` names.
 fn directory(field: &str) -> io::Result<PathBuf> {
-    let mut metadata = Workspace::original().cargo(&[], "metadata");
+    let mut metadata = Workspace::original().cargo("metadata");
     metadata.args(["--no-deps", "--format-version=1"]);
     last_path(&finish(metadata)?, field)
 }
@@ -115,12 +115,11 @@ impl Workspace {
         Ok(Workspace { root, variables })
     }
 
-    /// A command of cargo. `before` is a program that runs it, with its arguments.
+    /// A command of cargo.
     ///
     /// It stays in the user's directory. In a copy below `target`, cargo would find a second configuration.
-    pub fn cargo(&self, before: &[&str], verb: &str) -> Command {
-        let mut command = Command::new("env");
-        command.args(before).arg(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    pub fn cargo(&self, verb: &str) -> Command {
+        let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         command.args([verb, "--locked", "--manifest-path"]).arg(self.root.join("Cargo.toml"));
         // `cargo run` describes the driver's package in variables, and the build scripts of some libraries read them.
         for (name, _) in std::env::vars_os() {
@@ -180,7 +179,7 @@ impl Workspace {
     /// # Errors
     /// If cargo cannot be started.
     pub fn errors(&self, profile: Profile, engine: &Engine) -> io::Result<Vec<(String, usize)>> {
-        let mut build = self.cargo(&[], "build");
+        let mut build = self.cargo("build");
         build.args(["--workspace", "--message-format=short", "--color=never", "--profile", profile.name()]);
         let mut cargo = build.args(["--bin", engine.package]).stderr(Stdio::piped()).spawn()?;
         let mut errors = Vec::new();
@@ -199,7 +198,7 @@ impl Workspace {
 
     /// Returns the last program that cargo has built.
     fn build(&self, profile: Profile, targets: &[&str]) -> io::Result<PathBuf> {
-        let mut build = self.cargo(&[], "build");
+        let mut build = self.cargo("build");
         build.args(["--workspace", "--message-format=json-render-diagnostics", "--profile", profile.name()]);
         build.args(targets);
         last_path(&finish(build)?, "executable")
