@@ -146,7 +146,7 @@ pub async fn certificate_of_a_client_agent(t: &Testbed) -> Checked {
         let identity = rpc::Identity::new(t.read_file(holder, "node-id").await.trim().parse().unwrap());
         identity.guard.change(&t.world, |rules| rules.own = Some(own)).unwrap();
         let client = rpc::Client::new(&t.world, &identity, (ip("s1"), 8300).into(), None);
-        let response = client.call(rpc::CallKind::Vote.number(), Default::default(), Duration::from_secs(3)).await;
+        let response = client.call(rpc::CallType::Vote.number(), Default::default(), Duration::from_secs(3)).await;
         let why = Error::from(response.unwrap_err()).to_string();
         ensure!(why.contains("the certificate of a server") != is_server, "{holder}: {why}")?;
         let has_ca_key = !t.read_file(holder, "credentials").await.contains(r#""ca_key":null"#);

@@ -127,7 +127,7 @@ pub async fn key_of_the_ca_opens_no_port(t: &Testbed) -> Checked {
         let identity = rpc::Identity::new(id);
         identity.guard.change(&t.world, |rules| rules.own = Some(own.clone())).unwrap();
         let client = rpc::Client::new(&t.world, &identity, (ip("s1"), 8300).into(), None);
-        let response = client.call(rpc::CallKind::Locate.number(), Default::default(), Duration::from_secs(3)).await;
+        let response = client.call(rpc::CallType::Locate.number(), Default::default(), Duration::from_secs(3)).await;
         ensure!(matches!(response, Err(rpc::RpcError::NotSent { .. })), "{response:?}")?;
     }
     Ok(())
