@@ -18,7 +18,7 @@ use quorate::config::Config;
 use quorate::error::{Error, Result};
 use quorate::limits;
 use quorate::node::{Ask, Event, Node as Running};
-use quorate::state::BASE_VERSION;
+use quorate::state::OLDEST_RUNNING_FORMAT;
 use quorate::storage::{CheckpointStore, small};
 use quorate::world::World;
 use tokio::sync::Notify;
@@ -280,8 +280,7 @@ impl Node {
         self.revoked.store(revoked, Ordering::Relaxed);
     }
 
-    /// Whether its next process is an older version of the program. A simulated one only behaves like that
-    /// towards the other nodes.
+    /// Whether its next process is the previous release. A simulated one only supports no newer cluster version.
     pub fn is_old(&self) -> bool {
         self.old.load(Ordering::Relaxed)
     }
@@ -370,7 +369,7 @@ pub fn process(node: Arc<Node>, engine: Primitives) -> Pin<Box<dyn Future<Output
 async fn life(own: Arc<Node>, world: World, time: Arc<dyn Time>) -> Result<Exit> {
     let mut config = Config::load(&world, &own.flags()).await?;
     if own.is_old() {
-        config.supported_version = BASE_VERSION;
+        config.supported_version = OLDEST_RUNNING_FORMAT;
     }
     let preparation = hold(&own.preparation).clone();
     if let Some(preparation) = preparation {

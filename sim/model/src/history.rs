@@ -188,11 +188,6 @@ impl History {
         hold(&self.record).is_serial = is_serial;
     }
 
-    /// The cluster version after the last recorded entry, or 0.
-    pub fn cluster_version(&self) -> u8 {
-        hold(&self.record).log.last().map_or(0, |entry| entry.cluster_version)
-    }
-
     /// The number of answers, and of those that are no failure.
     pub fn answers(&self) -> (usize, usize) {
         let record = hold(&self.record);
@@ -243,16 +238,14 @@ impl Observer for History {
             let reaped = log::reaped(entry, record.log.last().map_or(0, |last| last.zxid), state);
             record.is_replayed = !matches!(event, Event::Other) || !znode_writes.is_empty() || !reaped.is_empty();
             let (etcd_revision, compacted) = (state.etcd().revision(), state.etcd().compacted());
-            let (at, cluster_version) = (self.now(), state.cluster_version());
             record.log.push(Entry {
-                at,
+                at: self.now(),
                 term,
                 time,
                 revision,
                 etcd_revision,
                 compacted,
                 history_floor: state.kv().history().floor(),
-                cluster_version,
                 zookeeper_sessions: state.zookeeper().sessions().map(|session| session.id).collect(),
                 zxid: state.zookeeper().zxid().cast_signed(),
                 znode_writes,

@@ -28,7 +28,7 @@ mod serial;
 mod violation;
 mod zookeeper;
 
-pub use check::{ISOLATION_VERSION, Verdict};
+pub use check::Verdict;
 pub use client::{Client, LONG_IDLE};
 pub use connection::Connection;
 pub use expected::{Expected, ok, status};
@@ -36,7 +36,7 @@ pub use fields::Field;
 pub use generator::{AGENT_SERVICES, Focus, Generator, JWT, PUBLIC_KEY};
 pub use history::History;
 pub use readable::readable;
-pub use request::{Answer, Request, Setup, blames_revocations, list, number, text};
+pub use request::{Answer, Request, Setup, list, number, text};
 pub use serial::Serial;
 pub use violation::Violation;
 pub use zookeeper::{REAP_INTERVAL, ZooKeeperClient};

@@ -35,7 +35,6 @@ pub struct Entry {
     pub compacted: u64,
     /// Where the history of keys begins after this entry.
     pub history_floor: u64,
-    pub cluster_version: u8,
     /// The ids of ZooKeeper's sessions after the entry.
     pub zookeeper_sessions: Vec<i64>,
     pub zxid: i64,
@@ -116,14 +115,14 @@ pub struct Write {
     pub resolved: Value,
     /// The description of its token, or the address of its client.
     pub author: String,
-    /// Whether its new token knows whom it stands for. An older cluster does not store that.
+    /// Whether its new token knows whom it stands for.
     pub has_identity: bool,
     /// Whether it is a push that came in parts, and whether the state has refused it as out of date.
     pub is_staged: bool,
     pub is_conflict: bool,
-    /// Whether it publishes a draft key by key, as from cluster version 10 on.
+    /// Whether it publishes a draft key by key.
     pub is_merge: bool,
-    /// Whether it is a transaction without the reads of what its token may not see, as from cluster version 10 on.
+    /// Whether it is a transaction without the reads of what its token may not see.
     pub is_restricted: bool,
     /// See [`Entry::history_floor`].
     pub history_floor: u64,

@@ -104,7 +104,7 @@ pub enum Kind {
     Outage,
     /// The next node that passes one of some probes loses power, is killed, is cut off or is paused
     Trap,
-    /// A process of an older version is told to stop, and the current version starts in its place. Only with
+    /// A process of the previous release is told to stop, and the current version starts in its place. Only with
     /// mixed-versions, and for real processes
     Upgrade,
     /// Every message on some links takes the same long time. Only with lasting-faults, and in the scenario old-disks

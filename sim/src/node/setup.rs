@@ -54,7 +54,7 @@ pub struct Setup {
     pub encrypted: bool,
     /// `acl`: whether there is access control. A request without a token has all rights then, so only those who send one notice.
     pub access: bool,
-    /// So many of the first servers begin as servers of an earlier release.
+    /// So many of the first servers begin as servers of the previous release.
     pub old_servers: usize,
     /// `read_replica`: whether the server that joins later gets no vote.
     pub read_replica: bool,

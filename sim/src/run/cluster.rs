@@ -370,7 +370,7 @@ impl Cluster {
                 self.nodes[place].stop(false);
             }
             Kind::Upgrade => {
-                probe!("a server of an earlier release is upgraded");
+                probe!("a server of the previous release is upgraded");
                 self.nodes[place].set_old(false);
                 if self.status[place] == Status::Up {
                     self.status[place] = Status::Stopping(until);

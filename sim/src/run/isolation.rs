@@ -10,7 +10,7 @@
 //! - The first group uses keys, a transaction, a session, a lock, the catalog, the agent's services, a push and a
 //!   blocking query. If the run has their ports, it also uses etcd's keys and leases, and znodes with a watch.
 //! - In the second group, five clients change their policy, their role or their folder rule, delete tokens, or log out.
-//!   Without access control, three change folder rules. Below cluster version 10 this group does not run.
+//!   Without access control, three change folder rules.
 
 mod protocols;
 mod revocations;
@@ -21,9 +21,7 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use quorate::api::operator::RaftConfiguration;
-use quorate::state::{FACTS_VERSION, SETTINGS_VERSION};
 use quorate_base::probe;
-use quorate_model::ISOLATION_VERSION;
 use serde_json::{Value, json};
 
 use self::tenant::Tenant;
@@ -42,11 +40,10 @@ type Task = BoxFuture<'static, Result<(), String>>;
 pub async fn audit(calm: &Calm) -> Result<(), String> {
     let mut client = calm.client();
     let nodes = settle(calm, &mut client).await?;
-    let version = client.version().await?;
-    event!("isolation", "begins at {nodes:?}, with cluster version {version}");
+    event!("isolation", "begins at {nodes:?}");
 
-    let users = nodes.iter().map(|node| (*node, scripts_at(calm, *node, version), false));
-    let revokers = revokers(calm, version).into_iter().zip(nodes.iter().cycle());
+    let users = nodes.iter().map(|node| (*node, scripts_at(calm, *node), false));
+    let revokers = revokers(calm).into_iter().zip(nodes.iter().cycle());
     let plans = users.chain(revokers.map(|(script, node)| (*node, vec![script], true)));
     let prepared = plans.map(|(node, scripts, is_admin)| prepare(calm.client_of(node), scripts, is_admin));
     let mut tasks = Vec::new();
@@ -54,9 +51,7 @@ pub async fn audit(calm: &Calm) -> Result<(), String> {
         tasks.extend(prepared.map_err(violation)?);
     }
     let failures = Vec::from_iter(join_all(tasks).await.into_iter().filter_map(Result::err));
-    if version >= ISOLATION_VERSION {
-        probe!("clients work while others revoke their permissions");
-    }
+    probe!("clients work while others revoke their permissions");
     if failures.is_empty() { Ok(()) } else { Err(violation(failures.join("\n  "))) }
 }
 
@@ -90,24 +85,23 @@ pub(super) async fn settle(calm: &Calm, client: &mut Client) -> Result<Vec<Socke
 }
 
 /// The scripts for the protocols that this node serves.
-fn scripts_at(calm: &Calm, node: SocketAddr, version: u8) -> Vec<Script> {
+fn scripts_at(calm: &Calm, node: SocketAddr) -> Vec<Script> {
     let setup = &calm.shared.setup;
     let is_server = !calm.shared.is_agent(node);
     let scripts: [(bool, Script); 5] = [
         (true, |tenant| Box::pin(protocols::keys_and_locks(tenant))),
         (true, |tenant| Box::pin(protocols::services(tenant))),
-        (version >= FACTS_VERSION, |tenant| Box::pin(protocols::folder(tenant))),
-        (is_server && setup.etcd && version >= SETTINGS_VERSION, |tenant| Box::pin(protocols::etcd(tenant))),
-        (is_server && setup.zookeeper && version >= FACTS_VERSION, |tenant| Box::pin(protocols::zookeeper(tenant))),
+        (true, |tenant| Box::pin(protocols::folder(tenant))),
+        (is_server && setup.etcd, |tenant| Box::pin(protocols::etcd(tenant))),
+        (is_server && setup.zookeeper, |tenant| Box::pin(protocols::zookeeper(tenant))),
     ];
     scripts.into_iter().filter_map(|(is_served, script)| is_served.then_some(script)).collect()
 }
 
-/// The scripts that revoke permissions. In a cluster of an earlier version, any revocation may fail any write.
-fn revokers(calm: &Calm, version: u8) -> Vec<Script> {
+/// The scripts that revoke permissions.
+fn revokers(calm: &Calm) -> Vec<Script> {
     let folder_rules: Script = |tenant| Box::pin(revocations::change_folder_rules(tenant));
     match calm.shared.setup.access {
-        _ if version < ISOLATION_VERSION => Vec::new(),
         false => vec![folder_rules; 3],
         true => vec![
             |tenant| Box::pin(revocations::change_policy(tenant)),

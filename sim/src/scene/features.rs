@@ -41,7 +41,7 @@ pub const FEATURES: &[Feature] = &[
     row("acl", 50, "access control with default deny, and rights that change", |scene, _| scene.setup.access = true),
     row("encryption", 20, "nodes encrypt their traffic", |scene, _| scene.setup.encrypted = true),
     row("autopilot", 25, "autopilot has another cleanup_dead_servers and min_quorum, and acts in seconds", autopilot),
-    row("mixed-versions", 12, "servers begin as an earlier release, and most are upgraded under faults", versions),
+    row("mixed-versions", 12, "servers begin as the previous release, and most are upgraded under faults", versions),
     row("short-timeouts", 40, "tokens, queries and failed nodes time out within a run; down_policy varies", timeouts),
     row("lease-reads", 40, "the leader answers default reads alone", |scene, _| scene.setup.lease_reads = true),
     row("dns-cache", 30, "client agents cache DNS answers", |scene, _| scene.setup.dns_cache = true),
@@ -128,13 +128,7 @@ fn versions(scene: &mut Scene, rng: &mut Rng) {
         scene.setup.old_servers = scene.founders;
         return;
     }
-    let old = rng.between(1, scene.founders as u64) as usize;
-    upgrade(scene, rng, old);
-}
-
-/// So many servers begin as an earlier release, and are upgraded.
-fn upgrade(scene: &mut Scene, rng: &mut Rng, old: usize) {
-    for place in 0..old {
+    for place in 0..rng.between(1, scene.founders as u64) as usize {
         let at = rng.within(scene.span);
         scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Upgrade, place) });
     }
@@ -162,9 +156,6 @@ fn misconfigure(scene: &mut Scene, rng: &mut Rng) {
 /// Each has a site of its own. Its link is cut again and again: in both directions or in one, from all servers or some.
 fn datacenters(scene: &mut Scene, rng: &mut Rng) {
     scene.setup.federated = true;
-    // An earlier release knows no other datacenter.
-    let old = std::mem::take(&mut scene.setup.old_servers);
-    upgrade(scene, rng, old);
     scene.datacenters = scene.the::<Datacenters>().others as usize;
     scene.sites += scene.datacenters;
     for site in (scene.sites - scene.datacenters..scene.sites).map(Host::Site) {

@@ -154,10 +154,11 @@ pub fn at_servers(scene: &mut Scene) {
     scene.draw.plan.iter_mut().for_each(|planned| planned.fault.place %= scene.founders);
 }
 
-/// The nodes are upgraded one by one.
+/// The nodes are upgraded one by one: the servers first with an odd seed, and the client agents first with an even one.
 pub fn upgrades(scene: &mut Scene) {
-    for place in 0..scene.nodes() {
-        let at = Duration::from_secs(8) * (place as u32 + 1);
+    let first = if scene.seed.is_multiple_of(2) { scene.servers() } else { 0 };
+    for (turn, place) in (1..).zip((first..scene.nodes()).chain(0..first)) {
+        let at = Duration::from_secs(8) * turn;
         scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Upgrade, place) });
     }
 }

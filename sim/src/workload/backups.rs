@@ -20,7 +20,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use hyper::Method;
 use quorate::archive;
-use quorate::state::{FACTS_VERSION, State};
+use quorate::state::State;
 use serde_json::Value;
 
 use self::tables::{TABLES, Table};
@@ -91,10 +91,7 @@ impl Workload for Backups {
         let (mut client, retry) = (calm.client(), calm.retry(PATIENCE * 2));
         while retry.again(client.put("/v1/kv/backups/ready", Value::Null).await).await? {}
         schedule::audit(calm, self.retain).await?;
-        let version = client.version().await?;
-        let is_there = |table: &&Table| {
-            table.version <= version && (calm.shared.setup.access || !table.path.starts_with("/v1/acl"))
-        };
+        let is_there = |table: &&Table| calm.shared.setup.access || !table.path.starts_with("/v1/acl");
         let tables: Vec<&Table> = TABLES.iter().filter(is_there).collect();
         for table in &tables {
             table.write(calm, &mut client, 0).await?;
@@ -110,7 +107,7 @@ impl Workload for Backups {
         let semaphore = Semaphore { prefix: "restored", limit: 1 };
         semaphore.try_acquire(&mut client).await?.ok_or("a free slot is not granted")?;
         restore(calm, &mut client, (backup.clone(), state), &tables).await?;
-        if version >= FACTS_VERSION && semaphore.try_acquire(&mut client).await?.is_some() {
+        if semaphore.try_acquire(&mut client).await?.is_some() {
             return Err("G1: after a restore, a slot is granted that its holder still relies on".into());
         }
         compare(calm, &tables, &saved, SOON).await.map_err(|why| format!("R4: after a restore, {why}"))?;
@@ -119,7 +116,7 @@ impl Workload for Backups {
             Disaster::MajorityLost => recovery::recover(calm).await?,
             // `datacenters` rebuilds it then.
             Disaster::AllLost if calm.shared.setup.federated => recovery::recover(calm).await?,
-            Disaster::AllLost => recovery::rebuild(calm, backup, version).await.map(|()| true)?,
+            Disaster::AllLost => recovery::rebuild(calm, backup).await.map(|()| true)?,
         };
         if recovered {
             compare(calm, &tables, &saved, recovery::TIME)

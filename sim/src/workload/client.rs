@@ -135,18 +135,9 @@ impl Client {
         serde_json::from_value(answer).map_err(|error| format!("{path}: {error}"))
     }
 
-    /// The cluster version.
-    ///
-    /// # Errors
-    /// What came in its place.
-    pub async fn version(&mut self) -> Result<u8, String> {
-        let cluster: Value = self.get("/v1/operator/cluster").await?;
-        serde_json::from_value(cluster["Version"].clone()).map_err(|error| error.to_string())
-    }
-
-    /// Waits until the cluster has this version, or the storm is over.
-    pub async fn await_version(&mut self, wanted: u8) {
-        while self.shared.storms() && !self.version().await.is_ok_and(|version| version >= wanted) {
+    /// Waits until the cluster serves, or the storm is over.
+    pub async fn await_cluster(&mut self) {
+        while self.shared.storms() && self.get::<Value>("/v1/operator/cluster").await.is_err() {
             self.turn();
             self.pause(300, 1_000).await;
         }

@@ -79,10 +79,6 @@ impl Workload for Etcd {
         format!("two write, two watch over HTTP/{}, and one holds leases", if self.is_http2 { "2" } else { "1.1" })
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
-        setup.old_servers == 0
-    }
-
     fn configure(&self, setup: &mut Setup) {
         setup.etcd = true;
     }

@@ -2,10 +2,9 @@
 //!
 //! The crate `quorate-model` has the generator, the model and the checker. Here they meet the run.
 //!
-//! A server can refuse a write of Consul's API because permissions changed too often during the request. From cluster
-//! version 10 on, no fault justifies this refusal. The model accepts it only if the write's own token, roles or
-//! policies, or a rule of the generated folders, have changed meanwhile. The clients that check R9 count it as an
-//! ordinary failure.
+//! A server can refuse a write of Consul's API because permissions changed too often during the request. No fault
+//! justifies this refusal. The model accepts it only if the write's own token, roles or policies, or a rule of the
+//! generated folders, have changed meanwhile. The clients that check R9 count it as an ordinary failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -107,7 +106,7 @@ impl Workload for Generated {
     }
 
     fn configure(&self, setup: &mut Setup) {
-        let has_all_protocols = self.mode != Mode::BesideScripts && setup.old_servers == 0;
+        let has_all_protocols = self.mode != Mode::BesideScripts;
         setup.etcd |= has_all_protocols;
         setup.zookeeper |= has_all_protocols;
     }

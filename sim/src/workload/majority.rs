@@ -13,7 +13,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use hyper::Method;
-use quorate_model::{ISOLATION_VERSION, blames_revocations};
 use serde_json::json;
 
 use super::http::{Reply, mismatch};
@@ -158,15 +157,10 @@ impl Majority {
             if !self.is_founded(&client.shared) {
                 began = sent;
             }
-            let isolates = client.shared.hosts[0].history.cluster_version() >= ISOLATION_VERSION;
             let timeout = TIMEOUT.min((began + BOUND).saturating_sub(sent));
             let failure = match client.send(method.clone(), path, "", timeout).await {
                 Reply::Answer { status: 200, .. } => {
                     self.served.fetch_add(1, Relaxed);
-                    return;
-                }
-                // In a cluster of an earlier version, the revocations of other clients may fail a write (R10).
-                Reply::Answer { body, .. } if !isolates && blames_revocations(&String::from_utf8_lossy(&body)) => {
                     return;
                 }
                 Reply::Answer { status, body, .. } => format!("{status} {}", String::from_utf8_lossy(&body)),

@@ -13,7 +13,6 @@ use hyper::Method;
 use serde_json::{Value, json};
 
 use super::{About, Calm, Client, Workload};
-use crate::node::Setup;
 use crate::rng::Rng;
 
 const LEAF: &str = "/v1/agent/connect/ca/leaf/shop";
@@ -46,10 +45,6 @@ impl Workload for Mesh {
         "which uses the service mesh".into()
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
-        setup.old_servers == 0
-    }
-
     async fn play(&self, mut client: Client) {
         for round in 0.. {
             if !client.goes_on() {
@@ -75,7 +70,7 @@ impl Workload for Mesh {
     }
 
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
-        if self.clients == 0 || !self.fits(&calm.shared.setup) {
+        if self.clients == 0 {
             return Ok(());
         }
         for is_allowed in [true, false] {

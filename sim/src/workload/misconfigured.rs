@@ -12,7 +12,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use hyper::Method;
-use quorate::state::FACTS_VERSION;
 use quorate_base::probe;
 use serde_json::{Value, json};
 
@@ -71,7 +70,6 @@ impl Workload for Misconfigured {
         let Some(server) = client.shared.setup.misconfigured.map(|place| client.shared.hosts[place].clone()) else {
             return;
         };
-        client.await_version(FACTS_VERSION).await;
         while client.shared.storms() && hide_secret(&mut client).await.is_err() {
             client.turn();
             client.pause(100, 500).await;
@@ -95,10 +93,6 @@ impl Workload for Misconfigured {
         let drawn = shared.setup.misconfigured.map(|place| &shared.hosts[place]).filter(|host| host.enlisted());
         let server = drawn.unwrap_or(&shared.hosts[0]);
         let (mut client, retry) = (calm.client(), calm.retry(SOON));
-        while retry.again(client.version().await).await? {}
-        if client.version().await? < FACTS_VERSION {
-            return Ok(());
-        }
         while retry.again(hide_secret(&mut client).await).await? {}
         server.edit(&[("acl", Value::Null)]);
         calm.power_cycle(server).await;

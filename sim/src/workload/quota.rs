@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use hyper::Method;
-use quorate::state::{FACTS_VERSION, QUOTA_EXCEEDED, State};
+use quorate::state::{QUOTA_EXCEEDED, State};
 use quorate_base::probe;
 use serde_json::{Value, json};
 
@@ -57,7 +57,7 @@ impl Workload for Quota {
     }
 
     async fn play(&self, mut client: Client) {
-        client.await_version(FACTS_VERSION).await;
+        client.await_cluster().await;
         client.pause(1_000, 10_000).await;
         if !self.in_storm || !client.goes_on() {
             return;
@@ -84,10 +84,6 @@ impl Workload for Quota {
     /// It is the first audit, because the storm can leave the quota full.
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
         let (mut client, retry) = (calm.client(), calm.retry(SOON));
-        while retry.again(client.version().await).await? {}
-        if client.version().await? < FACTS_VERSION {
-            return Ok(());
-        }
         let service = format!("/v1/health/service/{NAME}?passing&consistent");
         while retry.again(set_quota(&mut client, 0).await).await? {}
         while retry.again(fill(&mut client).await).await? {}

@@ -15,7 +15,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::Method;
 use quorate::client::lock::SEMAPHORE_FLAGS;
-use quorate::state::{FACTS_VERSION, QUOTA_EXCEEDED};
+use quorate::state::QUOTA_EXCEEDED;
 use quorate::world::Instant;
 use quorate_base::probe;
 use serde_json::{Value, json};
@@ -67,8 +67,6 @@ impl Workload for Semaphores {
     }
 
     async fn play(&self, mut client: Client) {
-        // An earlier version does not know what a restore or the quota does to a semaphore.
-        client.await_version(FACTS_VERSION).await;
         while client.goes_on() {
             match self.contend(&mut client).await {
                 Ok(()) => {}

@@ -13,7 +13,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use hyper::Method;
 use quorate::limits;
-use quorate::state::FACTS_VERSION;
 use quorate_base::probe;
 use serde_json::{Value, json};
 
@@ -136,7 +135,7 @@ async fn create(client: &mut Client, body: Value) -> Result<(String, String), St
 /// Creates a token with an `ExpirationTTL`, and uses it at any node for as long as all wall clocks are right (A3).
 async fn use_expiring_token(mut client: Client) {
     let (shared, life) = (client.shared.clone(), limits::TOKEN_LIFE_MIN);
-    client.await_version(FACTS_VERSION).await;
+    client.await_cluster().await;
     let rights = json!([{"Name": "builtin/global-read-only"}]);
     let body = json!({"Policies": rights, "ExpirationTTL": format!("{}s", life.as_secs())});
     let born = trace::now();

@@ -57,10 +57,6 @@ impl Workload for ZooKeeper {
         "which want an ephemeral node as their lock".into()
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
-        setup.old_servers == 0
-    }
-
     fn configure(&self, setup: &mut Setup) {
         setup.zookeeper = true;
     }

@@ -44,9 +44,6 @@ const DRIFT: f64 = 0.02;
 /// Without a fault, no request takes this much longer than its wait.
 const HANG: Duration = Duration::from_secs(20);
 
-/// From this cluster version on, a revocation concerns only the clients whose permissions it changes (R10).
-pub const ISOLATION_VERSION: u8 = 10;
-
 #[derive(Debug, Default)]
 pub struct Verdict {
     /// The earliest first. Later violations can follow from earlier ones.
@@ -198,10 +195,6 @@ impl<'a> Checker<'a> {
                 model = Arc::new(next);
             }
         }
-        // An upgrade changes no table, but decides which requests a server admits.
-        if model.cluster_version != entry.cluster_version {
-            Arc::make_mut(&mut model).cluster_version = entry.cluster_version;
-        }
         self.moments.push(Moment { model, entry: entry.clone() });
     }
 
@@ -292,8 +285,7 @@ impl<'a> Checker<'a> {
     fn may_be_revoked(&self, Exchange { request, sent, .. }: &Exchange, received: Instant) -> bool {
         let first = &self.moments[sent.entries];
         let mut window = self.models(sent.entries..=received.entries);
-        first.entry.cluster_version < ISOLATION_VERSION
-            || window.any(|(model, _)| model.permissions(&request.token) != first.model.permissions(&request.token))
+        window.any(|(model, _)| model.permissions(&request.token) != first.model.permissions(&request.token))
     }
 
     /// Whether a later request of a waiting session has prolonged its wait for the same lock.

@@ -325,7 +325,7 @@ impl Model {
                 for (key, _) in keys {
                     self.delay(&delay_name(key), ttl * 1_000);
                     let stays = lasts && self.tables.etcd_keys.get(key).is_some_and(|row| row["lease"] == *id);
-                    if !stays && self.cluster_version >= 11 {
+                    if !stays {
                         self.delay(&taken_name(key), ttl * 1_000);
                     }
                 }

@@ -85,7 +85,6 @@ pub struct Model {
     stamp: Value,
     /// The oldest of etcd's revisions that could be read before the current entry.
     compacted: u64,
-    pub(crate) cluster_version: u8,
     /// The locks that this entry has granted, and those that it has freed and not handed over yet.
     granted: BTreeSet<String>,
     freed: BTreeSet<String>,
@@ -147,7 +146,6 @@ impl Model {
             etcd_revision,
             time,
             compacted,
-            cluster_version: last.cluster_version,
             stamp,
             granted,
             edited,

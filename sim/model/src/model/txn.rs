@@ -69,10 +69,7 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
 }
 
 pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Outcome> {
-    let rights = model
-        .rights(request)
-        .ok()
-        .filter(|_| write.is_restricted || (model.setup.alone && model.cluster_version >= 10));
+    let rights = model.rights(request).ok().filter(|_| write.is_restricted || model.setup.alone);
     let (results, request) = (execute(model, request, rights.as_ref())?, request.clone());
     Ok(Box::new(move |later| Some(shown(&results, later.rights(&request).ok().as_ref()))))
 }
@@ -119,7 +116,7 @@ fn execute(model: &mut Model, request: &Request, rights: Option<&Rights>) -> Ref
         };
         let node = text(&fields["Node"]).to_ascii_lowercase();
         results.extend(rows.into_iter().map(|row| (json!({kind: row}), node.clone())));
-        if deletions == 0 || model.cluster_version < 9 { model.hand_over() } else { Ok(()) }
+        if deletions == 0 { model.hand_over() } else { Ok(()) }
     })?;
     Ok(results)
 }

@@ -1,6 +1,6 @@
 //! The nodes of a script. They run, and their time passes, only while the script waits for something.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::net::{IpAddr, Ipv4Addr};
@@ -58,8 +58,6 @@ pub struct Host {
     pub machine: Arc<Machine>,
     pub world: World,
     pub flags: RefCell<Flags>,
-    /// The newest cluster version that it supports, if it plays an older release.
-    pub version: Cell<Option<u8>>,
     pub store: RefCell<Option<Store>>,
     pub stop: Notify,
     checkpoint: Arc<dyn CheckpointStore>,
@@ -88,10 +86,10 @@ impl Nodes {
             );
             (ip, vec![EVERY_NODE.into(), own])
         };
-        let ((machine, world), (version, store, stop)) = (self.site.machine(ip), Default::default());
+        let ((machine, world), (store, stop)) = (self.site.machine(ip), Default::default());
         let flags = Flags { dev: name == DEV, hcl, ..Flags::default() }.into();
         let checkpoint = Arc::new(MemoryCheckpoint::default());
-        let host = Rc::new(Host { machine, world, flags, version, store, stop, checkpoint });
+        let host = Rc::new(Host { machine, world, flags, store, stop, checkpoint });
         self.hosts.borrow_mut().insert(name.into(), host.clone());
         Ok(host)
     }
@@ -182,9 +180,7 @@ impl Host {
 
     async fn config(&self) -> error::Result<Config> {
         let flags = self.flags.borrow().clone();
-        let mut config = Box::pin(Config::load(&self.world, &flags)).await?;
-        config.supported_version = self.version.get().unwrap_or(config.supported_version);
-        Ok(config)
+        Box::pin(Config::load(&self.world, &flags)).await
     }
 
     /// What the command line does with a node.

@@ -132,7 +132,6 @@ impl Player {
             ("start", [node, settings @ ..]) => {
                 let host = nodes.host(node)?;
                 host.flags.borrow_mut().hcl.extend(settings.iter().map(|it| it.to_string()));
-                host.version.set(named.take("version").map(|version| version.parse()).transpose()?);
                 self.http.target.host = host;
                 nodes.start(node)?;
                 let wait = named.take("wait").map(|seconds| seconds.parse()).transpose()?;

@@ -1,7 +1,6 @@
 //! Agents keep the catalog equal to their services and checks, with the tokens that they have (S1, S4, A4).
 
 use quorate_model::{list, ok, status, text};
-use quorate_node::state::FACTS_VERSION;
 use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
@@ -183,12 +182,6 @@ pub async fn repairs_of_the_catalog(t: &Testbed) -> Checked {
         }
     }
     t.is_at_rest("s1", 70.0).await
-}
-
-/// It does not know the call for the delta of a node.
-pub async fn repairs_at_an_older_server(t: &Testbed) -> Checked {
-    t.set_version("s1", FACTS_VERSION);
-    repairs_of_the_catalog(t).await
 }
 
 /// More rows than one round of syncs or one page of a read has.

@@ -197,7 +197,6 @@ pub async fn move_from_own_certificates(t: &Testbed) -> Checked {
 }
 
 pub async fn moves_that_are_refused(t: &Testbed) -> Checked {
-    t.set_version("s1", 10);
     t.found(&["s1"], &[WAN]).await?;
     let server = t.at("s1");
     let restart = async |settings: &[&str]| {
@@ -208,9 +207,6 @@ pub async fn moves_that_are_refused(t: &Testbed) -> Checked {
     server.refuses(CHANGE, Value::Null, "ACL").await?;
     restart(&[ALLOW]).await?;
     server.refuses(CHANGE, json!({"Enforce": true}), "no join tokens yet").await?;
-    server.refuses(CHANGE, Value::Null, "cluster version 11").await?;
-    t.set_version("s1", 11);
-    restart(&[]).await?;
     server.refuses(CHANGE, Value::Null, "need a gossip key").await?;
     restart(&[KEY]).await?;
     t.join("a1", &[KEY, ALLOW]).await?;

@@ -6,7 +6,6 @@ use futures_util::future::join;
 use quorate_model::{JWT, PUBLIC_KEY, number, ok, status, text};
 use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::managed::{Cluster, READ};
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed, ip};
@@ -304,7 +303,7 @@ pub async fn users_at_a_server_that_lags(t: &Testbed) -> Checked {
 }
 
 /// The request arrives before the server has any entry, and so before it knows the cluster version.
-pub async fn option_of_a_newer_version_at_a_new_server(t: &Testbed) -> Checked {
+pub async fn request_at_a_new_server(t: &Testbed) -> Checked {
     t.found(&["s1"], &[]).await?;
     t.at("s1").put("/v1/kv/f/a", "1".into()).await?;
     t.at("s1").put("/v1/folder/report/f/", json!({"Host": "h", "Revision": 1, "Error": "why"})).await?;
@@ -321,32 +320,16 @@ pub async fn option_of_a_newer_version_at_a_new_server(t: &Testbed) -> Checked {
     t.at("s1").shows("/v1/folder/rollout/f/", json!({"Hosts": []})).await.map(drop)
 }
 
-/// The upgrade ends during the upload, and the server has not heard of that when the last byte arrives.
+/// The token that sends the restore is newer than the backup, and the server has not heard of it yet.
 pub async fn token_of_a_restore_at_a_server_that_lags(t: &Testbed) -> Checked {
-    THREE.iter().for_each(|server| t.set_version(server, 11));
-    t.set_version("s1", 10);
     let cluster = Cluster::with_hosts(t, &THREE[1..]).await?;
-    t.stop("s1").await;
-    cluster.at("s2").soon(30.0, READ, status(200)).await?;
-    let s2_leads = text(&cluster.at("s2").get("/v1/status/leader").await?).contains(&ip("s2").to_string());
-    let (leader, slow) = if s2_leads { ("s2", "s3") } else { ("s3", "s2") };
+    let address = cluster.at("s1").get("/v1/status/leader").await?;
+    let leader = THREE.into_iter().find(|server| address == format!("{}:8300", ip(server))).ok_or("nobody leads")?;
+    let slow = if leader == "s3" { "s2" } else { "s3" };
     let backup = cluster.at(leader).backup().await?;
-    let token = cluster.at(leader).put("/v1/acl/token", json!({"Policies": [{"Name": "global-management"}]})).await?;
-    let (token, length) = (text(&token["SecretID"]), backup.len());
-    let head = format!("PUT /v1/snapshot HTTP/1.0\r\nX-Consul-Token: {token}\r\nContent-Length: {length}\r\n\r\n");
-    let mut upload = t.world.net.connect((ip(slow), 8500).into()).await.unwrap();
-    upload.write_all(&[head.as_bytes(), &backup[..length - 1]].concat()).await.unwrap();
-    t.sleep(0.5).await;
-
     t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
-    t.set_version("s1", 11);
-    t.start("s1", &[]).await?;
-    while cluster.at(leader).get("/v1/operator/cluster?stale").await?["Version"] != 11 {
-        t.sleep(0.05).await;
-    }
-    upload.write_all(&backup[length - 1..]).await.unwrap();
-    let mut response = String::new();
-    upload.read_to_string(&mut response).await.unwrap();
-    ensure!(response.contains(" 200 OK"), "the restore has failed: {response}")?;
+    let token = cluster.at(leader).put("/v1/acl/token", json!({"Policies": [{"Name": "global-management"}]})).await?;
+    let token = text(&token["SecretID"]);
+    t.at(slow).with(token).restore(&backup).await?;
     t.at(leader).with(token).get("/v1/acl/token/self").await.map(drop)
 }

@@ -123,8 +123,7 @@ macro_rules! slow_cases {
 }
 
 cases! {
-    anti_entropy: syncs_with_weak_tokens syncs_without_enforcement repairs_of_the_catalog large_nodes syncs_after_a_cut
-        repairs_at_an_older_server;
+    anti_entropy: syncs_with_weak_tokens syncs_without_enforcement repairs_of_the_catalog large_nodes syncs_after_a_cut;
     automation: init_file_outside_its_time init_file_after_a_rotation clone_without_join_tokens
         empty_tokens_and_token_files host_with_a_wrong_clock hosts_move_to_a_new_cluster cures_for_lost_credentials;
     autopilot: votes_and_removals health_of_servers read_replicas failed_leave commands_beside_a_dead_voter
@@ -148,7 +147,7 @@ cases! {
     in_place: moves_that_are_refused move_with_crashes_and_restores;
     lag: server_that_lags revocations_at_a_server_that_lags server_without_a_leader leases_at_a_server_that_lags
         users_at_a_server_that_lags login_while_its_method_changes renewals_at_a_server_that_lags
-        lookup_after_a_revocation option_of_a_newer_version_at_a_new_server token_of_a_restore_at_a_server_that_lags;
+        lookup_after_a_revocation request_at_a_new_server token_of_a_restore_at_a_server_that_lags;
     leases: lease_at_a_server_that_dies lease_of_a_client_that_dies lease_under_a_new_leader lease_closed_behind_requests
         lease_of_a_deleted_token lease_of_a_token_deleted_in_an_outage lease_without_its_permission lease_after_a_restore
         lease_that_followed_the_backup lease_of_a_lost_cluster lease_after_a_recovery kubernetes_after_a_rebuild;
@@ -162,7 +161,7 @@ cases! {
     revocation: revoked_server_stays_out revoked_leader_leaves_and_returns_with_a_new_token key_of_the_ca_opens_no_port
         revoked_client_loses_its_services_and_gets_no_key revocation_that_would_cost_the_quorum
         hosts_that_missed_new_servers server_that_is_behind_completes_a_lost_quorum revoked_server_takes_over_no_agent
-        roll_begins_with_the_upgrade host_gets_a_deleted_token_again restore_revives_no_token_of_admin_env
+        host_gets_a_deleted_token_again restore_revives_no_token_of_admin_env
         restore_names_earlier_passwords revocations_of_all_servers_at_once refreshed_join_tokens_readmit_nobody
         recovery_from_a_survivor_that_missed_revocations lost_servers_learn_of_a_recovery_that_has_revoked_them;
     federation: first_server_of_a_datacenter_is_lost all_servers_change_while_datacenters_are_apart
@@ -173,7 +172,7 @@ cases! {
     problems: wrong_clocks_are_named a_lost_majority_is_named_until_it_returns
         a_host_that_died_with_the_servers_fails_in_time an_agent_that_starts_first_joins_soon
         only_refusals_of_valid_writes_are_named blocked_locks_are_named_without_a_request
-        a_feature_of_a_newer_version_is_named overload_is_named_if_it_hits_two_clients;
+        overload_is_named_if_it_hits_two_clients;
     members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates pruned_members
         corrected_key server_behind_a_broken_link failed_server_and_a_new_leader failed_host_and_a_new_leader
         recovered_host_behind_a_broken_link late_sync_of_a_server_that_has_left;

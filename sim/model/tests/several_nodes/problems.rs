@@ -83,14 +83,6 @@ pub async fn blocked_locks_are_named_without_a_request(t: &Testbed) -> Checked {
     finds(t, "s1", 60, &[]).await
 }
 
-pub async fn a_feature_of_a_newer_version_is_named(t: &Testbed) -> Checked {
-    t.set_version("s1", 8);
-    t.found(&["s1"], &[]).await?;
-    finds(t, "s1", 1, &[]).await?;
-    t.at("s1").refuses("PUT /v1/kv/a?expire=1h", Value::Null, "upgrade").await?;
-    finds(t, "s1", 1, &["s1 upgrade_unfinished"]).await
-}
-
 pub async fn overload_is_named_if_it_hits_two_clients(t: &Testbed) -> Checked {
     t.set_memory_used("s1", 1);
     t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;

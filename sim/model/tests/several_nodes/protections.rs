@@ -10,21 +10,18 @@ use crate::testbed::Testbed;
 const COPY: &str = r#"replication { prefixes = { "g/" = "dc1" } }"#;
 const CONTENT: &str = "GET /v1/folder/content/g/";
 
-/// `u1` has a copy of the copy of `t1`, which begins at the cluster version before protections.
+/// `u1` has a copy of the copy of `t1`, and the keys become secret after they were copied.
 pub async fn protections_follow_copies(t: &Testbed) -> Checked {
     t.found(&["s1"], &[WAN]).await?;
-    t.set_version("t1", 9);
     t.found(&["t1"], &[COPY]).await?;
     t.found(&["u1"], &[&COPY.replace("dc1", "dc2")]).await?;
     let [source, middle, last] = ["s1", "t1", "u1"].map(|server| t.at(server));
     let secrecy = |flags: [bool; 2]| ok(json!({"Keys": flags.map(|is_secret| json!({"Secret": is_secret}))}));
     last.put("/v1/folder/rule/g/", json!({"Versions": 9})).await?;
-    source.put("/v1/folder/rule/", json!({"Secret": true})).await?;
     source.put("/v1/kv/g/a", "old".into()).await?;
     source.put("/v1/kv/g/b", "old".into()).await?;
     let first = number(&last.soon(15.0, CONTENT, secrecy([false, false])).await?["Revision"]);
-    t.set_version("t1", 10);
-    t.join("t1", &[]).await?;
+    source.put("/v1/folder/rule/", json!({"Secret": true})).await?;
     last.soon(30.0, CONTENT, secrecy([true, true])).await?;
     source.put("/v1/kv/g/b", "new".into()).await?;
 

@@ -244,24 +244,6 @@ pub async fn revoked_server_takes_over_no_agent(t: &Testbed) -> Checked {
     cluster.at("a1").soon(90.0, READ, status(200)).await.map(drop)
 }
 
-pub async fn roll_begins_with_the_upgrade(t: &Testbed) -> Checked {
-    const HOSTS: [&str; 5] = ["s1", "s2", "s3", "s4", "a1"];
-    HOSTS.iter().for_each(|host| t.set_version(host, 10));
-    let cluster = Cluster::with_hosts(t, &HOSTS[1..]).await?;
-    cluster.at("s1").delete("/v1/operator/host/s4").await?;
-    cluster.has_servers("s1", &HOSTS[..4]).await?;
-    for host in HOSTS[..4].iter().rev() {
-        t.set_version(host, 11);
-        t.start(host, &[]).await?;
-        t.sleep(10.0).await;
-        cluster.at("a1").put("/v1/kv/k", "v".into()).await?;
-    }
-    cluster.at("a1").stays(40.0, READ, status(200)).await?;
-    cluster.has_servers("s1", &HOSTS[..3]).await?;
-    cluster.have_forgotten(&["s1", "a1"], "s4").await?;
-    ensure!(!t.read_file("a1", "credentials").await.contains(r#""roll":null"#), "the agent has no roll")
-}
-
 pub async fn host_gets_a_deleted_token_again(t: &Testbed) -> Checked {
     let cluster = Cluster::with_hosts(t, &["a1"]).await?;
     for host in cluster.at("s1").get("/v1/operator/hosts").await?.as_array().unwrap() {

@@ -277,7 +277,6 @@ pub async fn views_change_their_server(t: &Testbed) -> Checked {
 }
 
 pub async fn queries_without_a_view(t: &Testbed) -> Checked {
-    t.set_version("s1", 9);
     start(t, &["s1"], 1).await?;
     let server = t.at("s1");
     let agent = t.at("a1");
@@ -287,8 +286,6 @@ pub async fn queries_without_a_view(t: &Testbed) -> Checked {
         changed.and(ensure!(port(&answer) == new && took < 1.5, "{answer:?} in {took} s"))?;
         has_metric(&agent, "quorate_views", views).await
     };
-    wakes(2, 0.0).await?;
-    t.set_version("s1", 10);
     t.join("s1", &["max_query_time = \"3s\""]).await?;
     after(t, 30.0, wakes(3, 1.0)).await?;
     let (_, took) = watch(&agent, server.index(WEB).await, 60).await;

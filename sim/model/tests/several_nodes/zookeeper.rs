@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures_util::future::join;
 use quorate_model::ok;
-use quorate_node::state::{FACTS_VERSION, ISOLATION_VERSION};
 use quorate_node::zookeeper::client::{Client, Reply};
 use quorate_node::zookeeper::wire::{EVENT, Hello, Writer, opcode};
 use quorate_testkit::machine::Link;
@@ -210,21 +209,16 @@ pub async fn renewals_of_zookeeper(t: &Testbed) -> Checked {
     Ok(())
 }
 
-/// An event does not wait for the next ping, also while the cluster has an older version.
+/// An event does not wait for the next ping.
 pub async fn events_between_pings(t: &Testbed) -> Checked {
-    for version in [FACTS_VERSION, ISOLATION_VERSION] {
-        t.set_version("s1", version);
-        t.found(&["s1"], &[PORT]).await?;
-        let mut watcher = Session::open(t, "s1", None).await?;
-        t.sleep(2.0).await;
-        watcher.expect(0, opcode::GET_DATA, |out| out.bytes("/").flag(true)).await?;
-        t.sleep(1.8).await;
-        Session::open(t, "s1", None).await?.expect(0, opcode::SET_DATA, |out| out.bytes("/").bytes("").int(-1)).await?;
-        let event = t.world.timeout(TIMEOUT / 60, watcher.next()).await.flatten();
-        ensure!(event.is_some(), "at version {version}, an event waits")?;
-        t.destroy("s1").await;
-    }
-    Ok(())
+    t.found(&["s1"], &[PORT]).await?;
+    let mut watcher = Session::open(t, "s1", None).await?;
+    t.sleep(2.0).await;
+    watcher.expect(0, opcode::GET_DATA, |out| out.bytes("/").flag(true)).await?;
+    t.sleep(1.8).await;
+    Session::open(t, "s1", None).await?.expect(0, opcode::SET_DATA, |out| out.bytes("/").bytes("").int(-1)).await?;
+    let event = t.world.timeout(TIMEOUT / 60, watcher.next()).await.flatten();
+    ensure!(event.is_some(), "an event waits")
 }
 
 /// A client sets its watches again before its token and its digest. Their nodes change before, between and after these.

@@ -1,4 +1,4 @@
-//! The scenarios name only what exists.
+//! The scenarios name only what exists, and plan what they say.
 
 use super::*;
 use crate::nemesis::{Host, Planned};
@@ -40,4 +40,16 @@ fn what_goes_wrong_strikes_whom_there_is_while_the_storm_lasts() {
             }
         }
     }
+}
+
+#[test]
+fn two_seeds_in_a_row_upgrade_in_both_orders() {
+    let order = |scenario, seed| {
+        let span = Some(Duration::from_secs(50));
+        let scene = Scene::draw(seed, &Options { scenario: Some(scenario), span, ..Options::of_everything() });
+        let upgrades = scene.draw.plan.iter().filter(|planned| planned.fault.kind == Kind::Upgrade);
+        String::from_iter(upgrades.map(|planned| if planned.fault.place < scene.servers() { 's' } else { 'a' }))
+    };
+    assert_eq!([1, 2].map(|seed| order(&real::UPGRADES, seed)), ["sssa", "asss"]);
+    assert_eq!([1, 2].map(|seed| order(&real::MANAGED_UPGRADES, seed)), ["sssaa", "aasss"]);
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::Method;
 use quorate::api::operator::RaftConfiguration;
-use quorate::state::FACTS_VERSION;
 use quorate_base::probe;
 use serde_json::{Value, json};
 
@@ -22,10 +21,10 @@ pub const TIME: Duration = Duration::from_secs(60);
 const LOCK: &str = "/v1/kv/recovered";
 const SEMAPHORE: Semaphore = Semaphore { prefix: "recovered-pool", limit: 1 };
 
-/// A minority continues with `peers.json`. Returns false if this cluster cannot be recovered: it has too few servers, or old ones.
+/// A minority continues with `peers.json`. Returns false if this cluster has too few servers for that.
 pub async fn recover(calm: &Calm) -> Result<bool, String> {
     let (shared, mut client) = (&calm.shared, calm.client());
-    if shared.setup.founders < 3 || shared.hosts.iter().any(|host| host.is_old()) {
+    if shared.setup.founders < 3 {
         return Ok(false);
     }
     let raft: RaftConfiguration = client.get("/v1/operator/raft/configuration").await?;
@@ -75,10 +74,10 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
 }
 
 /// Rebuilds the cluster from a backup. Sometimes it is lost again, and the same backup must give higher fences (G2).
-pub async fn rebuild(calm: &Calm, backup: Bytes, version: u8) -> Result<(), String> {
+pub async fn rebuild(calm: &Calm, backup: Bytes) -> Result<(), String> {
     let mut client = rebuild_once(calm, backup.clone()).await?;
     // Only the time tells two rebuilds apart.
-    if version >= FACTS_VERSION && calm.shared.machines.clocks_were_right() && client.rng.chance(500) {
+    if calm.shared.machines.clocks_were_right() && client.rng.chance(500) {
         // The first cluster gets further than the second will.
         lock(&mut client).await?;
         let first = lock(&mut client).await?.ok_or("a free lock is not granted")?;

@@ -9,14 +9,12 @@ use crate::workload::{Calm, Client, rows};
 pub struct Table {
     /// Reads its rows. It has a parameter.
     pub path: &'static str,
-    /// The cluster version that it needs.
-    pub version: u8,
     /// The paths and bodies of the `PUT`s that create a row, and that change or delete it.
     pub writes: &'static [(&'static str, &'static str)],
 }
 
-const fn table(path: &'static str, version: u8, writes: &'static [(&'static str, &'static str)]) -> Table {
-    Table { path, version, writes }
+const fn table(path: &'static str, writes: &'static [(&'static str, &'static str)]) -> Table {
+    Table { path, writes }
 }
 
 const MACHINE: &str = r#"{"Node": "backups", "Address": "10.9.8.4", "NodeMeta": {"of": "backups"},
@@ -37,44 +35,37 @@ const ZNODES: [&str; 2] = [
 const TEMPLATED: &str = r#"{"Name": "templated", "TemplatedPolicies": [{"TemplateName": "builtin/dns"}]}"#;
 
 pub static TABLES: &[Table] = &[
-    table("/v1/kv/gen-/?recurse", 0, &[]),
-    table("/v1/kv/backups/?recurse", 0, &[("/v1/kv/backups/a?flags=7", "1"), ("/v1/kv/backups/b", "2")]),
+    table("/v1/kv/gen-/?recurse", &[]),
+    table("/v1/kv/backups/?recurse", &[("/v1/kv/backups/a?flags=7", "1"), ("/v1/kv/backups/b", "2")]),
     table(
         "/v1/catalog/service/backups?consistent",
-        0,
         &[("/v1/catalog/register", MACHINE), ("/v1/catalog/deregister", r#"{"Node": "backups"}"#)],
     ),
-    table("/v1/health/node/backups?consistent", 0, &[]),
-    table("/v1/coordinate/node/backups?consistent", 0, &[("/v1/coordinate/update", COORDINATE)]),
-    table("/v1/query?consistent", 0, &[]),
+    table("/v1/health/node/backups?consistent", &[]),
+    table("/v1/coordinate/node/backups?consistent", &[("/v1/coordinate/update", COORDINATE)]),
+    table("/v1/query?consistent", &[]),
     table(
         "/v1/operator/autopilot/configuration?consistent",
-        0,
         &[
             ("/v1/operator/autopilot/configuration", AUTOPILOT[0]),
             ("/v1/operator/autopilot/configuration", AUTOPILOT[1]),
         ],
     ),
-    table("/v1/agent/connect/ca/roots?consistent", 0, &[]),
-    table("/v1/config/service-defaults?consistent", 8, &[]),
-    table("/v1/config/service-intentions?consistent", 8, &[]),
-    table(
-        "/v1/etcd/keys?consistent&key=backups",
-        8,
-        &[("/v1/etcd/import", IMPORTS[0]), ("/v1/etcd/import", IMPORTS[1])],
-    ),
+    table("/v1/agent/connect/ca/roots?consistent", &[]),
+    table("/v1/config/service-defaults?consistent", &[]),
+    table("/v1/config/service-intentions?consistent", &[]),
+    table("/v1/etcd/keys?consistent&key=backups", &[("/v1/etcd/import", IMPORTS[0]), ("/v1/etcd/import", IMPORTS[1])]),
     table(
         "/v1/zookeeper/nodes?consistent&path=/backups",
-        9,
         &[("/v1/zookeeper/import", ZNODES[0]), ("/v1/zookeeper/import", ZNODES[1])],
     ),
-    table("/v1/folder/rules?consistent", 9, &[]),
-    table("/v1/acl/policies?consistent", 0, &[]),
-    table("/v1/acl/roles?consistent", 0, &[]),
-    table("/v1/acl/role/name/templated?consistent", 8, &[("/v1/acl/role", TEMPLATED)]),
-    table("/v1/acl/tokens?consistent", 0, &[]),
-    table("/v1/acl/auth-methods?consistent", 8, &[]),
-    table("/v1/acl/binding-rules?consistent", 8, &[]),
+    table("/v1/folder/rules?consistent", &[]),
+    table("/v1/acl/policies?consistent", &[]),
+    table("/v1/acl/roles?consistent", &[]),
+    table("/v1/acl/role/name/templated?consistent", &[("/v1/acl/role", TEMPLATED)]),
+    table("/v1/acl/tokens?consistent", &[]),
+    table("/v1/acl/auth-methods?consistent", &[]),
+    table("/v1/acl/binding-rules?consistent", &[]),
 ];
 
 impl Table {

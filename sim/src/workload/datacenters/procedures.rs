@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::Method;
-use quorate::state::FACTS_VERSION;
 use quorate_base::probe;
 use serde_json::{Value, json};
 
@@ -83,8 +82,7 @@ impl Operator<'_> {
     pub async fn run(&self, procedures: Procedures) -> Result<(), String> {
         let promotion = procedures.promotion && self.calm.shared.setup.access;
         let restricts = procedures.restriction && self.calm.shared.setup.access;
-        if (!promotion && !restricts && procedures.lost.is_none()) || self.client(HOME).version().await? < FACTS_VERSION
-        {
+        if !promotion && !restricts && procedures.lost.is_none() {
             return Ok(());
         }
         // They would see an empty cluster.

@@ -27,8 +27,6 @@ use crate::workload::{About, Calm, Client, Workload};
 pub const NAME: &str = "imports";
 /// One for each protocol.
 pub const CLIENTS: u32 = 2;
-/// The first cluster version that undoes all of a cancelled import.
-const VERSION: u8 = 11;
 
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
@@ -61,17 +59,13 @@ impl Workload for Imports {
         "one imports keys, and one nodes".into()
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
-        setup.old_servers == 0
-    }
-
     fn configure(&self, setup: &mut Setup) {
         setup.etcd = true;
         setup.zookeeper = true;
     }
 
     async fn play(&self, mut client: Client) {
-        client.await_version(VERSION).await;
+        client.await_cluster().await;
         let mut number = 0;
         while client.goes_on() {
             number += 1;

@@ -72,10 +72,6 @@ impl Workload for EtcdLocks {
         "one observes, and the others contend".into()
     }
 
-    fn fits(&self, setup: &Setup) -> bool {
-        setup.old_servers == 0
-    }
-
     fn configure(&self, setup: &mut Setup) {
         setup.etcd = true;
     }

@@ -49,7 +49,7 @@ impl Workload for EtcdUsers {
     }
 
     fn fits(&self, setup: &Setup) -> bool {
-        setup.access && setup.old_servers == 0
+        setup.access
     }
 
     fn configure(&self, setup: &mut Setup) {

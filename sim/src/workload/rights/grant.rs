@@ -1,7 +1,6 @@
 //! A token that gets a permission in a drawn way, and loses it in any of the ways that this allows.
 
 use hyper::Method;
-use quorate::state::SETTINGS_VERSION;
 use quorate_model::{JWT, PUBLIC_KEY, text};
 use serde_json::{Value, json};
 
@@ -40,7 +39,7 @@ impl Grant {
             let role = keeper.put("/v1/acl/role", json!({"Name": name, "Policies": [{"Name": name}]})).await?;
             grant.depend_on("role", &role["ID"], &[json!({"Name": name})]);
         }
-        let token = if keeper.rng.chance(400) && keeper.version().await? >= SETTINGS_VERSION {
+        let token = if keeper.rng.chance(400) {
             let config = json!({"JWTValidationPubKeys": [PUBLIC_KEY]});
             keeper.put("/v1/acl/auth-method", json!({"Name": name, "Type": "jwt", "Config": config})).await?;
             keeper.put("/v1/acl/binding-rule", json!({"AuthMethod": name, "BindType": kind, "BindName": name})).await?;

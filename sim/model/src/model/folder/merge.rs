@@ -39,7 +39,7 @@ impl Model {
 
     /// The bases that a new draft stores.
     pub(super) fn bases(&self, change: &Value) -> Value {
-        let written = edits(change).filter(|(_, row)| !row.is_null() && self.cluster_version >= 10);
+        let written = edits(change).filter(|(_, row)| !row.is_null());
         written.map(|(key, _)| (key, self.published(key))).collect()
     }
 

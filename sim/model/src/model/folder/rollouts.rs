@@ -10,8 +10,6 @@ use crate::model::rights::Level;
 use crate::model::{Model, Past, Rights, rows};
 use crate::request::{Request, number, text};
 
-/// The cluster version from which on rollouts remember hosts.
-const REMEMBERS: u8 = 10;
 const OPT_IN: &str = "Meta.QuorateCanary == yes and ";
 
 /// By folder and name, each with its state. `None` where the manual allows several.
@@ -44,6 +42,11 @@ fn names(draft: &Value, host: &str) -> bool {
     text(&draft["Canary"]).ends_with(&format!("Host == {host:?}"))
 }
 
+/// Whether a filter can give a draft to hosts that have not asked for it.
+pub(super) fn is_unlimited(filter: &str) -> bool {
+    !filter.is_empty() && !filter.starts_with(OPT_IN)
+}
+
 impl Model {
     /// Stores a report, or ends it.
     pub(super) fn set_report(&mut self, key: &str, report: Option<&Value>) {
@@ -51,7 +54,7 @@ impl Model {
         let folders = &mut self.tables.folders;
         let old = folders.reports.remove(key);
         folders.reports.extend(report.map(|report| (key.into(), report.clone().into())));
-        if self.cluster_version < REMEMBERS || old.as_deref() == report {
+        if old.as_deref() == report {
             return;
         }
         let mut row = report.or(old.as_deref()).cloned().unwrap_or_default();
@@ -87,11 +90,6 @@ impl Model {
         };
         let drafts = rows(&self.tables.folders.drafts).filter(|draft| affects(draft, &request.name)).filter(selects);
         drafts.max_by_key(|draft| number(&draft["Revision"])).unwrap_or(&Value::Null)
-    }
-
-    /// Whether a filter can give a draft to hosts that have not asked for it.
-    pub(super) fn is_unlimited(&self, filter: &str) -> bool {
-        !filter.is_empty() && (!filter.starts_with(OPT_IN) || self.cluster_version < REMEMBERS)
     }
 
     pub(super) fn check_canaries(&self, request: &Request, draft: &Value) -> Refusable<()> {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
+use super::rollouts::is_unlimited;
 use crate::expected::{Expected, Refusable, at_least, ok, require, status};
 use crate::log::Write;
 use crate::model::rights::{Level, prefix_end};
@@ -49,11 +50,6 @@ impl Model {
         rule["Versions"] = self.versions_kept(prefix).into();
         ["Secret", "Review"].into_iter().for_each(|setting| rule[setting] = self.has_setting(prefix, setting).into());
         rule
-    }
-
-    /// Whether a request publishes its draft also if the folder has changed.
-    fn merges(&self, request: &Request) -> bool {
-        request.has("merge") && self.cluster_version >= 10
     }
 
     /// The generator approves no merged value, so every key that has diverged stops a draft.
@@ -208,15 +204,14 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()>
     match (request.method, kind(request)) {
         (_, "rule") => {
             rights.demand("operator", "", Level::Write)?;
-            rights.demand_range("key", (prefix, &prefix_end(prefix)), Level::Write)?;
-            require(request.body["Inherit"] != true || model.cluster_version >= 10, 400)
+            rights.demand_range("key", (prefix, &prefix_end(prefix)), Level::Write)
         }
         (_, "report") => rights.demand("key", prefix, Level::Read),
         ("DELETE", _) => authorize(draft),
         (_, "draft") => {
             authorize(draft)?;
             model.check_canaries(request, draft)?;
-            if model.merges(request) && draft["Revision"].as_u64() == request.number("revision") {
+            if request.has("merge") && draft["Revision"].as_u64() == request.number("revision") {
                 model.refuse_diverged(draft)?;
             }
             validate(model, draft)
@@ -224,7 +219,7 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()>
         _ => {
             let mut allowed = authorize(&request.body).and(if draft.is_null() { Ok(()) } else { authorize(draft) });
             let mut rules = under(&model.tables.folders.rules, prefix).map(|(_, rule)| rule).chain(model.rules(prefix));
-            if model.is_unlimited(text(&request.body["Canary"])) && rules.any(|rule| rule["Review"] == true) {
+            if is_unlimited(text(&request.body["Canary"])) && rules.any(|rule| rule["Review"] == true) {
                 allowed = allowed.and(rights.demand("operator", "", Level::Write));
             }
             // A push in parts ends with the first part that is refused.
@@ -272,12 +267,10 @@ fn set_rule(model: &mut Model, request: &Request) {
     folders.rules.remove(prefix);
     folders.rules.extend(rule.map(|rule| (prefix.clone(), rule.clone().into())));
     folders.ruled = model.revision;
-    if model.cluster_version >= 10 {
-        let mut change = model.stamp.clone();
-        change["Revision"] = model.revision.into();
-        change["Rule"] = json!({"Prefix": prefix});
-        folders.rule_log.insert(model.revision, change.into());
-    }
+    let mut change = model.stamp.clone();
+    change["Revision"] = model.revision.into();
+    change["Rule"] = json!({"Prefix": prefix});
+    folders.rule_log.insert(model.revision, change.into());
     Vec::from_iter(folders.versions.keys().cloned()).iter().for_each(|key| model.trim_versions(key));
     for key in Vec::from_iter(model.tables.keys.keys().cloned()) {
         if !model.tables.folders.versions.contains_key(&key) {
