@@ -210,15 +210,6 @@ fn only_one_module_refuses_for_load() {
     assert_eq!(Vec::from_iter(all.filter(makes_one).map(|(file, _)| file)), ["crates/cluster/src/busy.rs"]);
 }
 
-/// A server that lags has an old version, and would drop what a newer one allows.
-#[test]
-fn handlers_let_the_leader_confirm_an_old_cluster_version() {
-    let handlers = files("crates/node/src/http/v1", ".rs");
-    let forbidden = ["here(State::cluster_version)", "here(|state| state.cluster_version()"].map(String::from);
-    assert!(handlers.len() > 20);
-    assert_eq!(mentions(handlers, &forbidden), [""; 0], "use `ServerCall::version_for`");
-}
-
 #[test]
 fn every_index_counts_its_visits() {
     for (file, text) in product_files() {

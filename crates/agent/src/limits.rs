@@ -410,8 +410,6 @@ pub(crate) const REPLICA_PIPELINE: usize = 64;
 /// How often a server asks a replica's source datacenter for its newest change, to confirm that the replica is current.
 /// The source checks as often that it has a leader.
 pub(crate) const REPLICA_CHECK: Duration = Duration::from_secs(1);
-/// How often a replica asks whether it and its source have been upgraded.
-pub(crate) const REPLICA_UPGRADE_CHECK: Duration = Duration::from_secs(10);
 /// Replicated tokens are trusted for at least this long after the source has confirmed them, even if `acl.token_ttl` is
 /// shorter.
 pub(crate) const REPLICA_TTL_MIN: Duration = Duration::from_secs(3);

@@ -14,9 +14,9 @@ use crate::backoff::Backoff;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::table::StreamType;
+use crate::state::State;
 use crate::state::folder::Protection;
-use crate::state::replica::{Cursor, Dataset, Item, Position, ReplicaChange, Staged, Update};
-use crate::state::{FACTS_VERSION, State};
+use crate::state::replica::{Cursor, Dataset, Position, ReplicaChange, Staged, Update};
 use crate::store::ReadOptions;
 use crate::world::FaultPoint;
 
@@ -111,13 +111,9 @@ impl Replica {
         };
         drop(state);
         let mut offer = self.accept(self.ask().await??)?;
-        let extended = self.is_extended().await?;
-        let protections = if extended { protections } else { 0 };
-        let mut upgraded = Box::pin(self.upgraded());
         let (outgoing, mut incoming) = self.link().await?.open_stream(StreamType::Replica).await?;
-        let describe = offer.description.is_some() && self.node.store.here(State::cluster_version) >= FACTS_VERSION;
         let subscription = self.subscription(cursor.position.filter(|_| resumes));
-        send(&outgoing, &Subscription { describe, extended, protections, ..subscription }).await?;
+        send(&outgoing, &Subscription { protections, ..subscription }).await?;
         // Batches do not wait for each other, so that a replica can take as many writes as its source.
         let mut proposed = FuturesOrdered::new();
         let mut batch = Vec::new();
@@ -129,7 +125,6 @@ impl Replica {
                     self.advanced(attempt);
                     continue;
                 }
-                () = &mut upgraded, if !extended => return Err(Error::Retry("both datacenters are upgraded".into())),
                 message = receive(&mut incoming), if proposed.len() < limits::REPLICA_PIPELINE => message?,
             };
             let (updates, end) = match message {
@@ -160,9 +155,7 @@ impl Replica {
             if complete || large {
                 while proposed.next().await.transpose()?.is_some() {}
                 debug_assert!(proposed.is_empty(), "D3: a large batch overtakes earlier ones");
-                let mut updates = if complete { self.differences(updates).await? } else { updates };
-                // A server of an earlier release sends no protections, which does not end them.
-                updates.retain(|update| extended || !matches!(update, Update::Delete(Item::Protection(_))));
+                let updates = if complete { self.differences(updates).await? } else { updates };
                 self.apply(cursor, position, updates).await?;
                 if complete {
                     self.store_lineage(&offer).await?;
@@ -175,19 +168,9 @@ impl Replica {
         }
     }
 
-    /// Returns when a new stream would be an extended one.
-    async fn upgraded(&self) {
-        loop {
-            self.node.store.world().sleep(limits::REPLICA_UPGRADE_CHECK).await;
-            if matches!(self.is_extended().await, Ok(true)) {
-                return;
-            }
-        }
-    }
-
     /// A digest replaces a secret only if the operator wants digests, and the source has the secret.
     fn keep_secrets(&self, offer: &Offer, updates: &mut [Update]) {
-        let is_only_copy = offer.description.as_ref().is_some_and(|description| description.lacks_secrets);
+        let is_only_copy = offer.description.lacks_secrets;
         if self.dataset == Dataset::Acl && (!self.source.hashed || is_only_copy) {
             self.node.store.here(|state| updates.iter_mut().for_each(|update| state.keep_secret(update)));
         }

@@ -16,7 +16,7 @@ pub(super) struct Offer {
     pub position: Position,
     /// [`State::acl_origin`] of the source.
     pub origin: Option<u64>,
-    pub description: Option<Description>,
+    pub description: Description,
 }
 
 /// A datacenter, and the id of its cluster.
@@ -41,17 +41,13 @@ pub(super) fn owner<'a>(state: &'a State, dataset: &Dataset) -> Option<&'a str> 
 }
 
 impl Offer {
-    pub fn lineage(&self, source: &Source) -> Lineage {
-        self.description.as_ref().map_or_else(|| Lineage(vec![self.cluster(source)]), |it| it.lineage.clone())
-    }
-
     fn cluster(&self, source: &Source) -> Ancestor {
         Ancestor { datacenter: source.datacenter.clone(), id: self.position.cluster }
     }
 
     /// Whether the source has continued these data: it has them from a backup, a recovery or a copy.
     fn descends_from(&self, source: &Source, Lineage(own): &Lineage) -> bool {
-        let mut theirs = self.lineage(source).0.into_iter().chain([self.cluster(source)]);
+        let mut theirs = self.description.lineage.0.iter().cloned().chain([self.cluster(source)]);
         own.last().is_some_and(|own| theirs.any(|it| it.datacenter == own.datacenter && is_same_data(it.id, own.id)))
     }
 
@@ -62,7 +58,7 @@ impl Offer {
     pub fn check(&self, state: &State, dataset: &Dataset, source: &Source, here: Here<'_>) -> Result<()> {
         let (row, name) = (state.replicas().get(dataset), &source.datacenter);
         let position = row.filter(|row| row.source.datacenter == *name).and_then(|row| row.cursor.position);
-        if self.lineage(source).0.last().is_some_and(|owner| owner.datacenter == here.0) && state.has_own(dataset) {
+        if self.description.lineage.0.last().is_some_and(|owner| owner.datacenter == here.0) && state.has_own(dataset) {
             return Err(Error::Operator(format!(
                 "{name} has only a copy of those here: correct this server's configuration"
             )));
@@ -80,28 +76,25 @@ impl Offer {
         {
             return Ok(());
         }
-        let why = match (row, position, &self.description) {
-            (None, ..) if owner(state, dataset) == Some(here.0) => {
+        let why = match (row, position) {
+            (None, _) if owner(state, dataset) == Some(here.0) => {
                 return Err(Error::Operator(format!(
                     "this datacenter has its own since it was promoted. To keep them, {}. To lose them, save a backup, \
                      and restart with replication.overwrite",
                     dataset.how_to_end()
                 )));
             }
-            (None, ..) => return state.check_replica(dataset, false),
-            (_, Some(own), _) => {
+            (None, _) => return state.check_replica(dataset, false),
+            (_, Some(own)) => {
                 format!("{name} is now the cluster {}, and the copy is from {}", self.position.cluster, own.cluster)
             }
-            (_, None, Some(description)) if description.is_empty => {
+            (_, None) if self.description.is_empty => {
                 format!("{name} has none, and this datacenter has some")
             }
-            // A source of an earlier release cannot show that it was promoted.
-            (_, None, description)
-                if owner(state, dataset).is_some_and(|owner| description.is_some() || owner == name) =>
-            {
+            (_, None) if owner(state, dataset).is_some() => {
                 format!("those of {name} do not descend from the copy here")
             }
-            (_, None, _) => return Ok(()),
+            (_, None) => return Ok(()),
         };
         probe!("a replica refuses a source that would erase it");
         Err(Error::Operator(format!(
@@ -162,7 +155,7 @@ mod tests {
             ("a copy of this one", 1, &[("dc1", 1), ("dc2", 5)], [false, false, false]),
             ("promoted after this one", 1, &[("dc1", 1), ("dc2", 5), ("dc1", 6)], [true, true, true]),
         ] {
-            let description = Some(Description { lineage: lineage(ancestors), is_empty: false, lacks_secrets: false });
+            let description = Description { lineage: lineage(ancestors), is_empty: false, lacks_secrets: false };
             let offer = Offer { position: Position { cluster: id(cluster), index: 9 }, origin: None, description };
             let follows = |state| offer.check(state, &dataset, &source, ("dc2", id(2))).is_ok();
             assert_eq!([&copy, &restored, &promoted].map(follows), expected, "{what}");

@@ -19,10 +19,10 @@ pub(super) struct Subscription {
     pub token: Secret,
     /// What the replica has.
     pub position: Option<Position>,
-    /// Whether the replica can read [`Newest::Described`]. In a stream: whether all its servers end tokens by the clock.
+    /// Whether all servers of the replica end tokens by the clock. Only 0.5.0 says no, below cluster version 9.
     #[serde(default)]
     pub describe: bool,
-    /// Whether the replica can store the records of cluster version 10.
+    /// Whether it can store protections and identities. Only 0.5.0 says no, below cluster version 10.
     #[serde(default)]
     pub extended: bool,
     /// The digest of the protections that it has at its position.
@@ -51,21 +51,19 @@ pub(super) struct SourcePosition;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Newest {
-    At {
-        position: Position,
-        /// [`State::acl_origin`](crate::state::State::acl_origin) of the source.
-        origin: Option<u64>,
-    },
+    /// Never sent. It keeps the numbers of the others.
+    Reserved,
     /// The reason why an operator must act first.
     Refused(String),
     Described {
         position: Position,
+        /// [`State::acl_origin`](crate::state::State::acl_origin) of the source.
         origin: Option<u64>,
         description: Description,
     },
 }
 
-/// What a source says about a dataset. Earlier releases do not.
+/// What a source says about a dataset.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Description {
     pub lineage: Lineage,
@@ -84,7 +82,7 @@ impl TypedCall for SourcePosition {
 impl Stored for Subscription {
     const NAME: &'static str = "subscription of a replica";
     const VERSION: u8 = 3;
-    const OLDEST: u8 = 1;
+    // 0.5.0 writes the oldest version that holds the value.
     const GROWN: &'static [Grown] =
         &[Grown { name: "Subscription", until: 1, fields: 4 }, Grown { name: "Subscription", until: 2, fields: 5 }];
 }

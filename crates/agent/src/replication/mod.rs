@@ -23,7 +23,7 @@ use crate::forward::{Forwarder, Retry};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::replica::{self, Dataset, Position, ReplicaChange, ReplicaRow};
-use crate::state::{AclMode, Command, FACTS_VERSION, Reply};
+use crate::state::{AclMode, Command, Reply};
 use crate::store::Store;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::tokens::Tokens;
@@ -177,44 +177,19 @@ impl Replica {
             hashed: self.source.hashed,
             token,
             position,
-            describe: false,
-            extended: false,
+            describe: true,
+            extended: true,
             protections: 0,
         }
     }
 
     /// Asks the source for its newest change. The inner error is its refusal.
     async fn ask(&self) -> Result<Result<Offer>> {
-        let link = self.link().await?;
-        let ask = async |describe| {
-            let subscription = Subscription { describe, ..self.subscription(None) };
-            link.invoke::<SourcePosition>(&subscription, limits::REPLICA_CATCH_UP, Retry::EachServerOnce).await
-        };
-        let newest = match ask(true).await {
-            // A source of an earlier release cannot read that.
-            Err(Error::Request(_)) => ask(false).await?,
-            newest => newest?,
-        };
-        Ok(match newest {
-            Newest::At { position, origin } => Ok(Offer { position, origin, description: None }),
-            Newest::Described { position, origin, description } => {
-                Ok(Offer { position, origin, description: Some(description) })
-            }
-            Newest::Refused(why) => Err(Error::Operator(why)),
-        })
-    }
-
-    /// Whether both datacenters know the records of cluster version 10.
-    async fn is_extended(&self) -> Result<bool> {
-        if self.node.store.here(crate::state::State::cluster_version) < crate::state::MERGE_VERSION {
-            return Ok(false);
-        }
-        let probe = Subscription { extended: true, ..self.subscription(None) };
-        match self.link().await?.invoke::<SourcePosition>(&probe, limits::REPLICA_CATCH_UP, Retry::EachServerOnce).await
-        {
-            // A source of an earlier release cannot read that.
-            Err(Error::Request(_)) => Ok(false),
-            response => response.map(|_| true),
+        let (link, subscription) = (self.link().await?, self.subscription(None));
+        match link.invoke::<SourcePosition>(&subscription, limits::REPLICA_CATCH_UP, Retry::EachServerOnce).await? {
+            Newest::Described { position, origin, description } => Ok(Ok(Offer { position, origin, description })),
+            Newest::Refused(why) => Ok(Err(Error::Operator(why))),
+            Newest::Reserved => Err(Error::Bug("the source has not described its data".into())),
         }
     }
 
@@ -230,10 +205,10 @@ impl Replica {
 
     /// Stores whose data the copy is, once it is complete.
     async fn store_lineage(&self, offer: &Offer) -> Result<()> {
-        let lineage = offer.lineage(&self.source);
+        let lineage = offer.description.lineage.clone();
         let is_due = self.node.store.here(|state| {
             let known = state.replicas().lineage(&self.dataset).and_then(|own| own.0.last());
-            state.cluster_version() >= FACTS_VERSION && known != lineage.0.last()
+            known != lineage.0.last()
         });
         if is_due {
             self.node
@@ -299,7 +274,7 @@ impl Supervisor {
             store.here(|state| {
                 // Without access control, the copy of the tokens ends with the replication token.
                 let has_token = !self.node.tokens.get(Purpose::Replication).is_empty();
-                let is_on = self.has_acl || state.acl_mode() > AclMode::Off || state.cluster_version() < FACTS_VERSION;
+                let is_on = self.has_acl || state.acl_mode() > AclMode::Off || !state.is_current();
                 for row in state.replicas().iter().filter(|row| is_on || has_token || row.dataset != Dataset::Acl) {
                     wanted.entry(row.dataset.clone()).or_insert_with(|| Some(row.source.clone()));
                 }

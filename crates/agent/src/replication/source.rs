@@ -79,9 +79,6 @@ impl Source {
             Dataset::Prefix(prefix) => state.kv().prefix_index(prefix.as_bytes()),
         };
         let (position, origin, dataset) = (self.at(index)?, state.acl_origin(), &subscription.dataset);
-        if !subscription.describe {
-            return SourcePosition::encode_response(&Newest::At { position, origin });
-        }
         let description = Description {
             lineage: lineage::of(&state, dataset, (&self.store.identity().datacenter, position.cluster)),
             is_empty: !state.has_own(dataset),

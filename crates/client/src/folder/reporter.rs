@@ -8,7 +8,7 @@ use crate::error::Result;
 use crate::http::{Http, Request};
 use crate::path::Path;
 
-/// Reports on a folder for one process. A cluster of an older version ignores the instance.
+/// Reports on a folder for one process.
 pub struct Reporter {
     instance: u64,
     /// The instance of the host's last accepted report.

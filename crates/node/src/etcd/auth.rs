@@ -17,7 +17,6 @@ use super::status::{self, Code, Status};
 use crate::limits;
 use crate::secret::Secret;
 use crate::serve::Passwords;
-use crate::state::cluster::LOGINS_VERSION;
 use crate::state::cursor::{Cursor, role_names, user_names};
 use crate::state::etcd::{End, KeyRange};
 use crate::state::refusal::Refusal;
@@ -102,20 +101,12 @@ pub(super) async fn disable(call: &Call, _: Empty) -> Result<HeaderOnly, Status>
         return Err(WriteError::<EtcdError>::Refused(Refusal::AuthenticationRequired).into());
     }
     let salt = call.service.world.entropy.uuid();
-    write(call, if has_logins_version(call).await { Change::DisableAndLogOut(salt) } else { Change::Disable }).await
-}
-
-/// This server may not have heard of the newest version yet.
-async fn has_logins_version(call: &Call) -> bool {
-    let is_reached = || call.service.store().here(State::cluster_version) >= LOGINS_VERSION;
-    is_reached() || (call.service.keys.authorized().catch_up().await && is_reached())
+    write(call, Change::DisableAndLogOut(salt)).await
 }
 
 pub(super) async fn add_user(call: &Call, request: UserAddRequest) -> Result<HeaderOnly, Status> {
     let password = match request.options {
-        Some(options) if options.no_password => {
-            has_logins_version(call).await.then(|| with_new_secret(call, Secret(NO_PASSWORD.into())))
-        }
+        Some(options) if options.no_password => Some(with_new_secret(call, Secret(NO_PASSWORD.into()))),
         _ => stored_password(call, request.password, &request.hashed_password).await?,
     };
     write(call, Change::AddUser { user: request.name, id: call.service.world.entropy.uuid(), password }).await

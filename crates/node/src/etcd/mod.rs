@@ -53,7 +53,7 @@ use crate::serve::{
     self, Acceptor, Capacity, CertificateTokens, ImplicitToken, Logins, Passwords, Port, Ports, Protocol, Reload, Tls,
     certificates,
 };
-use crate::state::{SETTINGS_VERSION, State};
+use crate::state::State;
 use crate::store::authorized::DenialReporter;
 use crate::store::etcd::EtcdStore;
 use crate::store::etcd::writer::EtcdWriter;
@@ -324,10 +324,10 @@ impl Service {
         self.keys.authorized().unchecked()
     }
 
-    /// Whether the other servers list another URL for this one than it has. An old cluster version stores no URLs.
+    /// Whether the other servers list another URL for this one than it has.
     fn has_moved(&self, state: &State) -> bool {
         let listed = state.etcd().endpoint(self.store().identity().id);
-        state.cluster_version() >= SETTINGS_VERSION && listed != self.url.as_deref()
+        state.is_current() && listed != self.url.as_deref()
     }
 
     /// The header of an answer that has this revision.

@@ -5,8 +5,8 @@ use tokio::sync::watch;
 use super::{Health, Service};
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::state::etcd::{Change, KeySpace};
-use crate::state::{Command, ISOLATION_VERSION, SETTINGS_VERSION, State};
+use crate::state::etcd::Change;
+use crate::state::{Command, State};
 use crate::world::retry::Retry;
 
 pub(super) struct Settings {
@@ -17,10 +17,7 @@ pub(super) struct Settings {
 impl Settings {
     /// The change that gives the history its configured size, if it has another.
     fn history_change(&self, state: &State) -> Option<Change> {
-        let bytes = match self.history_bytes {
-            KeySpace::HISTORY_WITHIN_QUOTA if state.cluster_version() < ISOLATION_VERSION => limits::ETCD_HISTORY_BYTES,
-            bytes => bytes,
-        };
+        let bytes = self.history_bytes;
         (state.etcd().history().bounds().bytes != bytes).then_some(Change::KeepHistory(bytes))
     }
 }
@@ -55,7 +52,7 @@ async fn publish(service: &Service, settings: Option<&Settings>) {
     let store = service.store();
     let server = store.identity().id;
     let missing = |state: &State| {
-        if state.cluster_version() < SETTINGS_VERSION {
+        if !state.is_current() {
             return [None, None];
         }
         let history = settings.filter(|_| store.leads()).and_then(|own| own.history_change(state));

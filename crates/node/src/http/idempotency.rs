@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use super::server::reply::Failure;
 use super::{Call, ServerCall, extract};
-use crate::state::{ISOLATION_VERSION, IdempotencyKey, RequestId};
+use crate::state::{IdempotencyKey, RequestId};
 
 /// Parameters that do not change what a write does, so a retry may have other values.
 const INCIDENTAL: [&[u8]; 8] =
@@ -45,13 +45,9 @@ impl ServerCall {
 
     /// The id for a row that the request creates. A repeated request gets the same one, also at another server. The id of
     /// a row is public, so it must not reveal the request id.
-    pub(super) async fn new_id(&self) -> Result<Uuid, Failure> {
+    pub(super) fn new_id(&self) -> Result<Uuid, Failure> {
         let Some(key) = self.request_id()? else { return Ok(self.edge.world.entropy.uuid()) };
         let RequestId { incarnation, sequence, .. } = key.id;
-        // An older server can get the retry.
-        if self.version_for(ISOLATION_VERSION).await? < ISOLATION_VERSION {
-            return Ok(Uuid::from_u128(incarnation.as_u128() ^ u128::from(sequence)));
-        }
         let digest = Sha256::new_with_prefix(incarnation).chain_update(sequence.to_be_bytes()).finalize();
         Ok(uuid::Builder::from_random_bytes(std::array::from_fn(|at| digest[at])).into_uuid())
     }

@@ -70,17 +70,6 @@ impl ServerCall {
         self.store.glance(&self.caller, options, evaluate)
     }
 
-    /// The cluster version, for a handler that does something else below `needed`. This server may lag, so only the leader
-    /// can confirm a lower one.
-    pub(super) async fn version_for(&self, needed: u8) -> Result<u8, Failure> {
-        let store = self.store.unchecked();
-        let known = store.here(State::cluster_version);
-        if known >= needed {
-            return Ok(known);
-        }
-        Ok(Box::pin(store.glance(&ReadOptions::default(), State::cluster_version)).await?.value.unwrap_or(known))
-    }
-
     /// Answers a read of one small value, which can be refused. All its scopes have one subject.
     pub(super) async fn answer_checked<T: serde::Serialize>(
         &self,

@@ -13,7 +13,7 @@ use crate::leader::authority;
 use crate::limits;
 use crate::state::config::ConfigChange;
 use crate::state::replica::Dataset;
-use crate::state::{Command, SETTINGS_VERSION, State};
+use crate::state::{Command, State};
 use crate::store::{ReadOptions, Store};
 use crate::world::retry::Retry;
 
@@ -31,8 +31,7 @@ async fn bootstrap(store: Store, mesh: Mesh) {
     loop {
         // A promotion ends the copy a moment after the election.
         let is_writable = |state: &State| {
-            state.cluster_version() >= SETTINGS_VERSION
-                && (mesh.bootstrap.is_empty() || state.replicas().get(&Dataset::Config).is_none())
+            state.is_current() && (mesh.bootstrap.is_empty() || state.replicas().get(&Dataset::Config).is_none())
         };
         let leads = store.figures().raft.leads && store.here(is_writable);
         let outcome = if leads && !is_done { write_missing(&store, &mesh).await } else { Ok(()) };

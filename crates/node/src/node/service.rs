@@ -192,14 +192,14 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::state::FACTS_VERSION;
+    use crate::state::STATE_FORMAT;
     use crate::world::real;
 
     #[test]
     fn a_server_that_is_starting_sends_a_write_elsewhere() {
         let test = |world: World| async move {
             let [own, agent] = [1, 2].map(|id| rpc::Identity::new(Uuid::from_u128(id)));
-            let service = Arc::new(Service::new(&world, FACTS_VERSION));
+            let service = Arc::new(Service::new(&world, STATE_FORMAT));
             let server = rpc::serve(&world, "127.0.0.1:0".parse().unwrap(), &own, service).await.unwrap();
             let client = rpc::Client::new(&world, &agent, server.addr, None);
             let (outgoing, mut incoming) = client.stream(forward::STREAM).await.unwrap();

@@ -15,7 +15,7 @@ use crate::error::Result;
 use crate::limits;
 use crate::raft::SharedSettings;
 use crate::state::acl::{ANONYMOUS, Change};
-use crate::state::{AclMode, ClusterChange, Command, FACTS_VERSION, State};
+use crate::state::{AclMode, ClusterChange, Command, State};
 use crate::store::{ReadOptions, Store};
 use crate::tokens::Tokens;
 use crate::world::ProblemKind;
@@ -157,8 +157,8 @@ async fn hand_over(store: &Store, access: &AccessControl) -> bool {
 
 /// The leader does this for a new cluster, unless its own file lacks access control.
 async fn raise_acl(store: &Store, configured: AclMode, founded: Option<&Change>) -> Result<()> {
-    let (version, mode) = store.here(|state| (state.cluster_version(), state.acl_mode()));
-    if version < FACTS_VERSION {
+    let (is_current, mode) = store.here(|state| (state.is_current(), state.acl_mode()));
+    if !is_current {
         return Ok(());
     }
     let is_due = |founded: &&Change| {

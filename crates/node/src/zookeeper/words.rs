@@ -9,7 +9,7 @@ use crate::budget::{Account, Permit, Resource};
 use crate::error::Result;
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::state::{FACTS_VERSION, Key, State};
+use crate::state::{Key, State};
 use crate::store::zookeeper::Client;
 
 /// Clients read the version to choose their features. The Go client demands a date, and builds of quorate have none.
@@ -80,8 +80,7 @@ fn render(service: &Service, word: &str, client: &Client, text: &mut Text) -> St
     let Traffic { connections, outstanding, received, sent, latency: (shortest, mean, longest) } =
         service.counters.traffic();
     let (mode, nodes) = (mode(service), counts.nodes);
-    let is_serving =
-        store.knows_leader() && !store.awaits_restore() && store.here(State::cluster_version) >= FACTS_VERSION;
+    let is_serving = store.knows_leader() && !store.awaits_restore() && store.here(State::is_current);
     match word {
         "ruok" => "imok".into(),
         "isro" => if is_serving && !store.here(State::delays_zookeeper) { "rw" } else { "null" }.into(),

@@ -159,7 +159,7 @@ async fn revoke_host(cx: &mut Context, flags: &HttpFlags, name: &str) -> anyhow:
     }
     let is_pending = reply.headers.contains_key("x-quorate-revocation-pending");
     if is_pending {
-        let until = "all servers are upgraded, and any move to join tokens is finished";
+        let until = "the cluster has the keys of all servers, and any move to join tokens is finished";
         writeln!(cx.err, "Warning: {name} can still connect until {until}. Stop that host.")?;
     }
     Ok((json!({ "Node": name, "Pending": is_pending }), format!("Revoked {name}\n")))

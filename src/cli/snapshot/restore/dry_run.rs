@@ -13,7 +13,6 @@ use quorate_api::api::restore::RevivedToken;
 use quorate_cluster::rpc::supersedes;
 use quorate_state::archive::{Archive, Capacity, Purpose};
 use quorate_state::state::acl::ANONYMOUS;
-use quorate_state::state::cluster::KEPT_TOKEN_VERSION;
 use quorate_state::state::enrollment::view::EnrollmentView;
 use quorate_state::state::restore::unpack;
 use quorate_state::state::{Key, Mismatch, State};
@@ -135,7 +134,7 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
     }
     if let Some(cluster) = &cluster {
         let version = cluster.state.cluster_version();
-        let needed = backup.state.cluster_version().max(if restore.keep_token { KEPT_TOKEN_VERSION } else { 0 });
+        let needed = backup.state.cluster_version();
         ensure!(needed <= version, "this restore needs cluster version {needed}, not {version}: upgrade all servers");
     }
 
@@ -156,7 +155,7 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
     let empty = Box::<State>::default();
     let now = cluster.as_ref().map_or(&*empty, |cluster| &cluster.state);
     let origin = if report.is_some() { Origin::Consul } else { origin(cluster.as_deref(), &backup) };
-    let keeps_token = restore.keep_token || (now.cluster_ca().is_some() && now.cluster_version() >= KEPT_TOKEN_VERSION);
+    let keeps_token = restore.keep_token || now.cluster_ca().is_some();
     let mut untouched = untouched_tokens(now, &backup.state);
     let caller = token.as_deref().filter(|_| keeps_token).and_then(|secret| now.acl().borne(secret));
     untouched.extend(caller.map(|(accessor, _)| accessor));

@@ -23,8 +23,7 @@ use crate::limits;
 use crate::rpc::enrollment::endorsements::server_in;
 use crate::rpc::enrollment::exchange::enroll_host;
 use crate::rpc::lineage::ForkSighting;
-use crate::state::cluster::FORK_VERSION;
-use crate::state::enrollment::datacenters::{Datacenter, DatacenterChange, Report};
+use crate::state::enrollment::datacenters::{Datacenter, Report};
 use crate::state::enrollment::roll::Roll;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::fork::{ForkChange, ForkView, is_same_cluster};
@@ -108,11 +107,7 @@ impl OtherDatacenters {
         probe!("a datacenter follows the fork of another one");
         tracing::warn!(datacenter = fork.name, addresses = ?fork.wan, "following a recovered or rebuilt cluster");
         let (seen, now) = (original.roll.version, self.now());
-        let command = match self.store.here(State::cluster_version) >= FORK_VERSION {
-            true => Command::from(ForkChange::Follow { report, seen, now }),
-            false => Command::from(DatacenterChange::Hear { report, seen: Some(seen), now }),
-        };
-        self.store.raft().propose_in(term, command).await.map(drop)
+        self.store.raft().propose_in(term, ForkChange::Follow { report, seen, now }.into()).await.map(drop)
     }
 
     /// Asks the WAN ports at these addresses which cluster they belong to.

@@ -109,7 +109,7 @@ impl OtherDatacenters {
 
     /// This datacenter, as the others are to know it.
     pub(super) async fn describe(&self, state: &State) -> Result<Datacenter> {
-        let no_roll = || Error::Retry("not all its servers are upgraded".into());
+        let no_roll = || Error::Retry("it lacks the key of one of its servers".into());
         let (row, ca) = EnrollmentView::of(state).roll().zip(state.cluster_ca()).ok_or_else(no_roll)?;
         let servers = self.store.servers(true).await?.into_iter().map(|server| server.member.address);
         Ok(Datacenter {
@@ -190,7 +190,7 @@ impl OtherDatacenters {
         if !is_listed || report.sender.roll.recovered_at != roll.recovered_at {
             self.note_offer(report);
             return Err(EnrollError::Unavailable(
-                "it follows this fork only while no server of the original answers. The fork needs cluster version 12, and at new addresses also \
+                "it follows this fork only while no server of the original answers. At new addresses, the fork also needs \
                  quorate operator declare-successor"
                     .into(),
             ));

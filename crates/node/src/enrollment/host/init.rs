@@ -23,7 +23,6 @@ use crate::gossip::Keyring;
 use crate::gossip::keyring::KEYRING_FILE;
 use crate::rpc::enrollment::endorsements::Endorsements;
 use crate::secret::Secret;
-use crate::state::cluster::{FORK_VERSION, ROLL_VERSION};
 use crate::state::enrollment::roll::RollChange;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::enrollment::{CaRow, Change};
@@ -172,17 +171,14 @@ impl Host {
         let world = &self.world;
         let ca = CaRow { certificate: ca.clone(), key: key.clone(), admin: admin.0 };
         let host = messages::new_host(world, identity, self.id, secret);
-        // The first write waits for the cluster version. A state with tokens and no version exempts all agents.
         let (name, hash, key) = (host.row.name.clone(), host.row.hash, Some(self.guards.presented().key.public()));
         commit(store, Command::Enrollment(Change::Init(ca, host).into())).await?;
         probe!("a new cluster has its CA, but no roll and no admin token");
-        if let Some(rebuild_key) = self.rebuild_key().filter(|_| store.here(State::cluster_version) >= ROLL_VERSION) {
+        if let Some(rebuild_key) = self.rebuild_key() {
             commit(store, RollChange::Identify { name, hash, id: self.id, key }.into()).await?;
             commit(store, RollChange::Start(leader::rebuild_key(&rebuild_key)).into()).await?;
         }
-        if let Some(backup) = self.credentials.rebuilt_from
-            && store.here(State::cluster_version) >= FORK_VERSION
-        {
+        if let Some(backup) = self.credentials.rebuilt_from {
             commit(store, ForkChange::BeginRebuild(backup).into()).await?;
         }
         for token in self.credentials.first_join_tokens.clone() {
@@ -223,7 +219,7 @@ pub(super) async fn commit(store: &Store, command: Command) -> Result<()> {
     let attempts = async {
         let mut retry = Retry::new(store.world(), "creation of the cluster", limits::ENROLLMENT_RETRY);
         loop {
-            if store.here(State::cluster_version) >= command.first_version() {
+            if store.here(State::is_current) {
                 match store.submit(None, &command).await {
                     Ok(response) => return response.reply.map(drop).map_err(|why| Error::Bug(why.to_string())),
                     Err(error) if !error.may_pass() => return Err(error),

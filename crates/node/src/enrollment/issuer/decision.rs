@@ -11,7 +11,6 @@ use crate::gossip::{Life, Member};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::catalog::Status;
-use crate::state::cluster::ROLL_VERSION;
 use crate::state::enrollment::recovery::Revocations;
 use crate::state::enrollment::roll::{PublicKey, Roll, RollChange, RollRow};
 use crate::state::enrollment::view::EnrollmentView;
@@ -63,8 +62,7 @@ pub(super) fn decide(
 ) -> Result<Decision, EnrollError> {
     let (view, claimed) = (EnrollmentView::of(state), &applicant.host.row);
     // The roll begins when the servers have their keys. A client agent needs the roll to use its own, unless it moves in place.
-    let takes_key =
-        view.roll().is_some() || (claimed.server && state.cluster_version() >= ROLL_VERSION) || view.is_moving();
+    let takes_key = view.roll().is_some() || claimed.server || view.is_moving();
     let key = if takes_key { applicant.proven_key } else { None };
 
     // Without the secret of an enrolled host, only a join token helps.

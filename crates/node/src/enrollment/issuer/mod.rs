@@ -23,7 +23,6 @@ use crate::gossip::{Gossip, Keyring, Member, Members};
 use crate::lineage::lineage;
 use crate::rpc::enrollment::hosts::Registrar;
 use crate::secret::Secret;
-use crate::state::cluster::ROLL_VERSION;
 use crate::state::enrollment::roll::{PublicKey, RollChange};
 use crate::state::enrollment::rotation::OtherCas;
 use crate::state::enrollment::view::EnrollmentView;
@@ -87,7 +86,7 @@ impl Issuer {
             let view = EnrollmentView::of(state);
             let row = view.host_key(id).filter(|row| row.key.is_some()).and_then(|row| view.host_row(&row.name));
             let is_complete = row.is_some_and(|row| state.acl().token(row.accessor).is_some());
-            state.cluster_version() >= ROLL_VERSION && !is_complete
+            state.is_current() && !is_complete
         })
     }
 

@@ -28,7 +28,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::server::take_all;
 use crate::http::{Outcome, ServerCall};
 use crate::lru::Lru;
-use crate::state::{ISOLATION_VERSION, State};
+use crate::state::State;
 use crate::store::{Answer, Caller, CallerGroup, Found, ReadOptions};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{FaultPoint, Instant};
@@ -81,8 +81,8 @@ impl Subscriptions {
 /// 501 if the agent must forward all its queries. Otherwise those of a read.
 pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> Outcome {
     let store = call.store.unchecked();
-    if call.edge.has_audit_log() || store.here(State::cluster_version) < ISOLATION_VERSION {
-        let text = "This server sends no deltas, because it has an audit log or the cluster has older servers";
+    if call.edge.has_audit_log() {
+        let text = "This server sends no deltas, because it has an audit log";
         return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, text));
     }
     let request = call.head.headers.get(POLL).and_then(PollRequest::from_header);

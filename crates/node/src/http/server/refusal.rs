@@ -61,7 +61,7 @@ mod tests {
 
     use super::*;
     use crate::state::refusal::TypedResponse;
-    use crate::state::{FACTS_VERSION, Key, STATE_FORMAT};
+    use crate::state::{Key, STATE_FORMAT};
 
     /// The failure at a follower, in a cluster of this version. The endpoint answers an invalid request with 418.
     fn forwarded(refusal: &Refusal, version: u8) -> String {
@@ -71,7 +71,8 @@ mod tests {
 
     #[test]
     fn the_type_of_a_refusal_decides_its_status_and_the_words_of_a_client_do_not() {
-        for version in [FACTS_VERSION, STATE_FORMAT] {
+        // A response that was remembered in format 9 has a sentence instead of a code.
+        for version in [9, STATE_FORMAT] {
             for (refusal, status) in [
                 (Refusal::QuotaExceeded { bytes: 2, quota: 1 }, 500),
                 (Refusal::ReviewRequired { prefix: "p".into(), key: "pk".into() }, 400),

@@ -33,8 +33,8 @@ use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::secret::Secret;
 use crate::state::acl::identity::create_token;
 use crate::state::acl::{
-    ANONYMOUS, Change, Extension, Grants, IDENTITY_VERSION, Identity, IdentityChange, Link, NodeIdentity, Owner,
-    Policy, Role, ServiceIdentity, Token, TokenRow,
+    ANONYMOUS, Change, Extension, Grants, Identity, IdentityChange, Link, NodeIdentity, Owner, Policy, Role,
+    ServiceIdentity, Token, TokenRow,
 };
 use crate::state::refusal::TypedResponse;
 use crate::state::{Acl, Command, GuardedOrigin, Reply, State, Subject};
@@ -235,7 +235,7 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     // Only a client that has chosen the secret can repeat the request. Otherwise a request id would be enough to get it.
     let request = call.request_id()?.filter(|_| secret.is_some());
     let secret = secret.map_or_else(|| Ok(world.entropy.uuid().to_string()), |secret| new_secret(&secret))?;
-    let accessor = if request.is_some() { call.new_id().await? } else { world.entropy.uuid() };
+    let accessor = if request.is_some() { call.new_id()? } else { world.entropy.uuid() };
     let dir = &call.edge.config.data_dir;
     let token = acl::manager(Secret(secret.clone()), "Bootstrap Token (Global Management)", world.clock.wall().0);
     let reset = tokens::reset(world, dir).await;
@@ -385,7 +385,7 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
     };
     let id = match named {
         Some(id) => id,
-        None if asked.accessor_id.is_empty() => call.new_id().await?,
+        None if asked.accessor_id.is_empty() => call.new_id()?,
         None => accessor(&asked.accessor_id)?,
     };
     if named.is_none() && call.store.unchecked().here(|state| publishes_a_secret(state.acl(), id, &token.secret.0)) {
@@ -393,10 +393,9 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
             "An AccessorID is public, and must not be the SecretID of any token: choose another",
         ));
     }
-    let version = call.version_for(IDENTITY_VERSION).await?;
     let change = match named {
         Some(_) => Change::SetToken { accessor: id, new: false, token, life }.extended(extension),
-        None => create_token(version, (id, &asked.accessor_id), token, life, extension),
+        None => create_token((id, &asked.accessor_id), token, life, extension),
     };
     store_token(&call, change, id).await
 }
@@ -408,7 +407,7 @@ fn publishes_a_secret(acl: &Acl, accessor: Uuid, secret: &str) -> bool {
 
 async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
     let api::Copied { description } = body::json(call, &read_bytes(call, body).await?, Unknown::Ignored)?;
-    let (world, id) = (&call.edge.world, call.new_id().await?);
+    let (world, id) = (&call.edge.world, call.new_id()?);
     let find = |acl: &Acl| (acl.token(of).cloned(), acl.extension(Owner::Token(of)).cloned(), acl.principal(of));
     let (row, extension, principal) = resolve(call, find).await?;
     let (row, extension) = (row.ok_or_else(no_token)?, extension.as_deref().cloned().unwrap_or_default());
@@ -426,7 +425,7 @@ async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
     });
     let identity = Identity::new(principal, String::new());
     let change = IdentityChange::CreateToken { accessor: id, token, life, extension, identity };
-    store_token(call, change.for_version(call.version_for(IDENTITY_VERSION).await?), id).await
+    store_token(call, Change::Identity(change), id).await
 }
 
 async fn store_token(call: &ServerCall, change: Change, id: Uuid) -> Outcome {
@@ -665,7 +664,7 @@ async fn id_to_set(call: &ServerCall, route: &str, asked: &str) -> Result<(Uuid,
     match extract::rest(&call.head.uri, route)? {
         path if !path.is_empty() && (asked.is_empty() || asked == path) => Ok((accessor(&path)?, false)),
         path if !path.is_empty() => Err(Failure::bad_request("The id in the path differs from that in the body")),
-        _ if asked.is_empty() => Ok((call.new_id().await?, true)),
+        _ if asked.is_empty() => Ok((call.new_id()?, true)),
         _ => Err(Failure::bad_request("A new policy or role gets its ID from the cluster: leave it out")),
     }
 }

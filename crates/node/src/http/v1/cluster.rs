@@ -14,7 +14,7 @@ use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
-use crate::state::{AclMode, ClusterChange, Command, SETTINGS_VERSION, State};
+use crate::state::{AclMode, ClusterChange, Command, State};
 use crate::store::ReadOptions;
 
 pub static ROUTES: &[Route] = &[
@@ -56,7 +56,7 @@ pub async fn status(call: ServerCall) -> Outcome {
         });
         let status = ClusterStatus {
             version: state.cluster_version(),
-            enforce_agent_tokens: state.cluster_version() >= SETTINGS_VERSION && state.enforces_agent_tokens(),
+            enforce_agent_tokens: state.enforces_agent_tokens(),
             lock_delay: state.lock_delay().into(),
             stored_bytes: state.stored_bytes(),
             quota_bytes: state.storage_quota().unwrap_or(0),

@@ -329,7 +329,7 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
     if !new.id.is_empty() {
         return Err(Failure::bad_request("ID must be empty when creating a new intention"));
     }
-    let id = call.new_id().await?.to_string();
+    let id = call.new_id()?.to_string();
     (new.id, new.created_at, new.updated_at) = (id.clone(), now(&call), now(&call));
     replace(&call, None, new).await?;
     answer(&call, &json!({"ID": id}))

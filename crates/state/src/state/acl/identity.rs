@@ -46,20 +46,8 @@ pub enum IdentityChange {
     CreateToken { accessor: Uuid, token: Token, life: Option<Duration>, extension: Extension, identity: Identity },
 }
 
-impl IdentityChange {
-    /// The change for a cluster of this version. An older cluster gets the token without its identity.
-    pub fn for_version(self, version: u8) -> Change {
-        if version >= IDENTITY_VERSION {
-            return Change::Identity(self);
-        }
-        let IdentityChange::CreateToken { accessor, token, life, extension, .. } = self;
-        Change::SetToken { accessor, new: true, token, life }.extended(extension)
-    }
-}
-
 /// Creates a token whose accessor was given as `spelling`. Capitals in it are kept, because scripts compare the text.
 pub fn create_token(
-    version: u8,
     (accessor, spelling): (Uuid, &str),
     token: Token,
     life: Option<Duration>,
@@ -70,7 +58,7 @@ pub fn create_token(
         return Change::SetToken { accessor, new: true, token, life }.extended(extension);
     }
     let identity = Identity::new(accessor, spelling.into());
-    IdentityChange::CreateToken { accessor, token, life, extension, identity }.for_version(version)
+    Change::Identity(IdentityChange::CreateToken { accessor, token, life, extension, identity })
 }
 
 /// The accessor of a token as [`create_token`] has got it.

@@ -18,7 +18,6 @@ use crate::gossip::{Gossip, Life, Member, Members};
 use crate::limits;
 use crate::raft::Server;
 use crate::secret::Secret;
-use crate::state::cluster::ROLL_VERSION;
 use crate::state::enrollment::roll::{RebuildKey, Roll, RollChange};
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::{Command, State};
@@ -86,7 +85,7 @@ impl<'a> RollKeeper<'a> {
             leader: self.store.identity().id,
             servers: servers.collect(),
             // In a cluster that moves in place, only an operator starts the roll.
-            may_start: state.cluster_ca().is_some() && state.cluster_version() >= ROLL_VERSION && !view.is_moving(),
+            may_start: state.cluster_ca().is_some() && state.is_current() && !view.is_moving(),
             ..Observed::default()
         }
     }

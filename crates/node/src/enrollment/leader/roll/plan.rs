@@ -95,7 +95,7 @@ mod tests {
         let cases: [Case; 7] = [
             ("all have keys", |_| {}, true),
             ("an operator must start it", |seen| seen.may_start = false, false),
-            ("one is not upgraded", |seen| seen.servers[2].has_key = false, false),
+            ("one has not brought its key", |seen| seen.servers[2].has_key = false, false),
             ("one was revoked", |seen| (seen.servers[2].has_key, seen.servers[2].is_enrolled) = (false, false), true),
             ("one is down", |seen| seen.servers[2].is_alive = false, true),
             ("two are down", |seen| (seen.servers[1].is_alive, seen.servers[2].is_alive) = (false, false), false),

@@ -406,7 +406,7 @@ const TEXTS = {
   "revoke.keeps.server": ["The server keeps the gossip key, the CA's key, and all data with all ACL tokens. If it was stolen, also run quorate rotate all -compromised, and replace the applications' tokens.", "该服务器仍持有 gossip 密钥、CA 的私钥以及包括所有 ACL 令牌在内的全部数据。如果它被盗，还需运行 quorate rotate all -compromised，并更换应用的令牌。"],
   "revoke.loses": ["The host loses its connections, its place in gossip and its ACL token. Its node, services and sessions are removed from the catalog.", "该主机会失去连接、gossip 成员身份和 ACL 令牌。它的节点、服务和会话会从目录中移除。"],
   "revoke.named": ["Revoke {name}", "吊销 {name}"],
-  "revoke.pending": ["{name} has lost its ACL token, but can still connect until all servers are upgraded, and any move to join tokens is finished. Stop that host.", "{name} 已失去 ACL 令牌，但在所有服务器升级完毕且向加入令牌的迁移完成之前仍可连接。请停止该主机。"],
+  "revoke.pending": ["{name} has lost its ACL token, but can still connect until the cluster has the keys of all servers, and any move to join tokens is finished. Stop that host.", "{name} 已失去 ACL 令牌，但在集群获得所有服务器的密钥且向加入令牌的迁移完成之前仍可连接。请停止该主机。"],
   "revoke.stays": ["The host stays out, also after a restart or a restore. To return, it needs a join token that it has not had before.", "即使重启或恢复备份，该主机也不能回来。要重新加入，它需要一个从未用过的加入令牌。"],
   "revoke.title": ["Revoke {name}?", "吊销 {name}？"],
   "revoke.vote": ["The leader also removes this server from Raft.", "领导者还会将此服务器从 Raft 中移除。"],

@@ -29,9 +29,7 @@ use crate::login::attempt::LoginAttempt;
 use crate::login::binding::{self, Bound};
 use crate::login::unbound::why_unbound;
 use crate::secret::Secret;
-use crate::state::acl::{
-    AuthMethod, BindingRule, Change, Extension, IDENTITY_VERSION, IdentityChange, Indexed, Link, Token,
-};
+use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, IdentityChange, Indexed, Link, Token};
 use crate::state::replica::Dataset;
 use crate::state::{Acl, Command, Reply, State};
 
@@ -215,7 +213,7 @@ async fn try_issue_token(
     };
     let extension = Extension { auth_method: Some(method.name.clone()), templates: bound.templates };
     let change = IdentityChange::CreateToken { accessor: id, token, life, extension, identity };
-    write_unchecked(call, change.for_version(call.version_for(IDENTITY_VERSION).await?)).await?;
+    write_unchecked(call, Change::Identity(change)).await?;
     answer(call, &made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?).map(Issued::Token)
 }
 
@@ -312,10 +310,6 @@ async fn set_method(call: ServerCall, body: Body) -> Outcome {
         return Err(invalid_method(
             "it has global tokens from before a promotion: delete it, and create it again".into(),
         ));
-    }
-    // An older server could not finish a login.
-    if method.kind == "oidc" && call.version_for(IDENTITY_VERSION).await? < IDENTITY_VERSION {
-        return Err(invalid_method(format!("oidc needs cluster version {IDENTITY_VERSION}: finish the upgrade first")));
     }
     crate::login::check(&method).map_err(invalid_method)?;
     let name = method.name.clone();

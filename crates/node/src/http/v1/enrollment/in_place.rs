@@ -20,7 +20,6 @@ use crate::http::server_call::no_state;
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::secret::Secret;
-use crate::state::cluster::ROLL_VERSION;
 use crate::state::enrollment::roll::{RebuildKey, RollChange};
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::internal_command::InternalCommand;
@@ -139,9 +138,6 @@ async fn enable(call: &ServerCall, state: &State) -> Result<RollChange, Failure>
     require_one_datacenter(call, state)?;
     if state.acl_mode() == AclMode::Off {
         return Err(conflict("Join tokens need ACLs: first set acl.enabled on all agents"));
-    }
-    if state.cluster_version() < ROLL_VERSION {
-        return Err(conflict("Join tokens need cluster version 11: first upgrade all agents"));
     }
     let keys = match &call.edge.node.gossip {
         Some(gossip) => gossip.keys().await,

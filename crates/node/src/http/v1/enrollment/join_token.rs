@@ -30,7 +30,6 @@ use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
 use crate::raft::Server;
 use crate::secret::Secret;
-use crate::state::cluster::FORK_VERSION;
 use crate::state::enrollment::datacenters::DatacenterChange;
 use crate::state::enrollment::roll::{RollChange, RollRow};
 use crate::state::enrollment::token_labels::datacenter_of_token;
@@ -41,7 +40,7 @@ use crate::state::{Command, Reply, State};
 use crate::store::{ReadOptions, Store};
 use crate::tls::cluster_ca;
 
-/// Says that the host can still connect, because not all servers are upgraded.
+/// Says that the host can still connect, because the cluster has no roll yet.
 const PENDING: HeaderName = HeaderName::from_static("x-quorate-revocation-pending");
 
 const FOR_DATACENTER: &str = "for-datacenter";
@@ -118,8 +117,8 @@ fn other_datacenter(call: &ServerCall, server: bool) -> Result<Option<String>, F
     match name.map_err(Failure::bad_request)?.filter(|name| *name != call.edge.identity.datacenter) {
         Some(_) if !server => Err(Failure::bad_request("for-datacenter needs Server. For client agents, use dc")),
         Some(_) if call.store.unchecked().here(|state| EnrollmentView::of(state).roll().is_none()) => {
-            let cure = "upgrade and start all servers, and finish a move to join tokens";
-            Err(Failure::bad_request(format!("A further datacenter needs cluster version 11: {cure}")))
+            let cure = "start all servers, and finish a move to join tokens";
+            Err(Failure::bad_request(format!("A further datacenter needs the keys of all servers: {cure}")))
         }
         other => Ok(other),
     }
@@ -178,9 +177,7 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
     let command = Command::Enrollment(Change::CreateToken { token: row, now }.into());
     let written = call.store.writer(&call.caller).write(command).await;
     written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
-    if let Some(datacenter) = datacenter
-        && call.version_for(FORK_VERSION).await? >= FORK_VERSION
-    {
+    if let Some(datacenter) = datacenter {
         let label = InternalCommand::LabelJoinToken { id: hash.id(), datacenter };
         let written = call.store.writer(&call.caller).write(Command::from(label)).await;
         written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;

@@ -194,8 +194,8 @@ fn require_roll(state: &State) -> Result<&CaRow, Failure> {
              quorate join-token disable",
         ));
     }
-    let old = || conflict("A rotation needs cluster version 11: upgrade and start all servers, or revoke the others");
-    EnrollmentView::of(state).roll().map(|_| ca).ok_or_else(old)
+    let no_roll = || conflict("A rotation needs the keys of all servers: start those that are down, or revoke them");
+    EnrollmentView::of(state).roll().map(|_| ca).ok_or_else(no_roll)
 }
 
 /// A revoked server receives the log, and so every new secret, until Raft has removed it.

@@ -17,7 +17,7 @@ use crate::http::server::reply::Failure;
 use crate::http::server_call::Seen;
 use crate::http::{Outcome, ServerCall};
 use crate::state::folder::{Commit, Draft, Edit, FolderChange, NewDraft, Value};
-use crate::state::{Key, MERGE_VERSION, State};
+use crate::state::{Key, State};
 use crate::store::ReadOptions;
 use crate::{codec, limits};
 
@@ -161,8 +161,7 @@ pub(super) async fn publish(call: &ServerCall, prefix: Key, name: &str, revision
     let (state, authorizer) = &*seen;
     let unmerged = FolderChange::Publish { prefix: prefix.clone(), name: name.into(), revision }.into();
     // Without that draft, the state refuses, or returns its first response to a repeated request.
-    let reviewed = state.draft(&prefix, name).filter(|draft| draft.revision == revision);
-    let Some(draft) = reviewed.filter(|_| state.cluster_version() >= MERGE_VERSION) else {
+    let Some(draft) = state.draft(&prefix, name).filter(|draft| draft.revision == revision) else {
         return written(call, call.write(unmerged).await?, name);
     };
     crate::acl::permit(state, authorizer.rights(), &unmerged)?;

@@ -16,7 +16,7 @@ use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::folder::{Edit, Erasure, FolderChange};
-use crate::state::{Command, Key, MERGE_VERSION, Reply, State};
+use crate::state::{Command, Key, Reply, State};
 use crate::store::ReadOptions;
 
 /// `PUT /v1/folder/erase/:key`
@@ -35,7 +35,6 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     };
     let state = call.glance(&ReadOptions::default(), permitted).await?.value.unwrap_or_default();
     let key = prefix.clone();
-    let has_copies = state.cluster_version() >= MERGE_VERSION;
     let (found, Copies { keys, bases }, erased) =
         call.offload().run(move || search(&state, &key, recurse, &leaked)).await??;
     let Erasure { versions, drafts, history } = found;
@@ -51,7 +50,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         .chunks(limits::ERASED_AT_ONCE)
         .map(|part| FolderChange::EraseCopies { keys: Vec::new(), bases: part.into() });
     // The copies come first, because the repetition of a failed request finds only what is still here.
-    let copies = keys.chain(bases).filter(|_| has_copies).map(Command::from);
+    let copies = keys.chain(bases).map(Command::from);
     for command in Vec::from_iter(copies.chain(versions.chain(drafts).chain(history).map(command))) {
         match call.store.writer(&call.caller).write(command).await? {
             Reply::Done(true) => {}

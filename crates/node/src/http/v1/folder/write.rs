@@ -14,9 +14,8 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
-use crate::state::cluster::INSTANCE_VERSION;
 use crate::state::folder::{self, Commit, Edit, FolderChange, Format, NewDraft, Report, Rule, Value};
-use crate::state::{ISOLATION_VERSION, Key, Reply};
+use crate::state::{Key, Reply};
 use crate::store::{ReadOptions, WriteOptions};
 
 async fn change(call: &ServerCall, change: FolderChange) -> Outcome {
@@ -186,19 +185,16 @@ pub async fn report(call: ServerCall, body: Body) -> Outcome {
     let api::Report { host, revision, draft, mut error } = body::json(&call, &body, Unknown::Refused)?;
     // A refusal would hide that the host has failed.
     error.truncate(error.floor_char_boundary(limits::MAX_REPORT_ERROR));
-    change(&call, report_of(&call, host, Some(Report { revision, draft, error })).await?).await
+    change(&call, report_of(&call, host, Some(Report { revision, draft, error }))?).await
 }
 
-/// Stores or removes a report. During an upgrade it counts without its instance, because a refusal would hide the host.
-async fn report_of(call: &ServerCall, host: String, report: Option<Report>) -> Result<FolderChange, Failure> {
+/// Stores or removes a report.
+fn report_of(call: &ServerCall, host: String, report: Option<Report>) -> Result<FolderChange, Failure> {
     let prefix = prefix(call)?;
-    let knows_instances = call.query.has("instance") && call.version_for(INSTANCE_VERSION).await? >= INSTANCE_VERSION;
     match (call.query.precondition("instance")?, call.query.precondition("previous")?) {
         (Some(0), _) | (None, Some(_)) => Err(Failure::bad_request("Invalid instance: send a random number above 0")),
-        (Some(instance), previous) if knows_instances => {
-            Ok(FolderChange::InstanceReport { prefix, host, instance, previous, report })
-        }
-        _ => Ok(FolderChange::Report { prefix, host, report }),
+        (Some(instance), previous) => Ok(FolderChange::InstanceReport { prefix, host, instance, previous, report }),
+        (None, None) => Ok(FolderChange::Report { prefix, host, report }),
     }
 }
 
@@ -207,9 +203,7 @@ pub async fn delete_report(call: ServerCall) -> Outcome {
     let prefix = prefix(&call)?;
     let host = required(&call, "host")?;
     call.query.check_exclusive(&["retire", "instance"])?;
-    // Below that version, rollouts remember nothing of a host without a report.
-    let retires = call.query.switch("retire")? && call.version_for(ISOLATION_VERSION).await? >= ISOLATION_VERSION;
-    let removal =
-        if retires { FolderChange::RetireHost { prefix, host } } else { report_of(&call, host, None).await? };
+    let retires = call.query.switch("retire")?;
+    let removal = if retires { FolderChange::RetireHost { prefix, host } } else { report_of(&call, host, None)? };
     change(&call, removal).await
 }
