@@ -49,7 +49,7 @@ fn add_flag_below(parent: &str, command: Command) -> Command {
     if EXCEPTIONS.iter().any(|(exception, _)| *exception == path) {
         return command;
     }
-    // Scripts can have the name that `bench` was released with.
+    // `bench` also takes this name, which scripts use.
     let pretty = PossibleValue::new("pretty").aliases((path == "bench").then_some("table"));
     let flag = Arg::new(FLAG_ID)
         .long("format")

@@ -1,6 +1,6 @@
 //! The rules that Consul has for resolvers, splitters and routers beyond their form.
 //!
-//! They are no part of [`ConfigEntry::read`], because earlier releases stored entries that break them. In the normal
+//! They are no part of [`ConfigEntry::read`], because the stored data can have entries that break them. In the normal
 //! form, a field that is empty or false is absent.
 
 use std::collections::BTreeSet;

@@ -4,7 +4,7 @@
 use crate::api::phrase;
 use crate::error::Error;
 
-/// Servers of every release begin the refusal with these words.
+/// A server begins the refusal with these words.
 const QUOTA_EXCEEDED: &str = "Storage quota exceeded";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -41,10 +41,9 @@ impl Http {
         let reply = self.send(request).await?;
         match reply.status {
             StatusCode::OK => Ok(reply),
-            StatusCode::NOT_FOUND => Err(Error::Operator(format!(
-                "the agent at {} or its server is too old for this command: upgrade it, or ask an upgraded server",
-                self.address()
-            ))),
+            StatusCode::NOT_FOUND => {
+                Err(Error::Operator(format!("{} does not know this command: ask an agent of quorate", self.address())))
+            }
             _ => Err(reply.error(self.address())),
         }
     }

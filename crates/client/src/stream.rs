@@ -188,8 +188,8 @@ const OLDEST: &str = "x-quorate-oldest";
 
 fn no_stream(address: &Address, answer: &str) -> Error {
     Error::Request(format!(
-        "{address} has no event stream: it answered GET /v1/watch with {answer}, so it is another program or an older \
-         one; follow a prefix there with blocking queries"
+        "{address} has no event stream: it answered GET /v1/watch with {answer}, so it is another program; \
+         follow a prefix there with blocking queries"
     ))
 }
 

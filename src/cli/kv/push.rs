@@ -213,7 +213,8 @@ impl Submit {
         };
         super::rollout::limit_canaries(cx, client, prefix, &mut change).await?;
         let is_guarded = !change.draft.is_empty() && !self.replace;
-        let cas = if is_guarded { super::review::replaceable(cx, client, prefix, now, &change).await? } else { None };
+        let cas =
+            if is_guarded { Some(super::review::replaceable(cx, client, prefix, now, &change).await?) } else { None };
         let revision = super::busy(cx, "writing", client.folder_push_cas(prefix, &change, cas)).await?;
         let out = cx.text_out();
         match (change.dry_run, &change.draft) {

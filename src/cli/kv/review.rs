@@ -10,13 +10,10 @@ use super::changes::{Changes, Detail, Secrets, Values, values};
 use super::printable;
 use crate::api::folder::{Content, Entry, Preview, PreviewKey, Push};
 use crate::cli::context::Context;
-use crate::client::folder::Selection;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
 
 const NOT_FOUND: u16 = 404;
-/// The response to a preview from an agent of a release that does not merge.
-const METHOD_NOT_ALLOWED: u16 = 405;
 
 pub struct Review<'a> {
     prefix: &'a str,
@@ -28,22 +25,8 @@ pub struct Review<'a> {
 
 impl<'a> Review<'a> {
     pub async fn read(client: &Http, prefix: &'a str, name: &str, options: &ReadOptions) -> anyhow::Result<Review<'a>> {
-        let (preview, old, new) = match client.folder_preview(prefix, name).await {
-            Ok(preview) => {
-                let old = side(&preview, |key| key.before.clone());
-                let new = side(&preview, with_markers);
-                (preview, old, new)
-            }
-            Err(error) if error.http_status() == Some(METHOD_NOT_ALLOWED) => {
-                let old = client.folder_content(prefix, &Selection::default(), options).await?.data;
-                let selection = Selection { draft: Some(name.into()), ..Selection::default() };
-                let new = client.folder_content(prefix, &selection, options).await?.data;
-                let mut preview = Preview::default();
-                preview.draft_revision = new.draft_revision;
-                (preview, old, new)
-            }
-            Err(error) => return Err(error.into()),
-        };
+        let preview = client.folder_preview(prefix, name).await?;
+        let (old, new) = (side(&preview, |key| key.before.clone()), side(&preview, with_markers));
         let secrets = Secrets::read(client, &old, options).await?;
         Ok(Review { prefix, preview, old: values(prefix, &old), new: values(prefix, &new), secrets })
     }
@@ -98,12 +81,11 @@ pub async fn replaceable(
     prefix: &str,
     now: &Content,
     change: &Push,
-) -> anyhow::Result<Option<u64>> {
+) -> anyhow::Result<u64> {
     let name = &change.draft;
     let preview = match client.folder_preview(prefix, name).await {
         Ok(preview) => preview,
-        Err(error) if error.http_status() == Some(NOT_FOUND) => return Ok(Some(0)),
-        Err(error) if error.http_status() == Some(METHOD_NOT_ALLOWED) => return Ok(None),
+        Err(error) if error.http_status() == Some(NOT_FOUND) => return Ok(0),
         Err(error) => bail!(error),
     };
     ensure!(
@@ -118,5 +100,5 @@ pub async fn replaceable(
     for key in BTreeSet::from_iter(diverged.chain(newer.filter(|key| written.contains(key)))) {
         writeln!(cx.err, "Warning: {key:?} has changed since your last draft: check that the diff does not undo that")?;
     }
-    Ok(Some(preview.draft_revision))
+    Ok(preview.draft_revision)
 }

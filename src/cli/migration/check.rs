@@ -41,11 +41,8 @@ impl<S: Source> Job<'_, S> {
         self.target.try_write(importer).await?;
         let plan = Box::pin(self.plan(scope)).await?;
         Box::pin(self.source.poll(plan.snapshot.position)).await?;
-        if is_new && !self.target.try_begin(importer, plan.begin(self.source.identity())).await? {
-            writeln!(
-                self.cx.err,
-                "Warning: the cluster is too old to check for conflicts with its leases and imports"
-            )?;
+        if is_new {
+            self.target.try_begin(importer, plan.begin(self.source.identity())).await?;
         }
         let records = plan.snapshot.records;
         let bytes = footprint(&records);

@@ -41,14 +41,9 @@ impl Target {
         self.send(self.step(self.route().into(), importer, Action::TakeOver(importer))?).await.map(drop)
     }
 
-    /// Fails if the cluster would refuse to begin an import. `false` if it is too old to tell.
-    pub async fn try_begin(&self, importer: Uuid, begin: Action) -> anyhow::Result<bool> {
-        let reply = self.http.send(self.step(format!("{}/check", self.route()), importer, begin)?).await?;
-        match reply.status {
-            StatusCode::OK => check_done(&reply.body).map(|()| true),
-            StatusCode::NOT_FOUND => Ok(false),
-            _ => Err(reply.error(self.http.address()).into()),
-        }
+    /// Fails if the cluster would refuse to begin an import.
+    pub async fn try_begin(&self, importer: Uuid, begin: Action) -> anyhow::Result<()> {
+        check_done(&self.send(self.step(format!("{}/check", self.route()), importer, begin)?).await?)
     }
 
     /// Fences the importer of a migration, and returns the migration as that importer has left it.
@@ -108,9 +103,7 @@ impl Target {
         let reply = self.http.send(request).await?;
         match reply.status {
             StatusCode::OK => Ok(reply.body),
-            StatusCode::NOT_FOUND => {
-                Err(fatal("the cluster is older than this program: upgrade it, or import with its own release"))
-            }
+            StatusCode::NOT_FOUND => Err(fatal("the target knows no imports: name the address of an agent of quorate")),
             _ => Err(reply.error(self.http.address()).into()),
         }
     }

@@ -75,7 +75,7 @@ pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode>
     match report {
         Some(report) => warn_of_tokens(cx, &report)?,
         None if restore.keep_token => {
-            writeln!(cx.err, "Warning: this server is too old for -keep-token. Use a token of the backup.")?;
+            writeln!(cx.err, "Warning: this server has ignored -keep-token. Use a token of the backup.")?;
         }
         None => {}
     }

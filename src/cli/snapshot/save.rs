@@ -144,7 +144,7 @@ async fn keep(cx: &Context, path: &Path, download: Download, recipients: Option<
     kept
 }
 
-/// Earlier releases had no number in the name.
+/// A file that an interrupted save has left can also have no number in its name.
 fn is_temporary(name: &str, prefix: &str) -> bool {
     let is_number = |text: &str| text.len() == 16 && u64::from_str_radix(text, 16).is_ok();
     name.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.strip_prefix('-').is_some_and(is_number))

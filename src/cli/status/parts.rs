@@ -297,13 +297,9 @@ fn quota(read: &Readings) -> Part {
 fn missing_details(diagnosis: &Diagnosis) -> Option<String> {
     let kinds = [ProblemKind::MemberFailed.name(), ProblemKind::MemberSilent.name()];
     let silent = diagnosis.problems.iter().filter(|problem| kinds.contains(&problem.kind.as_str())).count();
-    let (count, cause) = match (diagnosis.nodes.saturating_sub(diagnosis.details.len()), silent) {
-        (0, 0) => return None,
-        (old, 0) => (old, "an earlier release"),
-        (0, silent) => (silent, "no response"),
-        (old, silent) => (old + silent, "an earlier release or no response"),
-    };
-    Some(format!("unknown for {} with {cause}", counted(count, "host")))
+    // A host that is still starting responds without them.
+    let count = silent + diagnosis.nodes.saturating_sub(diagnosis.details.len());
+    (count > 0).then(|| format!("unknown for {} with no response", counted(count, "host")))
 }
 
 /// For a part that none of the responding hosts has.

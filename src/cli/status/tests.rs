@@ -150,10 +150,10 @@ fn a_leader_that_does_not_respond_is_not_well() {
 }
 
 #[test]
-fn hosts_of_an_earlier_release_are_unknown() {
+fn hosts_without_details_are_unknown() {
     let text = shown(&Readings { diagnosis: read(json!({"Nodes": 3})), ..healthy() }, false).1;
     assert!(text.starts_with("Cannot tell whether everything is well in dc1. Unknown: backup, certificates.\n"));
-    assert!(text.contains("unknown for 3 hosts with an earlier release"), "{text}");
+    assert!(text.contains("unknown for 3 hosts with no response"), "{text}");
 }
 
 #[test]

@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::cluster::Seen;
-use super::servers::{NodeView, SyncError};
+use super::servers::{NodeView, Seen, SyncError};
 use crate::codec::{Grown, Stored};
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};

@@ -6,14 +6,11 @@ use super::calls::{
     NodePage, ReadNode, ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeRequest, Response, Sender, SyncCatalog,
     SyncRequest, UpdateCoordinate, UpdateCoordinateRequest,
 };
-use super::cluster::Seen;
-use super::http_fallback::HttpFallback;
-use super::servers::{NodeView, Servers, SyncError};
+use super::servers::{NodeView, Seen, Servers, SyncError};
 use crate::coordinate::Coordinate;
 use crate::error::Result;
 use crate::forward::{Forwarder, Retry};
 use crate::limits;
-use crate::rpc::call::TypedCall;
 use crate::secret::Secret;
 use crate::state::Command;
 
@@ -22,18 +19,11 @@ pub struct Distant {
     /// For changes of services and checks.
     forwarder: Forwarder,
     background: Forwarder,
-    /// Every request tries its call first, so the agent notices at once that a server has been upgraded.
-    fallback: HttpFallback,
 }
 
 impl Distant {
-    /// The catalog of this datacenter.
-    pub fn new(forwarder: Forwarder, datacenter: &str) -> Distant {
-        Distant {
-            fallback: HttpFallback::new(forwarder.clone(), datacenter),
-            background: forwarder.in_background(),
-            forwarder,
-        }
+    pub fn new(forwarder: Forwarder) -> Distant {
+        Distant { background: forwarder.in_background(), forwarder }
     }
 
     fn sender(&self, token: &Secret) -> Sender {
@@ -49,9 +39,6 @@ impl Distant {
             let wait = if request.index == 0 { Default::default() } else { limits::LOOK_INTERVAL };
             let timeout = wait + limits::SYNC_TIMEOUT;
             let response = self.background.invoke::<ReadNode>(&request, timeout, Retry::UntilLeaderWait).await;
-            if is_unknown::<ReadNode>(&response) {
-                return self.fallback.read_node(node, index, token).await;
-            }
             let page = Response::result(response)?;
             let all = match pages.take() {
                 Some(earlier) => earlier.followed_by(page),
@@ -68,21 +55,12 @@ impl Distant {
     }
 }
 
-/// Whether a server of an earlier release has refused the call.
-fn is_unknown<C: TypedCall>(response: &Result<C::Response>) -> bool {
-    response.as_ref().is_err_and(|error| C::TYPE.is_refused_as_unknown(error))
-}
-
 #[async_trait]
 impl Servers for Distant {
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError> {
-        let request = |id| SyncRequest { sender: self.sender(token), id, command: command.clone() };
+        let request = |id| SyncRequest { sender: self.sender(token), id, command };
         let is_done = |response: &Response<()>| *response == Response::Done(());
-        let response = self.forwarder.invoke_write::<SyncCatalog>(request, is_done, limits::SYNC_TIMEOUT).await;
-        if is_unknown::<SyncCatalog>(&response) {
-            return self.fallback.sync(command, token).await;
-        }
-        Response::result(response)
+        Response::result(self.forwarder.invoke_write::<SyncCatalog>(request, is_done, limits::SYNC_TIMEOUT).await)
     }
 
     async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
@@ -97,23 +75,16 @@ impl Servers for Distant {
         let request = ReadNodeDeltaRequest::new(self.sender(token), node, copy, stale);
         let timeout = if stale { limits::SYNC_TIMEOUT } else { limits::LOOK_INTERVAL + limits::SYNC_TIMEOUT };
         let response = self.background.invoke::<ReadNodeDelta>(&request, timeout, Retry::UntilLeaderWait).await;
-        let index = if is_unknown::<ReadNodeDelta>(&response) {
-            copy.index
-        } else if let Some(view) = Response::result(response)?.apply(node, copy) {
-            return Ok(view);
-        } else {
-            0
-        };
-        self.read(node, (!stale).then_some(index), token).await
+        match Response::result(response)?.apply(node, copy) {
+            Some(view) => Ok(view),
+            None => self.read(node, (!stale).then_some(0), token).await,
+        }
     }
 
     async fn update_coordinate(&self, node: &str, at: Coordinate, token: &Secret) -> Result<(), SyncError> {
         let request = UpdateCoordinateRequest { sender: self.sender(token), node: node.into(), coordinate: at };
         let response =
             self.background.invoke::<UpdateCoordinate>(&request, limits::SYNC_TIMEOUT, Retry::UntilLeaderWait).await;
-        if is_unknown::<UpdateCoordinate>(&response) {
-            return self.fallback.update_coordinate(node, at, token).await;
-        }
         Response::result(response)
     }
 }

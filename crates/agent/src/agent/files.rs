@@ -25,7 +25,7 @@ pub type States = BTreeMap<String, (Status, String)>;
 
 const LIST: &str = "registrations";
 const STATES: &str = "states.json";
-/// The first version had one file for each service and each check.
+/// A stored directory can also have one file for each service and each check. They are read once, and become the list.
 const ONE_EACH: [&str; 2] = ["service-", "check-"];
 
 /// The files of an agent.

@@ -8,12 +8,10 @@
 
 mod aliased_nodes;
 mod calls;
-mod cluster;
 mod distant;
 mod events;
 pub mod exec;
 mod files;
-mod http_fallback;
 mod judge;
 pub mod local;
 mod place;
@@ -60,11 +58,10 @@ use files::Files;
 use local::{Item, Kept, Local, Refused, Source};
 use refusals::Refusals;
 
-pub use cluster::Seen;
 pub use distant::Distant;
 pub use events::{Events, pattern};
 pub use files::{States, import};
-pub use servers::{NodeView, Servers, SyncError};
+pub use servers::{NodeView, Seen, Servers, SyncError};
 pub use sync_service::SyncService;
 
 /// The services and checks of the configuration.
@@ -94,7 +91,7 @@ impl Defined {
         done.map_err(|refused| Error::Operator(refused.text().into()))
     }
 
-    /// Leaves out a service with a reserved id, and its checks. Earlier releases started with such a configuration.
+    /// Leaves out a service with a reserved id, and its checks. 0.5.0 starts with such a configuration, so it is no error.
     fn without_reserved(mut self, server: bool) -> Defined {
         self.services.retain(|service| !is_left_out(server, service));
         self.checks.retain(|check| check_service_id(server, &check.service_id).is_ok());

@@ -2,11 +2,10 @@
 
 use async_trait::async_trait;
 
-use super::cluster::Seen;
 use crate::coordinate::Coordinate;
 use crate::error::Error;
 use crate::secret::Secret;
-use crate::state::Command;
+use crate::state::{Catalog, Command};
 
 /// Why a request of the agent has failed.
 #[derive(Debug, thiserror::Error)]
@@ -20,6 +19,15 @@ pub enum SyncError {
     /// No server could decide.
     #[error(transparent)]
     Failed(#[from] Error),
+}
+
+/// The catalog, and when it was read.
+pub struct Seen {
+    pub index: u64,
+    /// The index at which a backup was last restored.
+    pub epoch: u64,
+    /// The catalog. It may lack other nodes.
+    pub catalog: Catalog,
 }
 
 /// A node in the catalog, as far as a token may read it.

@@ -21,9 +21,8 @@ use super::calls::{
     Cursor, NodePage, ReadNode, ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeDeltaResponse, ReadNodeRequest, Response,
     Sender, SyncCatalog, SyncRequest, UpdateCoordinate, UpdateCoordinateRequest,
 };
-use super::cluster::{Seen, node_scopes};
 use super::distant::Distant;
-use super::servers::{NodeView, Servers, SyncError};
+use super::servers::{NodeView, Seen, Servers, SyncError};
 use crate::acl::{Access, Authorizer, Resource};
 use crate::codec::{self, Stored};
 use crate::config::Config;
@@ -35,9 +34,9 @@ use crate::limits;
 use crate::raft::Lag;
 use crate::rpc::call::TypedCall;
 use crate::secret::Secret;
-use crate::state::catalog::NodeDelta;
-use crate::state::{Catalog, Command, Reply, State};
-use crate::store::{AccessError, AuthorizedStore, Caller, Confirm, Consistency, Found, ReadOptions, WriteError};
+use crate::state::catalog::{NodeDelta, watch_node};
+use crate::state::{Catalog, Command, Reply, State, Subject};
+use crate::store::{AccessError, AuthorizedStore, Caller, Confirm, Consistency, Found, ReadOptions, Scope, WriteError};
 
 /// Answers the agents on one server.
 pub struct SyncService {
@@ -271,7 +270,7 @@ impl SyncService {
 
     /// The other servers, while the data of this one is stale.
     fn remote(&self) -> Option<Distant> {
-        Some(Distant::new(self.context.diversion()?.clone(), &self.context.identity.datacenter))
+        Some(Distant::new(self.context.diversion()?.clone()))
     }
 
     async fn read_whole(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError> {
@@ -312,6 +311,14 @@ impl SyncService {
             }
         }
     }
+}
+
+/// What a wait for a node watches: the node with its services, and its checks.
+fn node_scopes(node: &str) -> [Scope; 2] {
+    [
+        Scope::Key(Subject::NodeServices, node.to_ascii_lowercase().as_str().into()),
+        Scope::Prefix(Subject::Check, watch_node(node)),
+    ]
 }
 
 /// The agent of this server. While the server lags, it syncs as a client agent of the others (R9).

@@ -9,8 +9,8 @@ use futures_util::future;
 use quorate_base::probe;
 
 use super::Inner;
-use super::cluster::Seen;
 use super::local::{Credential, Item, Local, NODE_MAINTENANCE};
+use super::servers::Seen;
 use super::servers::{NodeView, SyncError};
 use crate::backoff::Backoff;
 use crate::convert::to_api;

@@ -1,6 +1,6 @@
 //! The settings of the service mesh.
 //!
-//! Earlier releases started with any value of these keys. So one that cannot be honoured is no error. It turns the mesh
+//! 0.5.0 starts with any value of these keys. So one that cannot be honoured is no error. It turns the mesh
 //! off, because a mesh without it could allow more than its operator wants. Only some mistakes in `ca_config` stop
 //! the start: see `check_authority`.
 
@@ -122,7 +122,7 @@ fn bootstrap(read: &Read, warnings: &mut Vec<String>) -> Result<Vec<ConfigEntry>
             match ConfigEntry::read(written.clone().into()) {
                 Ok(entry) => match entry.validate() {
                     Ok(()) => entries.push(entry),
-                    // Earlier releases ran the mesh with it, and no such entry denies anything.
+                    // 0.5.0 runs the mesh with it, and no such entry denies anything.
                     Err(why) => warnings.push(format!(
                         "{}: an entry is left out: {} {:?}: {why}",
                         read.place(KEY),

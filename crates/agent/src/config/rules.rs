@@ -56,7 +56,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         let place = read.place("acl.default_policy");
         warnings.push(format!("{place}: is empty, so everything is allowed: write \"deny\" or \"allow\""));
     }
-    // Earlier releases started with it.
+    // Only a warning, because 0.5.0 starts with it.
     if let Err(why) = check_meta_keys(&read.labels("node_meta")) {
         warnings.push(format!("{}: {why}, or Consul refuses it", read.place("node_meta")));
     }

@@ -72,7 +72,7 @@ const OLD: [(&str, &str); 4] = [
     ("statsite_prefix", "metrics_prefix"),
 ];
 
-/// Earlier releases took any value here, so a mistake is a warning.
+/// A mistake is a warning, because 0.5.0 starts with any value here.
 pub(super) fn metrics(read: &Read, warnings: &mut Vec<String>) -> Telemetry {
     let mut section: Map<String, Value> =
         OLD.iter().filter_map(|(old, key)| Some(((*key).into(), read.value(old)?.clone()))).collect();

@@ -380,7 +380,7 @@ fn a_ca_config_stops_only_a_server_that_consul_would_not_run_either() {
 }
 
 #[test]
-fn a_service_file_that_earlier_releases_ran_gets_a_warning() {
+fn a_service_file_that_consul_refuses_gets_a_warning() {
     let load = |rest: &str| load_files(&[("/a.json", &format!(r#"{{"service": {{"name": "a", {rest}}}}}"#))]);
     for (rest, said) in [
         (r#""weights": {"passing": 0}"#, r#"service "a": the passing weight 0 counts as 1"#),

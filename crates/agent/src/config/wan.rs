@@ -55,7 +55,7 @@ pub(super) fn read(read: &Read, takes_part: bool, warnings: &mut Vec<String>) ->
                 Err(format!("other datacenters cannot reach {address} by this key"))
             }
         });
-        // Earlier releases did not read these keys, and started.
+        // Only a warning, because a configuration that 0.5.0 starts with must keep starting.
         parsed.unwrap_or_else(|error| {
             warnings.push(format!("{error}. Other datacenters get the address that this one uses"));
             None

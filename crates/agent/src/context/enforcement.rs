@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::{Backend, Context, Setup, remote_rights};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::forward::{Data, Forwarder};
 use crate::limits;
 use crate::storage::small;
@@ -51,11 +51,7 @@ impl Enforcement {
     }
 
     async fn refresh(&self, carrier: &Forwarder) -> Result<bool> {
-        let enforced = match remote_rights::is_enforced(carrier).await {
-            // An older server enforces nothing, but does not overrule a newer one.
-            Err(Error::Request(_)) => self.get().unwrap_or(false),
-            response => response?,
-        };
+        let enforced = remote_rights::is_enforced(carrier).await?;
         self.set(enforced);
         Ok(enforced)
     }

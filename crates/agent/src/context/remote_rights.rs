@@ -17,9 +17,7 @@ use crate::secret::Secret;
 use crate::state::State;
 use crate::store::{AuthorizedStore, ReadOptions};
 
-/// The number of the call that waits for a leader. Servers of all versions know it.
-pub const CALL: u8 = CallType::Rights.number();
-
+/// Only agents of 0.5.0 send this, when [`ResolveToken`] has failed.
 struct RightsCall;
 
 impl TypedCall for RightsCall {
@@ -53,7 +51,7 @@ struct ResolveTokenRequest {
     secret: Secret,
     /// Whether the server answers from its own state, however old that is.
     stale: bool,
-    /// Whether the asker can read [`ResolveTokenResponse::life`].
+    /// Always true, because a server of 0.5.0 otherwise leaves out [`ResolveTokenResponse::life`] and rules about znodes.
     #[serde(default)]
     life: bool,
     /// The secondary datacenter that asks, and in which the rights are to count.
@@ -64,7 +62,7 @@ struct ResolveTokenRequest {
 impl Stored for ResolveTokenRequest {
     const NAME: &'static str = "request to resolve a token";
     const VERSION: u8 = 2;
-    const OLDEST: u8 = 1;
+    // 0.5.0 writes the oldest version that holds the value.
     const GROWN: &'static [Grown] = &[Grown { name: "ResolveTokenRequest", until: 1, fields: 2 }];
 }
 
@@ -81,29 +79,25 @@ struct ResolveTokenResponse {
 impl Stored for ResolveTokenResponse {
     const NAME: &'static str = "resolved token";
     const VERSION: u8 = 2;
-    const OLDEST: u8 = 1;
+    // 0.5.0 writes the oldest version that holds the value.
     const GROWN: &'static [Grown] = &[Grown { name: "ResolveTokenResponse", until: 1, fields: 2 }];
 }
 
 /// The rights of a token, or `None` if no token has the secret. A server without a leader is believed only if no other
 /// one has a leader, because it may be cut off and have missed a revocation.
 pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<Resolution> {
+    let request = |stale| ResolveTokenRequest { secret: secret.clone(), stale, life: true, datacenter: None };
     for stale in [false, true] {
-        let request = |life| ResolveTokenRequest { secret: secret.clone(), stale, life, datacenter: None };
-        let response = match call(&forwarder, request(true)).await {
-            // A server of an earlier release cannot read that.
-            Err(Error::Request(_)) => call(&forwarder, request(false)).await,
-            response => response,
-        };
-        if let Ok(ResolveTokenResponse { rights, life, .. }) = response {
+        if let Ok(ResolveTokenResponse { rights, life, .. }) = call(&forwarder, request(stale)).await {
             probe!(stale, "a server without a leader resolves a token for an agent");
             return Ok(Resolution { rights, life });
         }
     }
-    // The servers are of an older version, slow, or still starting.
-    let Answer(rights) =
-        forwarder.invoke::<RightsCall>(&Question(secret), limits::LEADER_WAIT, Retry::EachServerOnce).await?;
-    Ok(rights.into())
+    // The servers are slow, or still starting. An election is worth the wait, but the down policy need not wait for the dead.
+    let retry = if forwarder.awaits_leader() { Retry::UntilLeaderWait } else { Retry::EachServerOnce };
+    let ResolveTokenResponse { rights, life, .. } =
+        forwarder.invoke::<ResolveToken>(&request(false), limits::LEADER_WAIT, retry).await?;
+    Ok(Resolution { rights, life })
 }
 
 /// The rights that a token of the primary datacenter has in this one.
@@ -115,11 +109,8 @@ pub(super) async fn resolve_for(datacenter: String, primary: Forwarder, secret: 
 }
 
 /// Whether the cluster has access control, and applies it to its agents.
-///
-/// # Errors
-/// [`Error::Request`] from a server that does not know the call.
 pub(super) async fn is_enforced(forwarder: &Forwarder) -> Result<bool> {
-    let request = ResolveTokenRequest { secret: Secret::default(), stale: true, life: false, datacenter: None };
+    let request = ResolveTokenRequest { secret: Secret::default(), stale: true, life: true, datacenter: None };
     Ok(call(&forwarder.in_background(), request).await?.enforced)
 }
 
@@ -134,12 +125,11 @@ async fn require_restored_token(store: &AuthorizedStore, secret: &str) -> Result
     if is_unknown { store.unchecked().require_data().await } else { Ok(()) }
 }
 
-/// Answers [`CALL`].
+/// Answers [`CallType::Rights`], for agents of 0.5.0.
 pub async fn answer(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
     let Question(Secret(secret)) = RightsCall::decode_request(question)?;
     store.wait_for_acl().await?;
-    // Agents of earlier releases use this call.
-    let rights = |state: &State| store.access().rights(state, &secret).ok().map(|rights| rights.without_mesh());
+    let rights = |state: &State| store.access().rights(state, &secret).ok();
     require_restored_token(store, &secret).await?;
     let rights = store.unchecked().glance(&ReadOptions::default(), rights).await?;
     RightsCall::encode_response(&Answer(rights.value.flatten()))
@@ -147,8 +137,7 @@ pub async fn answer(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
 
 /// Answers [`CallType::ResolveToken`].
 pub async fn resolve_here(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
-    let ResolveTokenRequest { secret: Secret(secret), stale, life, datacenter } =
-        ResolveToken::decode_request(request)?;
+    let ResolveTokenRequest { secret: Secret(secret), stale, datacenter, .. } = ResolveToken::decode_request(request)?;
     if !stale && !store.catch_up().await {
         return Err(Error::Retry("No cluster leader".into()));
     }
@@ -172,12 +161,10 @@ pub async fn resolve_here(store: &AuthorizedStore, request: &[u8]) -> Result<Byt
     let response = store.unchecked().here(|state: &State| ResolveTokenResponse {
         rights: match &datacenter {
             Some(datacenter) => access.rights_in(datacenter, state, &secret),
-            None if life => access.rights(state, &secret).ok(),
-            // Whoever cannot read the life of a token cannot read these rules either.
-            None => access.rights(state, &secret).ok().map(|rights| rights.without_znodes()),
+            None => access.rights(state, &secret).ok(),
         },
         enforced: access.is_on_in(state) && state.enforces_agent_tokens(),
-        life: access.life(state, &secret).filter(|_| life),
+        life: access.life(state, &secret),
     });
     ResolveToken::encode_response(&response)
 }

@@ -27,12 +27,12 @@ use crate::telemetry::problems::check_clock;
 use crate::world::{Instant, WallTime};
 
 const PROBE: &str = "/v1/status/leader?probe";
-/// The number of entries that the server has applied, for [request ids](super::request_ids). Servers of earlier
-/// versions do not send it.
+/// The number of entries that the server has applied, for [request ids](super::request_ids). A server without a recent
+/// contact with the leader does not send it.
 pub(super) const ENTRIES: HeaderName = HeaderName::from_static("x-quorate-entries");
-/// The epoch of the server's data, for the [generation](super::generation). Earlier versions do not send it either.
+/// The epoch of the server's data, for the [generation](super::generation).
 const EPOCH: HeaderName = HeaderName::from_static("x-quorate-epoch");
-/// The time of the cluster, in milliseconds since 1970. Nor do they send this.
+/// The time of the cluster, in milliseconds since 1970.
 const TIME: HeaderName = HeaderName::from_static("x-quorate-time");
 
 /// What the last probe of a server has shown. The best comes first.

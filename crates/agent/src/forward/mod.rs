@@ -87,7 +87,7 @@ pub const STREAM: u8 = StreamType::Http.number();
 pub const AGENT: HeaderName = HeaderName::from_static("x-quorate-agent");
 /// The header with the address of the client, as this agent sees it.
 pub const CLIENT: HeaderName = HeaderName::from_static("x-quorate-client");
-/// The header of requests that the agent itself sends. It is removed from all requests of clients.
+/// The header of the probes that the agent itself sends. It is removed from all requests of clients.
 pub const ITSELF: HeaderName = HeaderName::from_static("x-quorate-itself");
 /// The header of a refusal that says: nothing was done, and another server may be able to do it.
 pub const ELSEWHERE: HeaderName = HeaderName::from_static("x-quorate-elsewhere");
@@ -316,6 +316,11 @@ impl Forwarder {
     /// The number of servers that this agent can ask.
     pub fn servers(&self) -> usize {
         self.inner.known().len()
+    }
+
+    /// Whether servers may be running, but probes have found none with a leader.
+    pub(crate) fn awaits_leader(&self) -> bool {
+        !self.is_cut_off() && !self.inner.health.has(Status::Healthy)
     }
 
     /// Whether no server is known, or none responds to probes.

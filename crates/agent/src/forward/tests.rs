@@ -109,8 +109,8 @@ fn a_write_is_done_once_although_its_server_stops() {
 #[derive(Clone)]
 struct Scripted {
     world: World,
-    /// Whether it sends no count of entries, as servers of earlier versions.
-    old: bool,
+    /// Whether it sends no count of entries, so that writes get no request id.
+    omits_entries: bool,
     has_leader: Arc<AtomicBool>,
     probes: watch::Sender<u32>,
     requests: mpsc::Sender<(Parts, oneshot::Sender<u16>)>,
@@ -154,7 +154,7 @@ impl Scripted {
         }
         self.probes.send_modify(|probes| *probes += 1);
         let mut response = Response::new(Body::from(if self.has_leader.load(SeqCst) { "\"a:1\"" } else { "\"\"\n" }));
-        response.headers_mut().extend((!self.old).then(|| (health::ENTRIES, 7.into())));
+        response.headers_mut().extend((!self.omits_entries).then(|| (health::ENTRIES, 7.into())));
         response
     }
 }
@@ -168,18 +168,23 @@ struct Script {
 }
 
 /// Runs a test with two servers, the agent's first choice first.
-fn with_two_servers(old: bool, test: impl AsyncFnOnce(&Forwarder, Script, Script)) {
-    with_servers::<2>(old, async |forwarder, [first, second]| test(forwarder, first, second).await);
+fn with_two_servers(omits_entries: bool, test: impl AsyncFnOnce(&Forwarder, Script, Script)) {
+    with_servers::<2>(omits_entries, async |forwarder, [first, second]| test(forwarder, first, second).await);
 }
 
-fn with_servers<const N: usize>(old: bool, test: impl AsyncFnOnce(&Forwarder, [Script; N])) {
+fn with_servers<const N: usize>(omits_entries: bool, test: impl AsyncFnOnce(&Forwarder, [Script; N])) {
     real::block_on(async |world| {
         let mut scripts = BTreeMap::new();
         for id in (1..=N as u128).map(Uuid::from_u128) {
             let (has_leader, (send, requests)) = (Arc::new(AtomicBool::new(true)), mpsc::channel(8));
             let (count, probes) = watch::channel(0);
-            let service =
-                Scripted { world: world.clone(), old, has_leader: has_leader.clone(), probes: count, requests: send };
+            let service = Scripted {
+                world: world.clone(),
+                omits_entries,
+                has_leader: has_leader.clone(),
+                probes: count,
+                requests: send,
+            };
             let listen = "127.0.0.1:0".parse().unwrap();
             let server = rpc::serve(&world, listen, &rpc::Identity::new(id), Arc::new(service)).await.unwrap();
             scripts.insert(id, Script { has_leader, probes, requests, server });
@@ -306,8 +311,8 @@ fn a_call_that_writes_without_an_id_goes_on_only_if_nothing_was_done() {
 
 #[test]
 fn a_write_without_a_request_id_stays_at_its_server_while_new_ones_leave() {
-    for (old, path) in [(true, "/v1/kv/a"), (false, "/v1/lock/a")] {
-        with_two_servers(old, async |forwarder, mut first, mut second| {
+    for (omits_entries, path) in [(true, "/v1/kv/a"), (false, "/v1/lock/a")] {
+        with_two_servers(omits_entries, async |forwarder, mut first, mut second| {
             let servers = async {
                 let (_, respond) = first.requests.recv().await.unwrap();
                 first.has_leader.store(false, SeqCst);

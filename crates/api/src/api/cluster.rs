@@ -47,7 +47,7 @@ pub struct ClusterSettings {
     pub quota_bytes: Option<u64>,
 }
 
-/// [`ClusterSettings`] with the settings of later versions.
+/// [`ClusterSettings`] with all other settings.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 #[non_exhaustive]

@@ -14,7 +14,7 @@ pub struct Diagnosis {
     pub problems: Vec<Problem>,
     /// The problems that did not fit into the list.
     pub omitted: usize,
-    /// Only with `details`: one element for each node that has responded. Nodes of earlier releases are missing.
+    /// Only with `details`: one element for each node that has responded.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub details: Vec<NodeDetails>,
 }

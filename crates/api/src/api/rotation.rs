@@ -88,7 +88,7 @@ pub struct RotationStatus {
     /// The TLS libraries that reject the hosts, if a client trusts only the root above the cluster's intermediate CA.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub root_rejected_by: Vec<String>,
-    /// The accessor ids of the administrator's tokens that are valid in this datacenter. Older servers leave it out.
+    /// The accessor ids of the administrator's tokens that are valid in this datacenter.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub admin_tokens: Option<Vec<Uuid>>,
     /// The other datacenters that have joined with a token.

@@ -67,7 +67,7 @@ impl Registration {
     }
 
     /// The same for a file. There a missing warning weight is 1, and in a request it is 0, as in Consul. A passing
-    /// weight of 0 and an empty key of `Meta` only add to `warnings`, because earlier releases started with them.
+    /// weight of 0 and an empty key of `Meta` only add to `warnings`, because 0.5.0 starts with them.
     ///
     /// # Errors
     /// Those of [`Registration::read`].

@@ -23,7 +23,7 @@ impl ReportedUpload {
         self.0.send(piece).await
     }
 
-    /// As [`Upload::finish`]. `None` from Consul and from earlier releases, which ignore both parameters.
+    /// As [`Upload::finish`]. `None` from Consul, which ignores both parameters.
     pub async fn finish(self) -> Result<Option<RestoreReport>> {
         let address = self.0.address.clone();
         let reply = self.0.into_reply().await?;

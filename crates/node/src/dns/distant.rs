@@ -67,13 +67,9 @@ struct Ask {
 impl Stored for Ask {
     const NAME: &'static str = "question to the DNS of a server";
     const VERSION: u8 = 5;
-    const OLDEST: u8 = 3;
-    const GROWN: &'static [Grown] = &[
-        Grown { name: "Ask", until: 1, fields: 8 },
-        Grown { name: "Ask", until: 2, fields: 9 },
-        Grown { name: "Ask", until: 3, fields: 10 },
-        Grown { name: "Ask", until: 4, fields: 12 },
-    ];
+    // 0.5.0 writes the oldest version from 3 on that holds the value.
+    const GROWN: &'static [Grown] =
+        &[Grown { name: "Ask", until: 3, fields: 10 }, Grown { name: "Ask", until: 4, fields: 12 }];
 }
 
 /// The encoded form of [`Reply`].
@@ -124,13 +120,9 @@ pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
         query: query.and_then(|query| serde_json::to_string(query).ok()),
     };
     let mut response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
-    // This server has not seen the settings yet, or is of an older version.
+    // This server has not seen the settings yet.
     if matches!(response, Err(Error::Request(_))) && ask.fingerprint.take().is_some() {
         ask.dns = settings.dns.clone();
-        response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
-    }
-    // A server of an older version cannot read the setting, and knows no other datacenter.
-    if matches!(response, Err(Error::Request(_))) && std::mem::take(&mut ask.translate) {
         response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
     }
     let EncodedReply { alone, foreign, aliases } = response?;

@@ -105,7 +105,7 @@ pub(super) enum EnrollError {
     NotEnrolled,
     #[error("{0}")]
     Unavailable(String),
-    /// Releases without host keys know only `NotEnrolled`.
+    /// An operator has revoked this node id.
     #[error("this host was revoked: stop it, or restart it with a new join token")]
     Revoked,
     /// Only for a request that names a cluster.

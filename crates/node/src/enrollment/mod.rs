@@ -22,6 +22,5 @@ mod names;
 
 pub(crate) use guards::Inviter;
 pub(crate) use host::{ADMIN_ENV, FORMER_CREDENTIALS, Host};
-pub(crate) use issuer::Issuer;
 pub(crate) use leader::{Duty, while_leading};
 pub(crate) use names::server_name;

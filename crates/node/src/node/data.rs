@@ -225,8 +225,8 @@ fn nameless(dir: &Path, wal: &Wal) -> Error {
     ))
 }
 
-/// Makes the directory unreadable for other users of the machine, because it has all data of the clients. Older
-/// versions left some files readable.
+/// Makes the directory unreadable for other users of the machine, because it has all data of the clients. A stored
+/// directory can have readable files.
 async fn make_private(world: &World, dir: &Path) {
     let all = world.disk.list(dir).await.unwrap_or_default();
     let managed = if all.iter().any(|name| name == Managed::CREDENTIALS) { OF_ENROLLED_HOSTS } else { &[] };

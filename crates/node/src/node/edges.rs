@@ -67,10 +67,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         if let (Some(server), Some(gossip), Some(wan)) = (&server, &gossip, &wan) {
             Box::pin(host.commit_init(&server.store)).await?;
             Box::pin(host.commit_founding(&server.store)).await?;
-            server
-                .service
-                .issuer
-                .get_or_init(|| host.start_server(config, &server.store, (gossip, wan, &protection.keyring)));
+            host.start_server(config, &server.store, (gossip, wan, &protection.keyring));
         }
     }
     let access = Arc::new(access_control(config));
@@ -95,7 +92,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     })
     .await;
     let (servers, sync): (Arc<dyn Servers>, _) = match &context.backend {
-        Backend::Client(forwarder) => (Arc::new(Distant::new(forwarder.clone(), &config.datacenter)), None),
+        Backend::Client(forwarder) => (Arc::new(Distant::new(forwarder.clone())), None),
         Backend::Server(store) => {
             // The agent of a server is authorized and audited like all others.
             let sync = Arc::new(SyncService::new(context.clone(), store.clone(), config));

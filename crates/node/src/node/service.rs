@@ -11,7 +11,6 @@ use http::{HeaderMap, Request};
 
 use crate::agent::SyncService;
 use crate::context::{Context, remote_rights};
-use crate::enrollment::Issuer;
 use crate::error::{Error, Result};
 use crate::forward::{self, Streams};
 use crate::http::Forwarded;
@@ -36,8 +35,6 @@ pub(super) struct Service {
     pub(super) wan: Arc<OnceLock<WeakWan>>,
     /// Set if this server issues certificates.
     pub(super) guard: Arc<OnceLock<rpc::Guard>>,
-    /// Set if this server enrolls hosts with join tokens.
-    pub(super) issuer: Arc<OnceLock<Option<Arc<Issuer>>>>,
 }
 
 /// What answers client agents.
@@ -62,7 +59,6 @@ impl Service {
             gossip_port,
             wan,
             guard,
-            issuer: Arc::default(),
         }
     }
 
@@ -102,12 +98,7 @@ impl rpc::Service for Service {
         (kind == StreamType::Http.number()).then(|| self.workers.clone())
     }
 
-    async fn enroll_from(&self, source: SocketAddr, request: &[u8]) -> Vec<u8> {
-        if let Some(Some(issuer)) = self.issuer.get()
-            && let Some(response) = issuer.respond(source.ip(), None, request).await
-        {
-            return response;
-        }
+    async fn enroll_from(&self, _: SocketAddr, request: &[u8]) -> Vec<u8> {
         match self.edges.get().zip(self.guard.get()) {
             Some((edges, guard)) => {
                 super::auto_encrypt::answer(edges.store.unchecked(), &edges.context.access, guard, request).await

@@ -12,7 +12,7 @@ use super::service::Service;
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::fork::WAN_MEMBERS;
-use crate::forward::{ITSELF, ORIGIN};
+use crate::forward::ORIGIN;
 use crate::gossip::{self, Gossip, Keyring};
 use crate::identity::Identity;
 use crate::limits;
@@ -108,9 +108,7 @@ impl rpc::Service for WanService {
     async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
         match (StreamType::admit(&peer, kind), self.source()) {
             (Some(StreamType::Http), _) => {
-                // No agent of another datacenter syncs here.
                 let mark: fn(&mut http::HeaderMap) = |headers| {
-                    headers.remove(ITSELF);
                     headers.entry(ORIGIN).or_insert(HeaderValue::from_static("?"));
                 };
                 self.service.serve_http(incoming, outgoing, mark).await;

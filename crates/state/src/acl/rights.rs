@@ -202,16 +202,6 @@ impl Rights {
         }
     }
 
-    /// The same rights for agents of an earlier release, which cannot read rules about the mesh or about etcd.
-    pub fn without_mesh(&self) -> Rights {
-        Rights::new(self.0.bearer.clone(), self.0.rules.joined().split_mesh().0, self.0.otherwise)
-    }
-
-    /// The same rights for agents of the last release, which cannot read rules about znodes.
-    pub fn without_znodes(&self) -> Rights {
-        Rights::new(self.0.bearer.clone(), self.0.rules.joined().without(Resource::Znode), self.0.otherwise)
-    }
-
     /// Whether this access is allowed.
     pub fn allows(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> bool {
         match self.ranges(resource) {

@@ -96,11 +96,6 @@ impl Rules {
         self.0.get(&resource)
     }
 
-    pub(super) fn without(mut self, resource: Resource) -> Rules {
-        self.0.remove(&resource);
-        self
-    }
-
     /// The rules that all releases know, and the later ones.
     pub(super) fn split_mesh(self) -> (Rules, Rules) {
         let (old, mesh) = self.0.into_iter().partition(|(resource, _)| Resource::ALL.contains(resource));

@@ -126,9 +126,8 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
             let hosts: Vec<EnrolledHost> = send(cx, &http, Method::GET, "hosts", Vec::new()).await?;
             let data = json!(hosts);
             let rows = hosts.into_iter().map(|it| [it.node, role(it.server), it.join_time, it.accessor_id.to_string()]);
-            // Older servers lack this endpoint, and cannot be moving.
-            let status = send::<EnrollmentStatus>(cx, &http, Method::GET, "enrollment", Vec::new()).await.ok();
-            let advice = status.filter(|it| it.enabled && !it.enforced).map(|it| format!("\n{}", next_step(&it)));
+            let status: EnrollmentStatus = send(cx, &http, Method::GET, "enrollment", Vec::new()).await?;
+            let advice = (status.enabled && !status.enforced).then(|| format!("\n{}", next_step(&status)));
             if cx.is_json() {
                 advice.iter().try_for_each(|advice| write!(cx.err, "{}", advice.trim_start()))?;
             }

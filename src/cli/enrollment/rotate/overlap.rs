@@ -20,7 +20,7 @@ pub(super) fn describe(out: &mut dyn Write, before: &RotationStatus, status: &Ro
     }
     match (status.former_cas.first(), &*status.overlap_end) {
         (_, "") => writeln!(out, "Clients with the old file, and older join tokens, no longer work.")?,
-        (None, end) => writeln!(out, "The overlap ends at {end}. The servers are too old to check whom it serves.")?,
+        (None, end) => writeln!(out, "The overlap ends at {end}.")?,
         (Some(former), end) if former.rejected_by.is_empty() => {
             writeln!(out, "Clients with the old file, and older join tokens, work until {end}.")?;
         }

@@ -2,7 +2,6 @@
 //!
 //! The server decides the state of each host. `wait.rs` follows that record, and `undo.rs` reverts a failed change.
 
-mod legacy;
 mod undo;
 mod wait;
 
@@ -127,15 +126,9 @@ async fn read(
     draft: &str,
     options: &ReadOptions,
 ) -> crate::error::Result<Answer<Rollout>> {
-    let response = match draft {
+    match draft {
         "" => http.folder_rollout(prefix, revision, options).await,
         draft => http.folder_draft_rollout(prefix, draft, options).await,
-    };
-    match response {
-        Err(error) if error.http_status() == Some(404) => {
-            Box::pin(legacy::read(http, prefix, revision, draft, options)).await
-        }
-        response => response,
     }
 }
 

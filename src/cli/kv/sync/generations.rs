@@ -42,7 +42,7 @@ const REJECTED: &str = "..rejected";
 const INSTANCE: &str = "..instance";
 /// No program takes a file with this ending for its configuration.
 const MANIFEST: &str = ".manifest";
-/// The ending in earlier releases.
+/// The other ending that a stored directory can have.
 const OLD_MANIFEST: &str = ".json";
 
 #[derive(Hash)]

@@ -57,7 +57,7 @@ pub(super) struct Credentials {
     pub servers: Vec<SocketAddr>,
     /// The address for which a client agent has requested its certificate.
     pub address: Option<IpAddr>,
-    /// The host key in PEM. It is also the key of the host's certificate. Earlier releases had none.
+    /// The host key in PEM. It is also the key of the host's certificate. The file of a host from before host keys has none.
     pub key: Option<Secret>,
     /// Replaces `key` together with `next_secret`.
     pub next_key: Option<Secret>,

@@ -197,7 +197,7 @@ impl Host {
             cluster: None,
         };
         let first = match (via, &self.issuer) {
-            (Via::State, Some(issuer)) => return issuer.issue(self.advertise, Some(claim.key.public()), request).await,
+            (Via::State, Some(issuer)) => return issuer.issue(self.advertise, claim.key.public(), request).await,
             (Via::State, None) => None,
             (Via::Servers(first), _) => first,
         };

@@ -89,7 +89,7 @@ impl Host {
             settings.join_token.take_if(|_| credentials.admin.is_some());
             let chain = certificate::read(world, &settings.dir).await;
             if credentials.key.is_none() {
-                // With the key of its certificate, a host of an earlier release keeps its connections when the roll begins.
+                // With the key of its certificate, a host whose file has no key keeps its connections when the roll begins.
                 let key = HostKey::from_pem(&chain).unwrap_or_else(|| HostKey::generate(world));
                 credentials.key = Some(Secret(key.pem()));
                 // On a full disk, the next start finds the same key in the certificate.
@@ -170,19 +170,13 @@ impl Host {
 
     /// Lets this server enroll hosts, and answer other datacenters. There is no issuer unless the server has the CA's key, or
     /// finds that in its state.
-    pub fn start_server(
-        &mut self,
-        config: &Config,
-        store: &Store,
-        (gossip, wan, keyring): (&Gossip, &Wan, &Keyring),
-    ) -> Option<Arc<Issuer>> {
+    pub fn start_server(&mut self, config: &Config, store: &Store, (gossip, wan, keyring): (&Gossip, &Wan, &Keyring)) {
         self.datacenters =
             Some(OtherDatacenters::start(store, wan, keyring, &self.guards, config.other_primary.clone()));
         if self.credentials.signer().is_some() || self.is_in_place() {
             let place = (self.domain.clone(), self.credentials.primary.clone());
             self.issuer = Some(Issuer::start(store, gossip, keyring, &self.guards, place));
         }
-        self.issuer.clone()
     }
 
     /// The background work of a running host. Runs until it is dropped.

@@ -23,8 +23,8 @@ use crate::state::{AclMode, Command, State};
 pub(super) struct Applicant<'a> {
     /// The row that it would have.
     pub host: &'a NewHost,
-    /// From its TLS handshake. `None` for a release without host keys.
-    pub proven_key: Option<&'a PublicKey>,
+    /// From its TLS handshake.
+    pub proven_key: &'a PublicKey,
     pub source: IpAddr,
     pub request: &'a EnrollRequest,
 }
@@ -63,7 +63,7 @@ pub(super) fn decide(
     let (view, claimed) = (EnrollmentView::of(state), &applicant.host.row);
     // The roll begins when the servers have their keys. A client agent needs the roll to use its own, unless it moves in place.
     let takes_key = view.roll().is_some() || claimed.server || view.is_moving();
-    let key = if takes_key { applicant.proven_key } else { None };
+    let key = takes_key.then_some(applicant.proven_key);
 
     // Without the secret of an enrolled host, only a join token helps.
     let Some(row) = row_with_secret(state, claimed, key) else {
@@ -73,7 +73,7 @@ pub(super) fn decide(
     };
     // Once the cluster has the host's key, the secret alone opens nothing, not even with a join token.
     if let Some(recorded) = view.key_of(row)
-        && applicant.proven_key != Some(recorded)
+        && applicant.proven_key != recorded
     {
         return Err(not_enrolled(view, claimed.id, key));
     }

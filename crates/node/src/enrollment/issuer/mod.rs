@@ -44,7 +44,8 @@ pub(crate) struct Issuer {
 #[async_trait]
 impl Registrar for Issuer {
     async fn enroll(&self, source: IpAddr, key: PublicKey, request: &[u8]) -> Vec<u8> {
-        self.respond(source, Some(key), request).await.unwrap_or_default()
+        let Ok(request) = serde_json::from_slice(request) else { return Vec::new() };
+        serde_json::to_vec(&self.issue(source.to_canonical(), key, request).await).unwrap_or_default()
     }
 }
 
@@ -70,12 +71,6 @@ impl Issuer {
         issuer
     }
 
-    /// `None` for another kind of request, such as that of `auto_encrypt`. `key` is the one that the host has proven.
-    pub async fn respond(&self, source: IpAddr, key: Option<PublicKey>, request: &[u8]) -> Option<Vec<u8>> {
-        let request = serde_json::from_slice(request).ok()?;
-        serde_json::to_vec(&self.issue(source.to_canonical(), key, request).await).ok()
-    }
-
     pub(super) fn cluster(&self) -> Option<Uuid> {
         self.store.cluster_id()
     }
@@ -90,30 +85,28 @@ impl Issuer {
         })
     }
 
+    /// `key` is the one that the host has proven.
     pub(super) async fn issue(
         &self,
         source: IpAddr,
-        key: Option<PublicKey>,
+        key: PublicKey,
         request: EnrollRequest,
     ) -> Result<EnrollResponse, EnrollError> {
         if request.cluster.is_some() && request.cluster != self.store.cluster_id() {
             // The revocations that a recovery has missed must not wait until the host follows.
             if self.store.here(|state| missed_revocations(state, &request).is_some()) {
                 let request = EnrollRequest { join_secret: None, ..request };
-                let _ = Box::pin(self.authenticate(source, key.as_ref(), &request)).await;
+                let _ = Box::pin(self.authenticate(source, &key, &request)).await;
             }
             return Err(EnrollError::OtherCluster);
         }
         let (HostRecord { roll, agent_token, since }, ca, other_cas) =
-            Box::pin(self.authenticate(source, key.as_ref(), &request)).await?;
+            Box::pin(self.authenticate(source, &key, &request)).await?;
         let own = self.guards.presented();
         // A server that has joined after the first roll needs this one's word for the hosts that have an older roll.
-        let endorsements = match key {
-            Some(key) if since > 0 && key != own.key.public() => {
-                Some(Base64Encoded(own.endorsements.extended(&own.key, request.id, key, since)))
-            }
-            _ => None,
-        };
+        let needs_word = since > 0 && key != own.key.public();
+        let endorsements =
+            needs_word.then(|| Base64Encoded(own.endorsements.extended(&own.key, request.id, key, since)));
         let servers = other_servers(&self.members.borrow(), request.id);
         let grant = if request.identity.server {
             Grant::Server { ca_key: ca.key }
@@ -149,7 +142,7 @@ impl Issuer {
     async fn authenticate(
         &self,
         source: IpAddr,
-        key: Option<&PublicKey>,
+        key: &PublicKey,
         request: &EnrollRequest,
     ) -> Result<(HostRecord, CaRow, OtherCas), EnrollError> {
         if request.identity.datacenter != self.store.identity().datacenter {

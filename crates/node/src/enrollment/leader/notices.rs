@@ -20,7 +20,7 @@ use crate::sync::{Mutex, MutexExt};
 /// What the members have answered to this server's notices.
 #[derive(Default)]
 pub(super) struct Notices {
-    /// The newest version that each member has acknowledged, or cannot hear of because its release is too old.
+    /// The newest version that each member has acknowledged.
     acknowledged: Mutex<BTreeMap<Uuid, u64>>,
 }
 

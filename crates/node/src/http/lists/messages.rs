@@ -1,8 +1,7 @@
 //! The messages between a view and a server.
 //!
 //! A poll is an ordinary `GET` of the list with the header [`POLL`], so it is hedged, relayed and made fresh like any read.
-//! A second copy of it does no harm. A server of an earlier release ignores the header, and responds with JSON. Messages
-//! of another format need another header.
+//! A second copy of it does no harm. Messages of another format need another header.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,15 +13,14 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::rows::Delta;
-use crate::forward::CLIENT;
 use crate::secret::Secret;
 
 /// Carries a [`PollRequest`]. In a response it is empty, and says that the body is a [`PollResponse`].
 pub const POLL: HeaderName = HeaderName::from_static("x-quorate-poll");
 
-/// Whether a view has sent a request. An agent of an earlier release passes the header on from its client.
+/// Whether a view has sent a request. An agent removes the header from its clients' requests.
 pub fn is_poll(headers: &HeaderMap) -> bool {
-    headers.contains_key(POLL) && !headers.contains_key(CLIENT)
+    headers.contains_key(POLL)
 }
 
 /// Identifies the tokens that see the same rows: a hash of their visibility.

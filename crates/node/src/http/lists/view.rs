@@ -119,7 +119,6 @@ impl ViewRequest {
         let is_eligible = !edge.identity.server
             && ROUTES.contains(&route.path)
             && head.extensions.get::<OtherDatacenter>().is_none()
-            && !head.headers.contains_key(forward::ITSELF)
             // An escaped name can stand for any parameter.
             && parameters(&head.uri).all(|(name, _)| !REARRANGING.contains(&name) && name != "cached" && !name.contains('%'))
             && middleware::target::check(route, query, &head.headers, &edge.identity.datacenter).is_ok();

@@ -143,10 +143,6 @@ fn caller(
     let text = |name: HeaderName| text(name).map(|text| &text[..text.floor_char_boundary(limits::MAX_NAME)]);
     let agent = text(forward::AGENT).map_or(name, Arc::from);
     let datacenter = text(forward::ORIGIN).map_or(datacenter, Arc::from);
-    // Agents of earlier releases sync through the HTTP API.
-    if headers.contains_key(forward::ITSELF) {
-        return Caller::syncing_agent(token, agent, datacenter);
-    }
     Caller::client(token, text(forward::CLIENT).and_then(|address| address.parse().ok()), agent, datacenter)
 }
 
@@ -295,9 +291,8 @@ mod tests {
             let caller = caller(("s1".into(), "dc1".into()), Secret::default(), &headers, peer.map(IpAddr::from));
             (caller.agent().to_owned(), caller.address(), caller.is_agent())
         };
-        let all = [(forward::AGENT, "c1"), (forward::CLIENT, "10.0.0.1"), (forward::ITSELF, "true")];
+        let all = [(forward::AGENT, "c1"), (forward::CLIENT, "10.0.0.1")];
         assert_eq!(sender(&all, Some([10, 0, 0, 9])), ("s1".into(), Some([10, 0, 0, 9].into()), false));
-        assert_eq!(sender(&all[..2], None), ("c1".into(), Some([10, 0, 0, 1].into()), false));
-        assert_eq!(sender(&all, None), ("c1".into(), None, true));
+        assert_eq!(sender(&all, None), ("c1".into(), Some([10, 0, 0, 1].into()), false));
     }
 }

@@ -75,7 +75,6 @@ export function Cluster({ search }) {
       <${Missing} error=${members.error} text=${t('members.unseen')} />
       ${members.filtered && html`<p class="notice">${t('members.unseen')}</p>`}
       <${Missing} error=${details.error} text=${t('details.unseen')} />
-      ${details.data && !details.data.all && html`<p class="notice">${t('details.old')}</p>`}
       ${isOver(enrolled) &&
       (!here || isOver(members)) &&
       (side === 'hosts' ? html`<${Hosts} hosts=${hosts} onRevoked=${enrolled.again} />` : html`<${Backups} hosts=${hosts} time=${details.data?.time} />`)}
@@ -91,14 +90,10 @@ function Missing({ error, text }) {
   return error?.status === 403 ? html`<p class="notice">${text}</p>` : html`<${Trouble} error=${error} />`;
 }
 
-/** @returns {Promise<{ all?: Detail[], time: number }>} `all` is missing if the agent is too old. */
+/** @returns {Promise<{ all?: Detail[], time: number }>} */
 async function askMembers() {
-  const { data } = await get('/v1/operator/problems?details&stale').catch((error) => {
-    // It refuses the route or the parameter, or ignores the parameter.
-    if ([400, 404].includes(error.status)) return { data: null };
-    throw error;
-  });
-  return { all: data?.Details, time: Date.now() };
+  const { data } = await get('/v1/operator/problems?details&stale');
+  return { all: data.Details, time: Date.now() };
 }
 
 /**

@@ -18,7 +18,6 @@ export const isRotating = (status) => Boolean(status) && status.Step !== 'done';
 
 /** @param {{ status?: Status, error?: Error & { status?: number } }} properties */
 export function Rotation({ status, error }) {
-  if (error?.status === 404) return html`<p class="notice">${t('rotation.old')}</p>`;
   if (!status?.Secrets.length) return html`<${Trouble} error=${error} />${status && html`<p class="empty">${t('rotation.none')}</p>`}`;
   const { Hosts: all, HostsDone: done, WaitingFor, LockedOut, OverlapEnd, Remaining } = status;
   const secrets = new Intl.ListFormat(language.value).format(status.Secrets.map((one) => (SECRETS.includes(one) ? t(`rotated.${one}`) : one)));

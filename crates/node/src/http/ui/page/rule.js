@@ -105,8 +105,7 @@ function Form({ folder, rule, fixed }) {
     say(t('saved'));
     await loadRules();
   };
-  // Servers of an earlier release refuse the newer settings, also if they are empty.
-  const save = () => send('PUT', JSON.stringify(now, (_, value) => (value === false || value.length === 0 ? undefined : value)));
+  const save = () => send('PUT', JSON.stringify(now));
   const submit = (/** @type {Event} */ event) => {
     event.preventDefault();
     setError(undefined);

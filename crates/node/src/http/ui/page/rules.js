@@ -33,22 +33,16 @@ export function watchRules() {
 /**
  * @param {string} route
  * @param {{ value: unknown }} into
- * @param {unknown} none The value for servers of a release without the route.
  */
-async function load(route, into, none) {
-  let found;
-  try {
-    found = (await get(query(route, { stale: leaderless.value }))).data;
-  } catch (error) {
-    if (error.status !== 404) throw error;
-  }
-  if (JSON.stringify(found ?? none) !== JSON.stringify(into.value)) into.value = found ?? none;
+async function load(route, into) {
+  const { data } = await get(query(route, { stale: leaderless.value }));
+  if (JSON.stringify(data) !== JSON.stringify(into.value)) into.value = data;
 }
 
 export async function loadRules() {
   // In this order, because all values are masked until the rules are known.
-  await load('/v1/folder/secrecy', copied, {});
-  await load('/v1/folder/rules?extended', rules, []);
+  await load('/v1/folder/secrecy', copied);
+  await load('/v1/folder/rules?extended', rules);
 }
 
 /** @returns {Rule[] | undefined} */

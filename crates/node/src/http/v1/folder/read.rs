@@ -105,7 +105,7 @@ pub(super) fn may_read_rule(authorizer: &Authorizer, prefix: &Key) -> bool {
 
 /// `GET /v1/folder/rules`
 pub async fn rules(call: ServerCall) -> Outcome {
-    // Released clients refuse a rule with a field that they do not know.
+    // A client that reads a plain `Rule` refuses a field that it does not know.
     let is_extended = call.query.has("extended");
     let rules = move |state: &State, sight: &Authorizer| {
         let readable = state.rules().under(b"").filter(|(prefix, _)| may_read_rule(sight, prefix));
