@@ -70,10 +70,6 @@ pub(crate) const REQUEST_COPIES: usize = 4;
 /// A waiting request takes one more unit of the `waits` budget for this many bytes of its keys or URL, because it holds
 /// several copies of them.
 pub(crate) const WAIT_BYTES: usize = KIB;
-/// Bytes of complete responses that clients have not read yet, over all clients.
-pub const HELD_ANSWERS: usize = ANSWER_BYTES;
-/// How long a large response waits for capacity in the `answer_bytes` budget.
-pub const HELD_WAIT: Duration = BUDGET_WAIT;
 
 // --- Keys and transactions -------------------------------------------------------------------------------------------
 

@@ -33,6 +33,9 @@ pub struct JoinTokenInfo {
     /// Only in the response to its creation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
+    /// Only in the list: the other datacenter for whose servers the join token was created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub datacenter: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

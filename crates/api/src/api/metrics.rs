@@ -1,7 +1,6 @@
 //! The metrics of a node: as JSON for `GET /v1/agent/metrics`, and in the text format of Prometheus.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -39,39 +38,6 @@ impl Family {
     pub fn one(name: &'static str, help: &'static str, figure: Figure) -> Family {
         Family { name, help, figures: vec![(Labels::new(), figure)] }
     }
-}
-
-/// Writes Prometheus' text format, version 0.0.4.
-pub fn prometheus(families: &[Family]) -> String {
-    let mut text = String::new();
-    for Family { name, help, figures } in families {
-        let Some((_, first)) = figures.first() else { continue };
-        let kind = match first {
-            Figure::Gauge(_) | Figure::Age(_) => "gauge",
-            Figure::Counter(_) => "counter",
-            Figure::Time(_) => "summary",
-        };
-        let mut line = |words: std::fmt::Arguments<'_>| text.write_fmt(words).expect("a String takes every text");
-        line(format_args!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
-        for (labels, figure) in figures {
-            let labels = written(labels);
-            match figure {
-                Figure::Gauge(number) | Figure::Counter(number) => line(format_args!("{name}{labels} {number}\n")),
-                Figure::Age(age) => line(format_args!("{name}{labels} {}\n", age.as_secs_f64())),
-                Figure::Time(Measured { times, took }) => {
-                    line(format_args!("{name}_sum{labels} {}\n{name}_count{labels} {times}\n", took.as_secs_f64()));
-                }
-            }
-        }
-    }
-    text
-}
-
-/// Such as `{path="/v1/kv/:key"}`, or nothing.
-fn written(labels: &Labels) -> String {
-    let escape = |value: &str| value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-    let labels: Vec<String> = labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escape(value))).collect();
-    if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) }
 }
 
 /// The body of `GET /v1/agent/metrics`.
@@ -153,26 +119,6 @@ mod tests {
             },
             Family::one("took", "Time.", Figure::Time(time)),
         ]
-    }
-
-    #[test]
-    fn prometheus_gets_each_family_with_its_kind_and_escaped_labels() {
-        let expected = r#"# HELP keys Keys.
-# TYPE keys gauge
-keys 7
-# HELP silence Silence.
-# TYPE silence gauge
-silence 0.25
-# HELP asked Requests.
-# TYPE asked counter
-asked{method="GET",path="/"} 1
-asked{method="GET",path="a\"b\\c\nd"} 2
-# HELP took Time.
-# TYPE took summary
-took_sum 1.5
-took_count 3
-"#;
-        assert_eq!(prometheus(&families()), expected);
     }
 
     #[test]

@@ -6,7 +6,6 @@
 
 pub mod acl;
 pub mod agent;
-pub mod authority;
 pub mod autopilot;
 pub mod ca;
 pub mod catalog;
@@ -28,8 +27,6 @@ pub mod intention;
 pub mod join_token;
 pub mod json;
 pub mod kv;
-#[doc(hidden)]
-pub mod listed_join_token;
 pub mod lock;
 pub mod login;
 pub mod metrics;

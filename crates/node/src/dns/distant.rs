@@ -24,9 +24,6 @@ use crate::secret::Secret;
 use crate::state::State;
 use crate::state::enrollment::view::EnrollmentView;
 
-/// The number of this call in [`rpc`](crate::rpc).
-pub const CALL: u8 = CallType::Dns.number();
-
 struct DnsCall;
 
 impl TypedCall for DnsCall {
@@ -135,7 +132,7 @@ pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
 }
 
 impl Resolver<'_> {
-    /// Answers [`CALL`], of a client agent or of another datacenter.
+    /// Answers [`CallType::Dns`], of a client agent or of another datacenter.
     pub(crate) async fn answer_call(&self, body: &[u8], cache: &SettingsCache) -> Result<Bytes> {
         let Ask {
             message,

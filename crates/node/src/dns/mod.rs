@@ -20,7 +20,6 @@ mod settings;
 mod tests;
 mod wire;
 
-pub use distant::CALL;
 pub(crate) use resolver::Resolver;
 pub(crate) use server::{Setup, start};
 pub(crate) use settings::SettingsCache;

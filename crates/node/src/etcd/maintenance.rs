@@ -1,16 +1,14 @@
 //! The service Maintenance: what an operator's scripts ask and do. A login is enough for the status and the alarms.
 
-mod messages;
-
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use sha2::{Digest, Sha256};
 
-use self::messages::{SnapshotResponse, StatusResponse};
 use super::messages::{
     AlarmMember, AlarmRequest, AlarmResponse, Empty, HashRequest, HashResponse, HeaderOnly, MoveLeaderRequest,
+    SnapshotResponse, StatusResponse,
 };
 use super::status::{self, Code, Status};
 use super::{Call, short_id};

@@ -222,7 +222,9 @@ messages! {
         8 errors: Vec<String> = (string, repeated),
         9 db_size_in_use as "dbSizeInUse": i64 = (int64),
         10 is_learner as "isLearner": bool = (bool),
+        11 storage_version as "storageVersion": String = (string),
         12 db_size_quota as "dbSizeQuota": i64 = (int64),
+        13 downgrade_info as "downgradeInfo": Option<Empty> = (message, optional),
     }
     AlarmRequest {
         1 action: i32 = (int32) [GET ACTIVATE DEACTIVATE],
@@ -248,6 +250,7 @@ messages! {
         1 header: Option<ResponseHeader> = (message, optional),
         2 remaining_bytes: u64 = (uint64),
         3 blob: Bytes = (bytes = "bytes"),
+        4 version: String = (string),
     }
     MoveLeaderRequest {
         1 target_id as "targetID": u64 = (uint64),

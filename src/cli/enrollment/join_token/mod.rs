@@ -10,7 +10,6 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_api::api::join_token::{
     CreateJoinTokenRequest, EnrolledHost, EnrollmentRequest, EnrollmentStatus, JoinTokenInfo,
 };
-use quorate_api::api::listed_join_token::ListedJoinToken;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -113,11 +112,11 @@ pub async fn run(cx: &mut Context, command: JoinToken) -> anyhow::Result<ExitCod
         JoinToken::Enforce(http) => change_enrollment(cx, &http, true).await?,
         JoinToken::Prepare(prepare) => prepare::run(cx, prepare).await?,
         JoinToken::List(http) => {
-            let tokens: Vec<ListedJoinToken> = send(cx, &http, Method::GET, "join-tokens", Vec::new()).await?;
+            let tokens: Vec<JoinTokenInfo> = send(cx, &http, Method::GET, "join-tokens", Vec::new()).await?;
             let uses = |left: Option<u32>| left.map_or("unlimited".into(), |left| left.to_string());
             let data = json!(tokens);
-            let rows = tokens.into_iter().map(|ListedJoinToken { info, datacenter }| {
-                let role = datacenter.map_or_else(|| role(info.server), |name| format!("server of {name}"));
+            let rows = tokens.into_iter().map(|info| {
+                let role = info.datacenter.map_or_else(|| role(info.server), |name| format!("server of {name}"));
                 [info.id, role, info.expiration_time, uses(info.uses_left)]
             });
             (data, table(["ID", "Role", "Expires", "Uses left"], rows))

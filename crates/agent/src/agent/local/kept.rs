@@ -1,7 +1,5 @@
 //! Keeps track of the definitions that must be stored on disk: those of programs.
 
-use std::collections::BTreeMap;
-
 use super::{Item, Kept, Local, Source};
 use crate::agent::States;
 use crate::agent::work::Work;
@@ -28,12 +26,7 @@ impl Local {
         }
     }
 
-    /// All definitions of programs.
-    pub fn all_kept(&self) -> BTreeMap<Item, Kept> {
-        self.each_kept().collect()
-    }
-
-    /// The same, copied one at a time.
+    /// All definitions of programs, copied one at a time.
     pub(in crate::agent) fn each_kept(&self) -> impl Iterator<Item = (Item, Kept)> + Send + use<> {
         let services = self.services.keys().cloned().map(Item::Service);
         let items = Vec::from_iter(services.chain(self.checks.keys().cloned().map(Item::Check)));

@@ -190,7 +190,7 @@ mod tests {
         let (world, clock) = test_world();
         let budgets = Budgets::new(&world.with_memory_limit(4 << 30));
         let (account, held) = (account(&budgets), || budgets.usage(Answers).used);
-        let memory = Arc::new(vec![7; limits::HELD_ANSWERS]);
+        let memory = Arc::new(vec![7; limits::ANSWER_BYTES]);
         struct Shared(Arc<Vec<u8>>);
         impl AsRef<[u8]> for Shared {
             fn as_ref(&self) -> &[u8] {
@@ -199,17 +199,17 @@ mod tests {
         }
         let whole = || Response::new(Body::from(Bytes::from_owner(Shared(memory.clone()))));
         let first = make(&account, whole).await.unwrap();
-        assert_eq!(held(), limits::HELD_ANSWERS);
+        assert_eq!(held(), limits::ANSWER_BYTES);
         assert!(make(&account, || Response::new(Body::from("small"))).await.is_ok(), "small ones take no room");
         let in_use = Arc::strong_count(&memory);
         let (mut second, mut third) = (pin!(make(&account, whole)), pin!(make(&account, whole)));
         assert!(second.as_mut().now_or_never().is_none());
-        clock.advance(limits::HELD_WAIT / 2);
+        clock.advance(limits::BUDGET_WAIT / 2);
         assert!(third.as_mut().now_or_never().is_none());
         assert_eq!(Arc::strong_count(&memory), in_use, "who waits takes no memory");
-        clock.advance(limits::HELD_WAIT / 2);
+        clock.advance(limits::BUDGET_WAIT / 2);
         assert!(second.now_or_never().expect("it has waited long enough").is_err());
-        assert_eq!(first.into_body().collect().await.unwrap().to_bytes().len(), limits::HELD_ANSWERS);
+        assert_eq!(first.into_body().collect().await.unwrap().to_bytes().len(), limits::ANSWER_BYTES);
         assert!(third.now_or_never().expect("the room is free again").is_ok());
         assert_eq!(held(), 0);
     }

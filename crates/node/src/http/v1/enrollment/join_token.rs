@@ -11,7 +11,6 @@ use crate::api::decode::Unknown;
 use crate::api::duration::GoDuration;
 use crate::api::join_token::{CreateJoinTokenRequest, EnrolledHost, JoinTokenInfo};
 use crate::api::json;
-use crate::api::listed_join_token::ListedJoinToken;
 use crate::api::time::date;
 use crate::budget::Account;
 use crate::config::JoinToken;
@@ -214,15 +213,22 @@ fn require_listener(call: &ServerCall) -> Result<(), Failure> {
 
 fn describe(row: &JoinTokenRow) -> JoinTokenInfo {
     let expiration_time = date(row.expires / 1000);
-    JoinTokenInfo { id: row.hash.id(), server: row.server, expiration_time, uses_left: row.uses_left, token: None }
+    JoinTokenInfo {
+        id: row.hash.id(),
+        server: row.server,
+        expiration_time,
+        uses_left: row.uses_left,
+        token: None,
+        datacenter: None,
+    }
 }
 
 async fn list_tokens(call: ServerCall) -> Outcome {
     let now = call.edge.access.time();
     list(&call, move |state, account| {
-        let listed = |row: &JoinTokenRow| ListedJoinToken {
-            info: describe(row),
+        let listed = |row: &JoinTokenRow| JoinTokenInfo {
             datacenter: datacenter_of_token(state, &row.hash.id()).map(String::from),
+            ..describe(row)
         };
         Document::built(account, state.join_tokens().filter(|token| now < token.expires).map(listed))
     })
