@@ -5,6 +5,9 @@
 #[path = "../../crates/client/examples/guide.rs"]
 #[expect(dead_code, reason = "only the example itself calls its `main`")]
 mod guide;
+#[path = "../../crates/client/examples/worker.rs"]
+#[expect(dead_code, reason = "only the example itself calls its `main`")]
+mod worker;
 
 use std::time::Duration;
 
@@ -42,6 +45,18 @@ fn the_guide_runs() {
     with_agent(async |client| {
         guide::run(&client.address().to_string(), None).await?;
         assert_eq!(client.kv_get("guide/report", &ReadOptions::default()).await?.data.unwrap().value, "done");
+        Ok(())
+    });
+}
+
+#[test]
+fn the_backup_of_the_worker_has_its_configuration() {
+    let agent = Agent::start(&["-dev"]);
+    with_client(&agent.http.to_string(), None, async |client| {
+        let backup = worker::work(&client).await?;
+        client.kv_put("worker/config/color", "green".into(), &PutOptions::default()).await?;
+        worker::restore(&client, &backup).await?;
+        assert_eq!(client.kv_get("worker/config/color", &ReadOptions::default()).await?.data.unwrap().value, "red");
         Ok(())
     });
 }

@@ -92,7 +92,7 @@ pub(crate) const ABSENT_NODE_GRACE: Duration = Duration::from_secs(8);
 
 // --- Cluster settings and clocks -------------------------------------------------------------------------------------
 
-/// How often the leader of a cluster with older servers asks whether they have been upgraded.
+/// How often the leader asks whether the servers of the previous release have been upgraded.
 pub(crate) const UPGRADE_POLL: Duration = Duration::from_secs(1);
 /// How often the leader asks the servers for their versions.
 pub const VERSION_POLL: Duration = Duration::from_secs(10);

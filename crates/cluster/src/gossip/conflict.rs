@@ -29,7 +29,7 @@ pub(super) struct Claim {
 pub(super) enum Standing {
     /// A member since this wall time. Clocks only matter if both hosts have managed to join.
     Joined(u64),
-    /// A member of an older version, which does not say since when, and never withdraws.
+    /// A member that was too busy to say since when.
     Unstated,
     Joining,
     /// It has left its id to another host.

@@ -35,7 +35,7 @@ pub struct Datacenter {
     pub round_trip: Option<Duration>,
 }
 
-/// The response to [`DESCRIBE`]. The version of the roll at its last recovery follows it, which older versions do not send.
+/// The response to [`DESCRIBE`]. The version of the roll at its last recovery follows it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Description {
     pub(super) cluster: Option<Uuid>,

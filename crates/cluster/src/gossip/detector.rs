@@ -247,7 +247,7 @@ impl Core {
             return;
         };
         self.detector.suspects.remove(&card.id);
-        // Older versions believe a `Down`. So a node that may itself be cut off keeps its verdict to itself.
+        // A node that may itself be cut off keeps its verdict to itself.
         let connected = self.detector.acked.is_some_and(|acked| acked > since);
         let spread = connected && self.held(card.id).is_some();
         self.depart(card, age, now).probed = Some(probed);

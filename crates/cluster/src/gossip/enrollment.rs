@@ -41,7 +41,7 @@ impl Gossip {
     }
 
     /// Asks a member to enroll again, and waits until it uses all that was issued with this version of the roll. The result
-    /// is `false` if its release knows no notices.
+    /// is `false` if it has not enrolled.
     ///
     /// # Errors
     /// It does not answer, or has not enrolled in time.

@@ -45,21 +45,21 @@ pub(super) struct Knowledge {
     pub(super) own: Card,
     /// The id of its cluster, if it belongs to one.
     pub(super) cluster: Option<Uuid>,
-    /// Older versions believe all of it, so the only failed member here is the receiver. Empty if the sender only wants
-    /// to read.
+    /// The only failed member here is the receiver. Empty if the sender only wants to read.
     pub(super) members: Vec<Known>,
     events: Vec<Vec<u8>>,
     /// The keys, if nodes may send them.
     keys: Option<Ring>,
-    /// The members that have failed or left, and how long ago. Older versions end the message before this field.
+    /// The members that have failed or left, and how long ago.
     #[serde(skip_deserializing)]
     departed: Vec<(Known, Duration)>,
-    /// Whether its cluster is the declared successor of its original. Older versions end the message before this field, too.
+    /// Whether its cluster is the declared successor of its original.
     #[serde(skip_deserializing)]
     pub(super) is_declared: bool,
 }
 
 impl Knowledge {
+    /// The message of an outdated node lacks the last fields. It is read all the same, so that the node can be named.
     fn decode(bytes: &[u8]) -> Result<Knowledge> {
         let (knowledge, rest) = postcard::take_from_bytes::<Knowledge>(bytes).map_err(unreadable)?;
         if rest.is_empty() {

@@ -14,11 +14,11 @@ use super::exchange::{read, unknown_exchange, write};
 use super::{Inner, Life, Member, discover, known};
 use crate::backoff::Backoff;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::opaque::Opaque;
 use crate::rpc::{self, Client, Refusal, RpcError};
 use crate::world::problems::Cures;
 use crate::world::{Instant, ProblemKind};
+use crate::{identity, limits};
 
 /// The call that asks for the gossip port of a node. Both of its ports answer it. It comes before the first exchange
 /// with a configured address, because the numbers of gossip's other calls are those of raft on the port for servers.
@@ -68,6 +68,9 @@ async fn first_join(inner: &Inner, mut known: &[SocketAddr]) -> Result<()> {
                 probe!("a restarted node joins the members that it remembers");
                 (alone, known) = (false, &[]);
             }
+        }
+        if inner.joining.load(Ordering::Relaxed) {
+            inner.check_start().await?;
         }
         inner.joining.store(false, Ordering::Relaxed);
         if joined > 0 {
@@ -163,6 +166,30 @@ fn lacks_datacenter(members: &[Member], own: &str) -> bool {
 }
 
 impl Inner {
+    /// Refuses to start in a cluster that still runs on outdated servers. A server with data leaves that to Raft.
+    async fn check_start(&self) -> Result<()> {
+        if self.area.is_wan() || (self.server && self.identity.cluster().is_some()) {
+            return Ok(());
+        }
+        // One upgraded server, even a failed one, shows that an outdated one was only forgotten.
+        let members = self.members.borrow().clone();
+        let servers =
+            Vec::from_iter(members.iter().filter(|one| one.server_port.is_some() && one.id != self.identity.node));
+        if !servers.iter().all(|server| server.is_outdated()) {
+            return Ok(());
+        }
+        // The list can be old, so only a server's own word counts.
+        let asked = servers.iter().take(limits::MAX_SERVERS).map(|one| self.peek(one.address, self.identity.cluster()));
+        let cards = Vec::from_iter(join_all(asked).await.into_iter().flatten().map(|known| known.own));
+        let live = Vec::from_iter(cards.iter().filter(|card| card.server_port.is_some()));
+        match live.first() {
+            Some(server) if live.iter().all(|card| identity::is_outdated(&card.version)) => {
+                Err(identity::refuse_start(&server.name, &server.address.to_string()))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// A failed attempt is a problem only while no other way has led to the servers.
     fn report_join(&self, failed: &str) {
         tracing::debug!(%failed, pool = self.area.name(), "an attempt to join has failed");
@@ -283,24 +310,15 @@ impl Inner {
         {
             response = second;
         }
-        let error = match response {
-            Ok(port) => return Ok(SocketAddr::new(address.ip(), read(&port).map_err(RpcError::Answered)?)),
-            Err(RpcError::Answered(error)) => error,
-            Err(error) => return Err(error),
-        };
-        // An older version lacks the call. Its error shows which port this is, and a server may use a usual gossip port.
-        if error == unknown_exchange(LOCATE) {
-            return Ok(address);
-        }
-        for port in BTreeSet::from([self.settings.port, limits::GOSSIP_PORT]) {
-            let guess = SocketAddr::new(address.ip(), port);
-            if port != address.port()
-                && self.peek(guess, None).await.is_ok_and(|known| known.own.server_port == Some(address.port()))
-            {
-                return Ok(guess);
+        match response {
+            Ok(port) => Ok(SocketAddr::new(address.ip(), read(&port).map_err(RpcError::Answered)?)),
+            // The gossip port of an outdated node. A host must reach it to learn that it cannot start there.
+            Err(RpcError::Answered(error)) if error == unknown_exchange(LOCATE) => Ok(address),
+            Err(RpcError::Answered(error)) => {
+                Err(RpcError::Answered(Error::Retry(format!("cannot find its gossip port (ports.serf_lan): {error}"))))
             }
+            Err(error) => Err(error),
         }
-        Err(RpcError::Answered(Error::Retry(format!("cannot find its gossip port (ports.serf_lan): {error}"))))
     }
 
     /// The same in the WAN pool. A server that has not needed its usual port so far opens it when it is asked on the port

@@ -97,9 +97,15 @@ pub struct Member {
 }
 
 impl Member {
-    /// The address for connections with other agents, if this is a server and alive.
+    /// The address for connections with other agents, if this is a server that is alive and not outdated.
     pub fn server(&self) -> Option<SocketAddr> {
-        self.server_port.filter(|_| self.life == Life::Alive).map(|port| SocketAddr::new(self.address.ip(), port))
+        let port = self.server_port?;
+        (self.life == Life::Alive && !self.is_outdated()).then(|| SocketAddr::new(self.address.ip(), port))
+    }
+
+    /// Whether it is older than the previous release. It stays a member, so that `quorate doctor` can name it.
+    pub fn is_outdated(&self) -> bool {
+        crate::identity::is_outdated(&self.version)
     }
 }
 

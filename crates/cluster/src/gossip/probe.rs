@@ -33,7 +33,7 @@ pub(super) struct ProbeRequest {
 }
 
 pub(super) enum Outcome {
-    /// A node with this id runs there. Older versions do not send their claim.
+    /// A node with this id runs there. One that is busy sends no claim.
     Answered(Option<Claim>),
     /// The address belongs to another cluster.
     Foreign(Uuid),
@@ -124,7 +124,7 @@ impl Inner {
         let stays = match self.probe(&card, &ProbeRequest { sender, challenger: None }, limits::TCP_PROBE_TIMEOUT).await
         {
             Outcome::Answered(Some(claim)) => claim.card.gone == Gone::No && claim.standing != Standing::Withdrawn,
-            // An older version does not say whether it leaves. If it does, it will be silent soon.
+            // If it leaves, it will be silent soon.
             Outcome::Answered(None) => true,
             Outcome::Foreign(_) | Outcome::Silent => false,
         };
@@ -147,7 +147,7 @@ impl Inner {
         match client.call(self.area.number(PROBE), write(request), timeout).await {
             Ok(response) => Outcome::Answered(read(&response).ok()),
             Err(RpcError::Answered(_)) if Box::pin(self.has_no_gossip(card)).await => Outcome::Silent,
-            // The handshake has checked the id. So even the error of a version without this call is a sign of life.
+            // The handshake has checked the id. So even an error is a sign of life.
             Err(RpcError::Answered(_) | RpcError::Refused { reason: Refusal::TooManyConnections, .. }) => {
                 Outcome::Answered(None)
             }

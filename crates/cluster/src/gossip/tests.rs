@@ -61,8 +61,11 @@ async fn start_with(world: &World, number: usize, datacenter: &str, settings: Se
 }
 
 async fn start(world: &World, number: usize, join: &[&Gossip]) -> Gossip {
-    let join = join.iter().map(|gossip| gossip.address().to_string()).collect();
-    start_in(world, number, "dc1", settings(join, None)).await
+    start_in(world, number, "dc1", settings(addresses(join), None)).await
+}
+
+fn addresses(nodes: &[&Gossip]) -> Vec<String> {
+    nodes.iter().map(|gossip| gossip.address().to_string()).collect()
 }
 
 /// Waits until a node knows exactly these members with these states.
@@ -318,6 +321,41 @@ fn members_need_an_exchange_only_if_they_know_different_things() {
         assert!(!agrees().await, "an event is missing");
         exchange().await;
         assert!(soon_agrees().await);
+    })
+    .unwrap();
+}
+
+/// A node of a release. The first two are servers.
+async fn start_release(world: &World, number: usize, version: &'static str, join: &[&Gossip]) -> Gossip {
+    let (id, settings) = (Uuid::from_u128(number as u128 + 1), settings(addresses(join), None));
+    let (name, datacenter, advertise) = (NAMES[number].into(), "dc1".into(), settings.advertise);
+    let own = Identity { id, name, datacenter, server: number < 2, advertise, server_port: 8300, version };
+    let identity = rpc::Identity::new(id);
+    if own.server {
+        identity.cluster.set(Uuid::from_u128(77)).unwrap();
+    }
+    let keyring = Keyring::open(world, vec![rpc::Guard::default()], &Encrypt::default(), None).await.unwrap();
+    Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
+}
+
+#[test]
+fn a_client_agent_starts_beside_an_outdated_server_only_if_another_is_upgraded() {
+    real::block_on(|world: World| async move {
+        let old = start_release(&world, 0, "0.4.0", &[]).await;
+        let client = start_release(&world, 2, "0.6.0", &[&old]).await;
+        let refusal = client.gave_up().await.to_string();
+        assert!(refusal.contains("server one at") && refusal.contains("whole cluster to 0.5.0 first"), "{refusal}");
+        client.shutdown().await;
+
+        let new = start_release(&world, 1, "0.5.0", &[&old]).await;
+        let client = start_release(&world, 2, "0.6.0", &[&old, &new]).await;
+        while client.is_joining() {
+            assert_eq!(*client.inner.gave_up.borrow(), None);
+            world.sleep(Duration::from_millis(5)).await;
+        }
+        let members = client.members();
+        let servers = members.iter().filter(|member| member.server().is_some());
+        assert_eq!(Vec::from_iter(servers.map(|member| &*member.name)), ["two"]);
     })
     .unwrap();
 }

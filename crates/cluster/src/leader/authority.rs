@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
 use crate::secret::Secret;
-use crate::state::{Authority, AuthorityChange, Command, Root, Rotation, SETTINGS_VERSION, State};
+use crate::state::{Authority, AuthorityChange, Command, Root, Rotation, State};
 use crate::tls::ca::{Description, RootKey, Signer};
 use crate::tls::issue;
 use crate::world::World;
@@ -18,21 +18,16 @@ use crate::world::World;
 /// What the authority needs next.
 #[derive(Debug, PartialEq, Eq)]
 enum Due {
-    /// For a cluster whose version cannot sign.
-    RootWithoutKey,
     FirstRoot,
     Rotation,
     Pruning,
 }
 
 fn due(state: &State, now: u64) -> Option<Due> {
-    let (authority, can_sign) = (state.authority(), state.cluster_version() >= SETTINGS_VERSION);
-    match (authority.root(), authority.signer()) {
-        (None, _) if !can_sign => Some(Due::RootWithoutKey),
-        (_, None) if can_sign => Some(Due::FirstRoot),
-        (_, Some((root, _)))
-            if (is_ending(root, now) || is_premature(root, now)) && !names_root(&settings(authority)) =>
-        {
+    let authority = state.authority();
+    match authority.signer() {
+        None => Some(Due::FirstRoot),
+        Some((root, _)) if (is_ending(root, now) || is_premature(root, now)) && !names_root(&settings(authority)) => {
             Some(Due::Rotation)
         }
         _ => authority.row().retired.iter().any(|retired| retired.until <= now).then_some(Due::Pruning),
@@ -53,7 +48,6 @@ pub(super) async fn keep_root(raft: &Raft, term: u64, trust_domain: Option<Uuid>
     let (authority, now) = (view.state.authority(), now(world));
     let command = match due(&view.state, now) {
         None => return Ok(()),
-        Some(Due::RootWithoutKey) => Command::KeepRoot(first_root(world, authority, trust_domain)?.0.into()),
         Some(Due::FirstRoot) => {
             let (root, key) = first_root(world, authority, trust_domain)?;
             Command::InstallRoot { root: root.into(), key }

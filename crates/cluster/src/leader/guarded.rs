@@ -16,7 +16,6 @@ use super::{Inner, Question};
 use crate::codec::{self, CodecError, Stored, stored};
 use crate::error::Result;
 use crate::raft::Raft;
-use crate::state::{ISOLATION_VERSION, State};
 
 /// The permissions that have allowed a request.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -53,17 +52,12 @@ enum GuardedResponse {
 
 stored!(GuardedResponse, "response to a guarded question", version 1);
 
-/// Whether every server checks guards. Until then, the sender must authorize a request in the newest state.
-pub(crate) fn is_supported(state: &State) -> bool {
-    state.cluster_version() >= ISOLATION_VERSION
-}
-
 /// Sends a request to the leader. Returns `None` if the permissions have changed, once this server has applied the change.
 ///
 /// # Errors
 /// Those of [`Raft::ask`], or this server lags for too long.
 pub(crate) async fn send<R: Request>(raft: &Raft, guard: Option<Guard>, request: R) -> Result<Option<R::Response>> {
-    if guard.is_none() || !is_supported(&raft.view().state) {
+    if guard.is_none() {
         return requests::send(raft, request).await.map(Some);
     }
     let response = raft.ask(seal(&GuardedQuestion { guard, question: request.into() })?).await?;

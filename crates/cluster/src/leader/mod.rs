@@ -35,7 +35,7 @@ use crate::limits;
 use crate::raft::{Duties, Observer, Raft, View};
 use crate::state::acl::Change;
 use crate::state::history::Bounds;
-use crate::state::{AutopilotConfig, ClusterChange, Command, FACTS_VERSION, Touched, etcd, zookeeper};
+use crate::state::{AutopilotConfig, ClusterChange, Command, Touched, etcd, zookeeper};
 use crate::world::retry::Retry;
 use crate::world::{Task, World};
 
@@ -265,7 +265,6 @@ async fn changed(members: &mut Option<watch::Receiver<Members>>) {
 /// Replicates the leader's bounds of the history, because they apply to all servers. The first leader also stores the
 /// settings of autopilot. After that, only operators change them.
 async fn keep_settings(Inner { raft, settings, .. }: &Inner, term: u64) -> Result<()> {
-    raft.initialize_version(term).await?;
     let state = &raft.view().state;
     if state.kv().history().bounds() != settings.history {
         raft.propose_in(term, Command::KeepHistory(settings.history)).await?;
@@ -280,12 +279,8 @@ async fn keep_settings(Inner { raft, settings, .. }: &Inner, term: u64) -> Resul
 async fn found_access(inner: &Inner, term: u64) -> Result<()> {
     match &inner.settings.founded {
         Some(founded) if founded.is_missing(&inner.raft.view().state) => {
-            // Tokens without a version would make a new cluster look like one of an earlier release.
-            inner.raft.initialize_version(term).await?;
             // No token may exist while a server could still be open.
-            if let Some(mode) =
-                inner.raft.configured_acl_mode().filter(|_| inner.raft.view().state.cluster_version() >= FACTS_VERSION)
-            {
+            if let Some(mode) = inner.raft.configured_acl_mode() {
                 inner.raft.propose_in(term, Command::Cluster(ClusterChange::RaiseAcl(mode))).await?;
             }
             inner.raft.propose_in(term, Command::Acl(Box::new(founded.clone()))).await.map(drop)

@@ -1,7 +1,7 @@
 //! The version of quorate that each server runs.
 //!
 //! The leader asks the servers from time to time, and registers the answers in the catalog. So every server knows them,
-//! also those of a server that is down. Very old versions do not answer, and have no version here.
+//! also those of a server that is down.
 
 use std::collections::BTreeSet;
 

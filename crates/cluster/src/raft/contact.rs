@@ -182,7 +182,7 @@ impl Contact {
     /// What a leader says in a message with this commit index. `answered` is from the last answer of the follower.
     pub(super) fn news(&self, answered: u64, commit: Option<LogId>) -> News {
         let silence = self.as_leader().unwrap_or_default().as_millis();
-        let lease = self.lease.request(commit, self.published.view().state.cluster_version(), self.world.clock.now());
+        let lease = self.lease.request(commit, self.world.clock.now());
         News { silence: u64::try_from(silence).unwrap_or(u64::MAX), answered, applied: self.applied(), lease }
     }
 

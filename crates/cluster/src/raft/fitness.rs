@@ -23,7 +23,6 @@ use super::{Inner, Raft, Server, no_leader};
 use crate::budget::gauge::Pressure;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::ISOLATION_VERSION;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
 
@@ -192,8 +191,7 @@ impl Raft {
         let has_long_log = self.inner.has_long_log();
         let unfit = self.inner.disk_fault().is_some() || wal.stall() >= limits::SUCCESSOR_STALL || has_long_log;
         let unfit = unfit || self.inner.is_short_of_memory();
-        let is_understood = self.view().state.cluster_version() >= ISOLATION_VERSION;
-        let peak_sync = if is_understood { wal.peak_latency().as_millis() as u64 } else { 0 };
+        let peak_sync = wal.peak_latency().as_millis() as u64;
         Role { read_replica: *read_replica, unfit, stalled: self.has_stalled_writes(), fit_peers, peak_sync }
     }
 

@@ -22,9 +22,8 @@ use super::{Raft, no_leader, unknown};
 use crate::budget::Host;
 use crate::error::{Error, Result};
 use crate::rpc::TypedCall;
-use crate::state::cluster::SHARES_VERSION;
 use crate::state::refusal::{EncodedResponse, TypedResponse};
-use crate::state::{Command, GuardedOrigin, ISOLATION_VERSION, Reply, RequestId};
+use crate::state::{Command, GuardedOrigin, Reply, RequestId};
 use crate::sync::MutexExt;
 use crate::world::{FaultPoint, Instant};
 use crate::{codec, limits};
@@ -203,13 +202,11 @@ impl Raft {
     pub(super) async fn propose_anywhere(
         &self,
         host: Option<Host>,
-        mut origin: GuardedOrigin,
+        origin: GuardedOrigin,
         command: &Command,
         needs_id: bool,
     ) -> Result<TypedResponse> {
         let client = Proposer::of(origin.guard, host.map(Host::id), None);
-        // An older server could not read a guard.
-        origin.guard.take_if(|_| self.agreed_version(&self.view().state) < ISOLATION_VERSION);
         let mut carrying = Carrying {
             raft: self,
             client,
@@ -319,10 +316,10 @@ impl Carrying<'_> {
         Ok(response)
     }
 
-    /// The host of a client without a token, if the leader can read it.
+    /// The host of a client without a token.
     fn host(&self) -> Option<u64> {
         let Proposer::Host(host) = self.client else { return None };
-        (self.origin.guard.is_some() && self.raft.view().state.cluster_version() >= SHARES_VERSION).then_some(host)
+        self.origin.guard.is_some().then_some(host)
     }
 
     /// The error for the caller. `None` if the write can be tried again.

@@ -1,8 +1,8 @@
 //! Whether this node leads, and is ready to act as the leader.
 //!
 //! A new leader is *ready* when it has applied its own first entry. Only then does it know everything that it has
-//! inherited, and can assign log time. Writes wait for this moment, which comes one round of the log after the
-//! election.
+//! inherited, and can assign log time. Writes and duties wait for this moment, which comes one round of the log after the
+//! election. The leader of a new cluster, or of old data, first stores the cluster version.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -16,6 +16,7 @@ use super::figures::Activity;
 use super::log_clock::LogClock;
 use super::types::OpenRaft;
 use super::view::Published;
+use super::{Cluster, upgrade};
 use crate::limits;
 use crate::world::World;
 
@@ -26,12 +27,13 @@ pub(super) type Leadership = watch::Receiver<Option<LogClock>>;
 pub(super) fn follow(
     world: &World,
     raft: OpenRaft,
+    cluster: Cluster,
     changes: Changes,
     published: Arc<Published>,
     activity: Arc<Activity>,
 ) -> Leadership {
     let (send, leadership) = watch::channel(None);
-    let follow = Follow { world: world.clone(), raft, published, activity, ready: send };
+    let follow = Follow { world: world.clone(), raft, cluster, published, activity, ready: send };
     world.spawn(follow.run(changes));
     leadership
 }
@@ -39,6 +41,7 @@ pub(super) fn follow(
 struct Follow {
     world: World,
     raft: OpenRaft,
+    cluster: Cluster,
     published: Arc<Published>,
     activity: Arc<Activity>,
     ready: watch::Sender<Option<LogClock>>,
@@ -96,8 +99,14 @@ impl Follow {
     /// Only a leader that has committed its first entry can answer a read-index round. Then this waits until the entry
     /// is applied.
     async fn started(&self, term: u64) -> Option<LogClock> {
-        let (read, _) = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok()?;
-        let view = self.published.applied(read.index()).await;
-        Some(LogClock::start(term, view.state.log_time(), self.world.clock.now()))
+        loop {
+            let (read, _) = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok()?;
+            let view = self.published.applied(read.index()).await;
+            let Some(change) = upgrade::due_before_ready(&view.state, self.cluster.first_version()) else {
+                return Some(LogClock::start(term, view.state.log_time(), self.world.clock.now()));
+            };
+            upgrade::write_before_ready(&self.raft, term, &view.state, change).await?;
+            tracing::info!(?change, "stored the cluster version");
+        }
     }
 }

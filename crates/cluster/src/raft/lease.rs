@@ -19,7 +19,6 @@ use super::view::View;
 use super::{Inner, Raft};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::FACTS_VERSION;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
 
@@ -40,10 +39,9 @@ pub(super) struct Lease {
 
 impl Lease {
     /// Must be called before a message is sent. Returns whether it requests a lease.
-    pub(super) fn request(&self, commit: Option<LogId>, cluster_version: u8, now: Instant) -> bool {
+    pub(super) fn request(&self, commit: Option<LogId>, now: Instant) -> bool {
         self.announced.fetch_max(commit.map_or(0, |commit| commit.index), Ordering::SeqCst);
-        // Earlier releases cannot read the request.
-        if self.is_enabled.load(Ordering::Relaxed) && cluster_version >= FACTS_VERSION {
+        if self.is_enabled.load(Ordering::Relaxed) {
             self.requested.get_or_init(|| now);
         }
         self.requested.get().is_some()
@@ -168,10 +166,9 @@ mod tests {
     #[test]
     fn only_answers_to_requests_for_a_lease_grant_one() {
         let lease = Lease::default();
-        assert!(!lease.request(None, FACTS_VERSION, at(0)), "the setting is off");
+        assert!(!lease.request(None, at(0)), "the setting is off");
         lease.is_enabled.store(true, Ordering::Relaxed);
-        assert!(!lease.request(None, FACTS_VERSION - 1, at(10)), "a server may be too old");
-        assert!(lease.request(None, FACTS_VERSION, at(20)));
+        assert!(lease.request(None, at(20)));
         assert!(!lease.lasts(at(10), at(30)));
         assert!(lease.lasts(at(21), at(30)) && !lease.lasts(at(21), at(21) + usable()));
     }

@@ -17,6 +17,7 @@ use super::campaign::Campaign;
 use super::contact::Contact;
 use super::integrity::terms::Terms;
 use super::membership::cluster::Cluster;
+use super::outdated::Outdated;
 use super::piggyback::Patience;
 use super::retention::Retention;
 use super::spare::Rounds;
@@ -40,6 +41,7 @@ pub(super) struct Links {
     moved: ArcSwap<BTreeMap<Uuid, Member>>,
     /// When each member last answered a heartbeat of this server.
     answered: Mutex<BTreeMap<Uuid, Instant>>,
+    pub(super) outdated: Outdated,
     pub(super) contact: Contact,
     pub(super) campaign: Campaign,
     pub(super) patience: Patience,
@@ -122,6 +124,7 @@ impl Links {
             members,
             moved,
             answered,
+            outdated: Outdated::default(),
             contact,
             campaign,
             patience,
@@ -152,6 +155,7 @@ impl Links {
     pub(super) fn learn(&self, membership: &Membership) {
         let members: BTreeMap<Uuid, Member> = membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
         self.answers().retain(|id, _| members.contains_key(id));
+        self.outdated.retain(&members);
         let before = self.members.swap(Arc::new(members.clone()));
         self.moved.rcu(|moved| {
             let mut moved = BTreeMap::clone(moved);

@@ -8,7 +8,7 @@ use super::{Raft, Server};
 use crate::codec::stored;
 use crate::error::Result;
 use crate::limits;
-use crate::state::{ClusterChange, Command, FOOTPRINT_VERSION};
+use crate::state::{ClusterChange, Command};
 use crate::world::retry::Retry;
 
 /// `None` if the server's world knows no limit.
@@ -27,8 +27,8 @@ impl Raft {
     pub(crate) async fn update_server_memory(&self) -> Result<Option<u64>> {
         let own = self.memory_limit().0;
         let stored = self.view().state.server_memory();
-        if own.is_none() || self.view().state.cluster_version() < FOOTPRINT_VERSION {
-            return Ok(own.or(stored));
+        if own.is_none() {
+            return Ok(stored);
         }
         let request = async |Server { id, member, .. }: &Server| {
             let response = self.inner.links.ask::<call::MemoryLimit>((*id, member), &Nothing, limits::PROFILE_WAIT);

@@ -22,8 +22,7 @@ use super::types::{
 use crate::codec::{self, CodecError, Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::cluster::SHARES_VERSION;
-use crate::state::{Command, Guard, ISOLATION_VERSION, RequestId};
+use crate::state::{Command, Guard, RequestId};
 use crate::storage::wal::{EntryKind, LogEntry, Position};
 
 /// Raft's rows of the table of calls, with their messages.
@@ -161,13 +160,8 @@ pub(super) struct Append {
 impl Stored for Append {
     const NAME: &'static str = "append message";
     const VERSION: u8 = 4;
-    const OLDEST: u8 = 3;
-    // In version 2, the last field was a number. It is the first field of `News` now.
-    const GROWN: &'static [Grown] = &[
-        Grown { name: "Append", until: 1, fields: 4 },
-        Grown { name: "News", until: 2, fields: 1 },
-        Grown { name: "News", until: 3, fields: 3 },
-    ];
+    // 0.5.0 sends each message in the oldest version that holds it, here and below.
+    const GROWN: &'static [Grown] = &[Grown { name: "News", until: 3, fields: 3 }];
 }
 
 /// An entry. Its index follows from its position.
@@ -247,19 +241,14 @@ pub(super) struct Answered {
     #[serde(default)]
     pub clock: u64,
     /// Whether the news of a commit may wait for the next entries. See `piggyback.rs`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default)]
     pub is_patient: bool,
 }
 
 impl Stored for Answered {
     const NAME: &'static str = "append answer";
-    const VERSION: u8 = SHARES_VERSION;
-    const GROWN: &'static [Grown] =
-        &[Grown { name: "Answered", until: 1, fields: 1 }, Grown { name: "Answered", until: 10, fields: 2 }];
-
-    fn written_version(&self) -> u8 {
-        if self.is_patient { SHARES_VERSION } else { 2 }
-    }
+    const VERSION: u8 = 11;
+    const GROWN: &'static [Grown] = &[Grown { name: "Answered", until: 10, fields: 2 }];
 }
 
 /// What a follower did with an [`Append`].
@@ -451,26 +440,18 @@ pub(super) struct Write {
     pub request: Option<RequestId>,
     pub command: Command,
     pub rights: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     pub guard: Option<Guard>,
     /// Tells clients without a token apart, so that they take turns. Only with a guard.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default)]
     pub host: Option<u64>,
 }
 
 impl Stored for Write {
     const NAME: &'static str = "forwarded write";
-    const VERSION: u8 = SHARES_VERSION;
+    const VERSION: u8 = 11;
     const GROWN: &'static [Grown] =
         &[Grown { name: "Write", until: 9, fields: 3 }, Grown { name: "Write", until: 10, fields: 4 }];
-
-    fn written_version(&self) -> u8 {
-        match (self.guard, self.host) {
-            (_, Some(_)) => SHARES_VERSION,
-            (Some(_), None) => ISOLATION_VERSION,
-            (None, None) => 1,
-        }
-    }
 }
 
 /// The answer to a request for a read index. A server must have applied this index before it answers reads that were
@@ -546,7 +527,7 @@ pub(super) struct Servers(pub Vec<super::Server>);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Question(pub Bytes);
 
-/// Earlier releases send [`Nothing`] instead, and read neither.
+/// Whether the caller wants the [`Profile`] too.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct VersionRequest {
     pub profile: bool,
@@ -563,7 +544,6 @@ pub(super) struct Version {
 impl Stored for Version {
     const NAME: &'static str = "version";
     const VERSION: u8 = 2;
-    const OLDEST: u8 = 1;
     const GROWN: &'static [Grown] = &[Grown { name: "Version", until: 1, fields: 1 }];
 }
 
@@ -585,7 +565,7 @@ impl Profile {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ClusterVersionResponse(pub u8);
 
-/// Earlier releases send [`Nothing`] instead, and read neither.
+/// The request for a [`Role`].
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RoleRequest {
     /// A leader that looks for a successor, and wants [`Role::fit_peers`].
@@ -597,7 +577,7 @@ pub(super) struct RoleRequest {
 pub(super) struct Role {
     /// Whether it stores all data but never votes.
     pub read_replica: bool,
-    /// Whether its disk keeps it from leading. An older leader cannot read such an answer, and so gives it no vote.
+    /// Whether its disk keeps it from leading.
     #[serde(default)]
     pub unfit: bool,
     /// Whether the writes that it forwards take seconds.
@@ -606,7 +586,7 @@ pub(super) struct Role {
     /// How many other voters it reaches that are fit to lead, apart from the leader that asks.
     #[serde(default)]
     pub fit_peers: usize,
-    /// The time of the slowest recent write of its log, in milliseconds. 0 if it was quick, and before cluster version 10.
+    /// The time of the slowest recent write of its log, in milliseconds. 0 if it was quick.
     #[serde(default)]
     pub peak_sync: u64,
 }
@@ -614,7 +594,6 @@ pub(super) struct Role {
 impl Stored for Role {
     const NAME: &'static str = "role";
     const VERSION: u8 = 3;
-    const OLDEST: u8 = 1;
     const GROWN: &'static [Grown] =
         &[Grown { name: "Role", until: 1, fields: 1 }, Grown { name: "Role", until: 2, fields: 4 }];
 }
@@ -661,20 +640,26 @@ mod tests {
         assert_eq!(request.entries, [command(3, 9), command(5, 10)]);
     }
 
-    #[test]
-    fn only_a_request_for_a_lease_is_unreadable_for_earlier_releases() {
-        let leasing = Append { news: News { lease: true, ..NEWS }, ..append() };
-        assert_eq!([&append(), &leasing].map(|append| codec::version(&seal(append).unwrap())), [3, 4]);
-        assert_eq!(open::<Append>(&seal(&leasing).unwrap()).unwrap(), leasing);
+    /// A message of 0.5.0 with these fields, in this version.
+    fn of_previous_release<const VERSION: u8>(fields: impl Serialize + serde::de::DeserializeOwned) -> Bytes {
+        #[derive(Serialize, Deserialize)]
+        struct Fields<T, const VERSION: u8>(T);
+
+        impl<T: Serialize + serde::de::DeserializeOwned, const VERSION: u8> Stored for Fields<T, VERSION> {
+            const NAME: &'static str = "message";
+            const VERSION: u8 = VERSION;
+        }
+        seal(&Fields::<_, VERSION>(fields)).unwrap()
     }
 
     #[test]
-    fn only_the_answer_of_a_patient_follower_is_unreadable_for_earlier_releases() {
-        for (is_patient, version) in [(false, 2), (true, 11)] {
-            let answer = Answered { appended: Appended::Through(None), clock: 7, is_patient };
-            let sealed = codec::seal(&answer).unwrap();
-            assert_eq!((codec::version(&sealed), codec::open(&sealed)), (version, Ok(answer)));
-        }
+    fn the_short_forms_of_the_previous_release_are_read() {
+        let answer = Answered { appended: Appended::Through(None), clock: 7, is_patient: false };
+        assert_eq!(open(&of_previous_release::<2>((Appended::Through(None), 7_u64))), Ok(answer));
+        let write = Write { request: None, command: Command::LockPass, rights: Some(3), guard: None, host: None };
+        assert_eq!(open(&of_previous_release::<1>((None::<RequestId>, Command::LockPass, Some(3_u64)))), Ok(write));
+        let role = Role { read_replica: true, unfit: false, stalled: false, fit_peers: 0, peak_sync: 0 };
+        assert_eq!(open(&of_previous_release::<1>(true)), Ok(role));
     }
 
     #[test]

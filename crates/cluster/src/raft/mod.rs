@@ -16,8 +16,9 @@
 //! changes the cluster. `duties.rs` has the other tasks of a leader. `integrity` stops a server with bad data.
 //! `fitness.rs` keeps a server with a lasting fault from leading, and `retention.rs` keeps the log for a slow one.
 //! `room.rs` makes writers wait for checkpoints, and `compaction.rs` keeps room for those on the disk.
-//! `upgrade.rs` raises the cluster version, and `recovery` continues without a majority. `profiles.rs` compares
-//! the settings and the clocks of the servers. `failover.rs` replaces a dead leader at once, and `lease.rs` lets a leader
+//! `upgrade.rs` raises the cluster version, and `outdated.rs` keeps out servers that are too old. `recovery` continues
+//! without a majority. `profiles.rs` compares the settings and the clocks of the servers.
+//! `failover.rs` replaces a dead leader at once, and `lease.rs` lets a leader
 //! read alone. `lag.rs` says whether this server is current. `offload.rs` runs heavy entries on another thread, and
 //! `lookahead.rs` answers renewals meanwhile. `piggyback.rs` saves the messages that only announce a commit, and
 //! `spare.rs` those to followers that the majority does not need.
@@ -49,6 +50,7 @@ mod message;
 mod network;
 mod obstacles;
 mod offload;
+mod outdated;
 mod piggyback;
 mod pressure;
 mod profiles;
@@ -86,7 +88,7 @@ use crate::error::{Error, Result};
 use crate::opaque::Opaque;
 use crate::state::folder::Stamp;
 use crate::state::refusal::TypedResponse;
-use crate::state::{BASE_VERSION, Command, Entry, GuardedEntry, GuardedOrigin};
+use crate::state::{ClusterChange, Command, Entry, GuardedEntry, GuardedOrigin};
 use crate::storage::{CURE, CheckpointStore, Wal};
 use crate::world::{Instant, Task, World};
 use crate::{codec, limits};
@@ -255,11 +257,24 @@ impl Raft {
         links.contact.watch(raft.metrics());
         // A sole voter elects itself at once, and may already have reached an entry that it cannot read.
         first_leader(&raft, &options, &wal).await.map_err(|error| unreadable.why().unwrap_or(error))?;
+        let membership = raft.server_metrics().borrow_watched().membership_config.clone();
+        if let Err(refusal) = links.check_start(&published.view().state, membership.membership()).await {
+            let _ = raft.shutdown().await;
+            wal.close().await;
+            return Err(refusal);
+        }
 
         let (reads, waiting) = Reads::new(world, published.clone());
         let activity = Arc::<Activity>::default();
         let changes = changes::watch(world, &raft);
-        let leadership = leadership::follow(world, raft.clone(), changes.clone(), published.clone(), activity.clone());
+        let leadership = leadership::follow(
+            world,
+            raft.clone(),
+            options.cluster,
+            changes.clone(),
+            published.clone(),
+            activity.clone(),
+        );
         let admitted_bytes = limits::admitted_bytes(wal.segment_bytes());
         let inner = Inner {
             world: world.clone(),
@@ -343,11 +358,17 @@ impl Raft {
         origin: GuardedOrigin,
         command: &Command,
     ) -> Result<TypedResponse> {
-        // An older leader could not read the command, and would not say why.
+        // A leader of the previous release could not read a newer command, and would not say why.
         self.require_version(command.first_version()).await?;
         self.propose_anywhere(host, origin, command, false)
             .await
             .inspect_err(|_| self.inner.diagnostics.count_failed_proposal())
+    }
+
+    /// Tells the state the time of a restore, and the cluster of its backup.
+    pub(crate) async fn prepare_restore(&self, id: Uuid, cluster: Option<Uuid>) -> Result<()> {
+        let change = ClusterChange::PrepareRestore { id, time: self.time().0, cluster };
+        self.submit(None, Command::Cluster(change)).await.map(drop)
     }
 
     /// A state with all writes that were acknowledged before this call (R1).
@@ -358,8 +379,11 @@ impl Raft {
         let start = self.inner.world.clock.now();
         loop {
             let read = self.inner.reads.linearizable().await;
-            if read.is_ok() || self.inner.world.clock.now().since(start) >= self.leader_wait() {
+            if read.as_ref().is_ok_and(|view| view.state.is_current()) {
                 return read;
+            }
+            if self.inner.world.clock.now().since(start) >= self.leader_wait() {
+                return Err(read.err().unwrap_or_else(|| self.not_current()));
             }
             self.inner.world.sleep(limits::FORWARD_RETRY).await;
         }
@@ -521,7 +545,7 @@ impl Inner {
             false => command,
         };
         let version = command.first_version();
-        let most = upgrade::max_entry(&self.published.view().state, &command);
+        let most = max_entry(&command);
         let entry = Entry { time: clock.at(self.world.clock.now()), request, command, rights };
         let sealed = codec::seal(&GuardedEntry { entry, guard }).map_err(|e| Error::TooLarge(e.to_string()))?;
         // The message that carries it to a follower has the same limit, and a head.
@@ -530,6 +554,14 @@ impl Inner {
         }
         upgrade::require(&self.published.view().state, version.max(codec::version(&sealed)))?;
         Ok(Proposal(sealed.into()))
+    }
+}
+
+/// The most bytes of a command's entry. Only the commands that can carry a large node of ZooKeeper exceed the usual size.
+fn max_entry(command: &Command) -> usize {
+    match command {
+        Command::ZooKeeper(_) | Command::Restore { .. } => codec::MAX_SEALED,
+        _ => limits::MAX_PORTABLE_ENCODING,
     }
 }
 
@@ -580,8 +612,8 @@ async fn first_leader(raft: &OpenRaft, options: &Options, wal: &Wal) -> Result<(
     }
     let voters: Vec<Uuid> = raft.voter_ids().collect();
     if initialized && voters == [id] {
-        // Old clusters of one server have no id yet.
-        options.cluster.found(BASE_VERSION, false).await?;
+        // The oldest data of a single server has no cluster id, and its first version is unknown.
+        options.cluster.found(0, false).await?;
         raft.trigger().elect(false).await.map_err(|fatal| stopped(wal, &fatal))?;
     }
     Ok(())

@@ -89,8 +89,14 @@ fn fault(why: impl ToString) -> Fault {
 }
 
 impl Connection {
+    /// What must come before the first message to a server.
+    async fn introduce(&self) -> Result<(), Fault> {
+        self.links.require_supported(self.target, &self.member).await.map_err(fault)?;
+        self.recall.hear(self.target, &self.member).await.map_err(fault)
+    }
+
     async fn ask<C: TypedCall>(&self, request: &C::Request, deadline: Duration) -> Result<C::Response, Fault> {
-        self.recall.hear(self.target, &self.member).await.map_err(fault)?;
+        self.introduce().await?;
         let answer = self.links.ask::<C>((self.target, &self.member), request, deadline).await;
         answer.map_err(|failed| fault(failed.error))
     }
@@ -156,7 +162,7 @@ impl Connection {
     }
 
     async fn open_stream(&self, kind: StreamType) -> Result<(Sender, Receiver), Fault> {
-        self.recall.hear(self.target, &self.member).await.map_err(fault)?;
+        self.introduce().await?;
         let client = self.links.client(self.target, &self.member).map_err(fault)?;
         client.stream(kind.number()).await.map_err(fault)
     }

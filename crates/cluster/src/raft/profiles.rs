@@ -136,7 +136,6 @@ impl Raft {
             let response = asked.await.ok();
             inner.diagnostics.record_call(*id, response.is_some().then(|| inner.world.clock.now().since(sent)));
             let Version { profile, .. } = response?;
-            // Earlier releases have none.
             let profile = profile.filter(Profile::is_bounded).map(Arc::new);
             let received = inner.world.clock.now();
             Some((*id, profile.map(|profile| Sample { name: member.name.clone(), received, profile })))

@@ -74,7 +74,6 @@ impl Raft {
         let cost = Cost::of(&self.view().state, command, size);
         let permit = inner.admission.admit(&inner.world, client, cost).await?;
         let clock = self.log_clock().await?;
-        self.require_first_version()?;
         let proposal = inner.seal(clock, origin, command.clone())?;
         let mut in_flight = InFlight { world: &inner.world, permit: Some(permit), outcome: None };
         let began = inner.world.clock.now();

@@ -128,7 +128,7 @@ impl Raft {
     /// writes of a successor that the leader does not know of.
     ///
     /// # Errors
-    /// There is no leader, or it is of a release that lacks the call.
+    /// There is no leader.
     pub(crate) async fn catch_up(&self) -> Result<u64> {
         let revisions = match self.whereabouts().filter(|_| self.knows_leader()).ok_or_else(super::no_leader)? {
             Leader::Here => self.revisions()?,

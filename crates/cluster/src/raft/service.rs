@@ -26,8 +26,7 @@ use super::{Inner, Raft, snapshot, upgrade};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
 use crate::rpc::{self, CallType, Peer, Receiver, Sender, StreamType, TypedCall, unknown_call};
-use crate::state::cluster::SHARES_VERSION;
-use crate::state::{GuardedOrigin, STATE_FORMAT};
+use crate::state::GuardedOrigin;
 use crate::sync::{Mutex, MutexExt};
 
 #[derive(Clone, Default)]
@@ -68,6 +67,7 @@ impl Service {
             probe!("a server whose disk stands still takes no part in Raft");
             return Err(stopped("its disk stands still"));
         }
+        raft.check_sender(peer.node).await.map_err(stopped)?;
         let heard = raft.inner.recall.hear(peer.node, &Member::default()).await;
         heard.map_err(|error| Error::Retry(format!("this server first needs what you know about it: {error}")))?;
         Ok(raft)
@@ -168,17 +168,17 @@ impl rpc::Service for Service {
                 call::Ask::encode_response(&Question(self.raft()?.lead()?.answer(question).await?))
             }
             Some(CallType::Version) => {
-                let wanted = call::Version::decode_request(&body).unwrap_or_default().profile;
+                let wanted = call::Version::decode_request(&body)?.profile;
                 let profile = if wanted { Some(self.raft()?.profile()) } else { None };
                 call::Version::encode_response(&Version { text: VERSION.into(), profile })
             }
             Some(CallType::Role) => {
-                let request = call::Role::decode_request(&body).unwrap_or_default();
+                let request = call::Role::decode_request(&body)?;
                 call::Role::encode_response(&self.raft()?.role(request).await)
             }
-            Some(CallType::ClusterVersion) => {
-                call::ClusterVersion::encode_response(&ClusterVersionResponse(STATE_FORMAT))
-            }
+            Some(CallType::ClusterVersion) => call::ClusterVersion::encode_response(&ClusterVersionResponse(
+                self.raft()?.inner.links.cluster.supported_version(),
+            )),
             Some(CallType::MemoryLimit) => call::MemoryLimit::encode_response(&self.raft()?.memory_limit()),
             Some(CallType::Recovery) => message::seal(&RecoveryResponse::Running { cluster: self.raft()?.cluster() }),
             _ => Err(unknown_call(kind)),
@@ -235,7 +235,7 @@ impl Raft {
             debug_assert!(!unanswered.locked().is_empty(), "an answer to a leader has no request");
             let Unanswered { news, has_entries } = unanswered.locked().pop_front().unwrap_or_default();
             let mut answer = self.answered(Appended::of(&result), news);
-            answer.is_patient = answers.note(has_entries) && self.view().state.cluster_version() >= SHARES_VERSION;
+            answer.is_patient = answers.note(has_entries);
             if !has_entries && result.is_ok() {
                 answers.await_company(results.as_mut()).await;
             }

@@ -2,19 +2,25 @@
 //!
 //! The leader raises the cluster version when every server, with or without a vote, has said that it supports a newer
 //! one. Until then newer commands are refused. From then on older servers cannot join.
+//!
+//! Nothing is served below [`OLDEST_RUNNING_FORMAT`]. A leader reaches that version before it is ready, and asks nobody,
+//! because servers that lack it take no part (`outdated.rs`).
 
 use futures_util::future::join_all;
+use openraft::impls::ProgressResponder;
 use uuid::Uuid;
 
-use super::message::{ClusterVersionResponse, Join, Nothing, call};
-use super::types::Member;
+use super::message::Join;
+use super::types::{Member, OpenRaft, Proposal};
 use super::{Raft, no_leader};
+use crate::api::phrase::NO_LEADER;
 use crate::error::{Error, Result};
-use crate::limits;
-use crate::rpc::CallType;
-use crate::state::{BASE_VERSION, ClusterChange, Command, FACTS_VERSION, ISOLATION_VERSION, STATE_FORMAT, State};
+use crate::state::{ClusterChange, Command, Entry, OLDEST_RUNNING_FORMAT, STATE_FORMAT, State};
 use crate::world::ProblemKind;
 use crate::world::retry::Retry;
+use crate::{codec, limits};
+
+const CURE: &str = "upgrade all servers, or remove those that are gone (quorate operator cluster status lists them)";
 
 /// Refuses what needs a newer cluster version than this state has.
 pub(super) fn require(state: &State, needed: u8) -> Result<()> {
@@ -22,20 +28,7 @@ pub(super) fn require(state: &State, needed: u8) -> Result<()> {
     if needed <= version {
         return Ok(());
     }
-    Err(Error::Request(format!(
-        "this needs cluster version {needed}, and the cluster has version {version}: upgrade all servers, or remove \
-         those that are gone (quorate operator cluster status lists them)"
-    )))
-}
-
-/// The most bytes of a command's entry. Only the commands that can carry a large node of ZooKeeper exceed the usual size.
-pub(super) fn max_entry(state: &State, command: &Command) -> usize {
-    match command {
-        Command::ZooKeeper(_) | Command::Restore { .. } if state.cluster_version() >= ISOLATION_VERSION => {
-            crate::codec::MAX_SEALED
-        }
-        _ => limits::MAX_PORTABLE_ENCODING,
-    }
+    Err(Error::Request(format!("this needs cluster version {needed}, and the cluster has version {version}: {CURE}")))
 }
 
 /// Refuses a version from another server. The leader has not checked it, and a server that does not support it would stop.
@@ -46,63 +39,73 @@ pub(super) fn check_forwarded(command: &Command) -> Result<()> {
     Ok(())
 }
 
+/// What an elected leader must write before it is ready. `first_version` is that with which the cluster was founded.
+pub(super) fn due_before_ready(state: &State, first_version: u8) -> Option<ClusterChange> {
+    if state.cluster_version() < first_version {
+        Some(ClusterChange::Upgrade { version: first_version, new: true })
+    } else if !state.is_current() {
+        Some(ClusterChange::Upgrade { version: OLDEST_RUNNING_FORMAT, new: false })
+    } else {
+        None
+    }
+}
+
+/// Writes the change of [`due_before_ready`]. `None` if this server no longer leads in `term`, or has no majority.
+pub(super) async fn write_before_ready(raft: &OpenRaft, term: u64, state: &State, change: ClusterChange) -> Option<()> {
+    let entry = Entry { time: state.log_time(), request: None, command: Command::Cluster(change), rights: None };
+    let proposal = Proposal(codec::seal(&entry).expect("a version can be encoded").into());
+    let (responder, outcome) = ProgressResponder::complete_only();
+    raft.write(proposal).with_leader(term).responder(responder).await.ok()?;
+    outcome.await.ok()?.ok().map(drop)
+}
+
 impl Raft {
     /// Refuses what needs a newer version than the cluster has.
     pub(crate) async fn require_version(&self, needed: u8) -> Result<()> {
-        if needed <= BASE_VERSION || require(&self.view().state, needed).is_ok() {
+        if needed <= OLDEST_RUNNING_FORMAT || require(&self.view().state, needed).is_ok() {
             return Ok(());
         }
-        let deadline = self.inner.world.clock.now() + limits::LEADER_WAIT;
-        loop {
-            // This server may lag. Boxed, so that the future of every write stays small.
-            let outcome = require(&Box::pin(self.linearizable()).await?.state, needed);
-            // The first leader of a new cluster is about to store its version.
-            let soon = needed <= self.inner.links.cluster.first_version() && self.inner.world.clock.now() < deadline;
-            if outcome.is_ok() || !soon {
-                let problems = self.inner.world.problems();
-                return outcome
-                    .inspect_err(|why| problems.report(ProblemKind::UpgradeUnfinished, "cluster version", why));
-            }
-            self.inner.world.sleep(limits::FORWARD_RETRY).await;
+        // This server may lag. Boxed, so that the future of every write stays small.
+        let outcome = require(&Box::pin(self.linearizable()).await?.state, needed);
+        let problems = self.inner.world.problems();
+        outcome.inspect_err(|why| problems.report(ProblemKind::UpgradeUnfinished, "cluster version", why))
+    }
+
+    /// The error for a request that has waited in vain until the state [is current](State::is_current).
+    pub(crate) fn not_current(&self) -> Error {
+        // Only a leader of 0.5.0 serves at a lower version, while an older server holds it back.
+        if self.runs_current_version() || !self.knows_leader() || self.lags() {
+            return no_leader();
         }
+        let why = format!("this server waits for cluster version {OLDEST_RUNNING_FORMAT}");
+        self.inner.world.problems().report(ProblemKind::UpgradeUnfinished, "cluster version", &why);
+        Error::Retry(format!("{NO_LEADER}: {why}: {CURE}"))
     }
 
-    /// Refuses a submitted write until the leader of a new cluster has stored the cluster's version. Otherwise the rules
-    /// of the oldest version would apply. [`Raft::propose_anywhere`] repeats the write, as during an election.
-    pub(super) fn require_first_version(&self) -> Result<()> {
-        require(&self.view().state, self.inner.links.cluster.first_version()).map_err(|_| no_leader())
-    }
-
-    /// The cluster's version, also while the leader of a new cluster has yet to store it.
-    pub(super) fn agreed_version(&self, state: &State) -> u8 {
-        state.cluster_version().max(self.inner.links.cluster.first_version())
-    }
-
-    /// Tells the state the time of a restore, and the cluster of its backup, if its version stores them.
-    pub(crate) async fn prepare_restore(&self, id: Uuid, cluster: Option<Uuid>) -> Result<()> {
-        if self.agreed_version(&self.linearizable().await?.state) >= FACTS_VERSION {
-            let change = ClusterChange::PrepareRestore { id, time: self.time().0, cluster };
-            self.submit(None, Command::Cluster(change)).await?;
-        }
-        Ok(())
+    /// Whether the cluster is known to have the version of the previous release, or was founded with it.
+    pub(super) fn runs_current_version(&self) -> bool {
+        self.inner.links.runs_current_version(&self.view().state)
     }
 
     /// The newest cluster version that a server supports.
     pub(crate) async fn supported_version(&self, id: Uuid, member: &Member) -> Result<u8> {
-        if id == self.inner.joining.id {
-            return Ok(self.inner.links.cluster.supported_version());
-        }
-        match self.inner.links.ask::<call::ClusterVersion>((id, member), &Nothing, limits::GREETING_WAIT).await {
-            Ok(ClusterVersionResponse(version)) => Ok(version),
-            Err(failed) if CallType::ClusterVersion.is_refused_as_unknown(&failed.error) => Ok(BASE_VERSION),
-            Err(failed) => Err(Error::Retry(format!("server {} does not answer: {}", member.name, failed.error))),
-        }
+        self.inner.links.supported_version(id, member).await
     }
 
     /// The newest cluster version that all these servers support.
+    ///
+    /// # Errors
+    /// One of them does not answer, or is outdated.
     pub(super) async fn common_version(&self, servers: Vec<(Uuid, Member)>) -> Result<u8> {
         let versions = join_all(servers.iter().map(|(id, member)| self.supported_version(*id, member))).await;
-        versions.into_iter().try_fold(STATE_FORMAT, |common, version| Ok(common.min(version?)))
+        let mut common = STATE_FORMAT;
+        for ((_, member), version) in servers.iter().zip(versions) {
+            common = common.min(version?);
+            if common < OLDEST_RUNNING_FORMAT {
+                return Err(super::outdated::refusal(member));
+            }
+        }
+        Ok(common)
     }
 
     /// Refuses a new server that cannot apply the log.
@@ -111,7 +114,8 @@ impl Raft {
             return Ok(());
         }
         let supported = self.supported_version(*id, member).await?;
-        let version = self.agreed_version(&self.view().state);
+        let stored = self.view().state.cluster_version().max(self.inner.links.cluster.first_version());
+        let version = stored.max(OLDEST_RUNNING_FORMAT);
         if supported >= version {
             return Ok(());
         }
@@ -121,28 +125,15 @@ impl Raft {
         )))
     }
 
-    /// Stores the version of a new cluster. Its founder has asked all servers.
-    pub(crate) async fn initialize_version(&self, term: u64) -> Result<()> {
-        self.raise_version(term, self.inner.links.cluster.first_version(), true).await
-    }
-
     /// Raises the cluster version as far as all servers support.
     async fn upgrade(&self, term: u64) -> Result<()> {
-        self.initialize_version(term).await?;
         let servers = || self.servers_here().into_iter().map(|server| (server.id, server.member)).collect::<Vec<_>>();
         let asked = servers();
         let version = self.common_version(asked.clone()).await?;
         let _turn = self.inner.membership.lock().await;
         // Without a roster the membership is changing, and a server that is being removed may stay.
-        if self.roster().is_none() || servers() != asked {
-            return Ok(());
-        }
-        self.raise_version(term, version, false).await
-    }
-
-    async fn raise_version(&self, term: u64, version: u8, new: bool) -> Result<()> {
-        if version > self.view().state.cluster_version() {
-            self.propose_in(term, Command::Cluster(ClusterChange::Upgrade { version, new })).await?;
+        if self.roster().is_some() && servers() == asked && version > self.view().state.cluster_version() {
+            self.propose_in(term, Command::Cluster(ClusterChange::Upgrade { version, new: false })).await?;
             tracing::info!(version, "all servers support this cluster version; older servers cannot join");
         }
         Ok(())

@@ -32,7 +32,7 @@ pub(super) enum What {
     Ping = 7,
 }
 
-/// The kind of a client's ping that the server answers at once with a plain one. Earlier releases ignore the kind.
+/// The kind of a client's ping that the server answers at once with a plain one.
 pub(super) const ECHO: u8 = 1;
 
 impl What {
@@ -177,8 +177,9 @@ impl Buf for Batch {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     fn decode(bytes: &[u8]) -> Result<Frame, BadFrame> {
         let (head, body) = bytes.split_first_chunk::<HEAD>().unwrap();

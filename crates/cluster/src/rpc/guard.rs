@@ -402,7 +402,6 @@ fn handshake_error(error: io::Error) -> Lost {
         return Lost::Protocol("it does not encrypt: it may have neither a join token nor a gossip key");
     }
     match Lost::in_handshake(error) {
-        // A node of an earlier release does the same if it has no key.
         Lost::Closed => Lost::Io(
             "the peer closed it in the handshake, as a node does while it stops; if that goes on, \
              compare the keys and the certificates of both"

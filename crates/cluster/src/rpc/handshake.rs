@@ -92,7 +92,6 @@ fn sealed(mut message: Vec<u8>) -> Vec<u8> {
 impl Hello {
     pub(super) fn new(identity: &Identity, target: Option<Uuid>, lane: Lane) -> Self {
         let lane = match lane {
-            // Earlier releases ignore the second byte.
             Lane::Calls => (0, identity.guard.is_of_server().into()),
             Lane::Stream(kind) => (1, kind),
         };

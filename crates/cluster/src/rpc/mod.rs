@@ -79,8 +79,8 @@ pub(crate) use lineage::{are_relatives, is_fork_of, successor};
 pub use pool::Pool;
 pub use server::{Server, Service, serve};
 pub use stream::{Receiver, Sender};
-pub use table::Repeat;
-pub(crate) use table::{CallType, StreamType, unknown_call};
+pub(crate) use table::unknown_call;
+pub use table::{CallType, Repeat, StreamType};
 pub(crate) use watchdog::Watchdog;
 
 /// What a node tells its peers about itself. Clones share the cluster id and the guard.

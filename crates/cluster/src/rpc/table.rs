@@ -1,8 +1,8 @@
 //! The table of all calls and streams on the ports for servers and for other datacenters.
 //!
-//! To add a call, add a row: `docs/internals/adding.md` has the steps. The types of this table are internal, so it can
-//! grow. A number is never used again for another call. Calls of servers have the numbers below 32, and calls of client
-//! agents those from 64 on. Gossip has its own numbers (`gossip/exchange.rs`). In the WAN pool they are 32 to 63.
+//! To add a call, add a row: `docs/internals/adding.md` has the steps. A number is never used again for another call.
+//! Calls of servers have the numbers below 32, and calls of client agents those from 64 on.
+//! Gossip has its own numbers (`gossip/exchange.rs`). In the WAN pool they are 32 to 63.
 
 use super::Peer;
 use crate::error::{Error, Result};
@@ -29,7 +29,7 @@ pub enum Repeat {
 /// Declares the rows as the variants of an enum, so that a number that is used twice does not compile.
 macro_rules! table {
     ($(#[$doc:meta])* $table:ident {
-        $($(#[$row_doc:meta])* $number:literal $name:ident $senders:ident $repeat:ident $since:literal;)+
+        $($(#[$row_doc:meta])* $number:literal $name:ident $senders:ident $repeat:ident $(since $since:literal)?;)+
     }) => {
         $(#[$doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,10 +64,10 @@ macro_rules! table {
                 }
             }
 
-            /// The first cluster version whose servers all know it.
+            /// The first cluster version whose servers all know it. 0 if the previous release has it.
             pub const fn since(self) -> u8 {
                 match self {
-                    $(Self::$name => $since,)+
+                    $(Self::$name => 0 $(+ $since)?,)+
                 }
             }
         }
@@ -75,60 +75,61 @@ macro_rules! table {
 }
 
 table! {
-    /// The calls: number, name, who may send it, whether it may be repeated, first cluster version.
+    /// The calls: number, name, who may send it, and whether it may be repeated. A call that the previous release lacks
+    /// ends with its first cluster version, as in `since 13`.
     CallType {
-        1  Append            Servers  Always  6;
-        2  Vote              Servers  Always  6;
-        3  PreVote           Servers  Always  6;
-        4  Transfer          Servers  Always  6;
-        5  Write             Servers  WithId  6;
-        6  Read              Servers  Always  6;
-        7  Greet             Servers  Always  6;
-        8  Join              Servers  Always  6;
-        9  Remove            Servers  Never   6;
-        10 HandOver          Servers  Never   6;
-        11 Servers           Servers  Always  6;
-        12 Ask               Servers  Always  6;
-        13 Recall            Servers  Always  7;
-        14 Version           Servers  Always  7;
-        15 Role              Servers  Always  7;
-        16 ClusterVersion    Servers  Always  8;
+        1  Append            Servers  Always;
+        2  Vote              Servers  Always;
+        3  PreVote           Servers  Always;
+        4  Transfer          Servers  Always;
+        5  Write             Servers  WithId;
+        6  Read              Servers  Always;
+        7  Greet             Servers  Always;
+        8  Join              Servers  Always;
+        9  Remove            Servers  Never;
+        10 HandOver          Servers  Never;
+        11 Servers           Servers  Always;
+        12 Ask               Servers  Always;
+        13 Recall            Servers  Always;
+        14 Version           Servers  Always;
+        15 Role              Servers  Always;
+        16 ClusterVersion    Servers  Always;
         /// Its request has no bytes.
-        17 Recovery          Servers  Always  8;
+        17 Recovery          Servers  Always;
         /// Only the port for other datacenters answers this and the next two.
-        18 ExecuteQuery      Servers  Always  8;
-        19 ListKeys          Servers  Always  8;
-        20 SourcePosition    Servers  Always  8;
-        28 MemoryLimit       Servers  Always  10;
-        29 Revisions         Servers  Always  12;
-        65 Dns               All      Always  7;
+        18 ExecuteQuery      Servers  Always;
+        19 ListKeys          Servers  Always;
+        20 SourcePosition    Servers  Always;
+        28 MemoryLimit       Servers  Always;
+        29 Revisions         Servers  Always;
+        65 Dns               All      Always;
         /// Resolves a token, and waits for a leader to do so.
-        66 Rights            All      Always  7;
+        66 Rights            All      Always;
         /// Resolves a token, and never waits for a leader.
-        70 ResolveToken      All      Always  8;
+        70 ResolveToken      All      Always;
         /// A registration or a deregistration of an agent.
-        71 SyncCatalog       All      WithId  8;
+        71 SyncCatalog       All      WithId;
         /// A page of a node's rows, after a wait if the agent asks for one.
-        72 ReadNode          All      Always  8;
-        73 UpdateCoordinate  All      Never   8;
+        72 ReadNode          All      Always;
+        73 UpdateCoordinate  All      Never;
         /// The rows of a node that have changed after an index.
-        79 ReadNodeDelta     All      Always  10;
+        79 ReadNodeDelta     All      Always;
         /// The port for gossip answers it too, so it has gossip's encoding.
-        96 Locate            All      Always  8;
+        96 Locate            All      Always;
         /// The same for the WAN pool. A server opens its port for it if it has not yet.
-        97 LocateWan         All      Always  8;
+        97 LocateWan         All      Always;
     }
 }
 
 table! {
     /// The streams, with the columns of [`CallType`].
     StreamType {
-        1  Append            Servers  Always  6;
-        2  Snapshot          Servers  Always  6;
+        1  Append            Servers  Always;
+        2  Snapshot          Servers  Always;
         /// The changes of a replica, from another datacenter.
-        3  Replica           Servers  Always  8;
+        3  Replica           Servers  Always;
         /// HTTP/2 from a client agent or another datacenter. Each request in it says whether it may be repeated.
-        64 Http              All      Never   7;
+        64 Http              All      Never;
     }
 }
 
@@ -186,7 +187,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::state::{BASE_VERSION, STATE_FORMAT};
+    use crate::state::STATE_FORMAT;
 
     fn peer(server: bool) -> Peer {
         Peer { node: Uuid::nil(), cluster: None, address: ([127, 0, 0, 1], 1).into(), server }
@@ -197,15 +198,17 @@ mod tests {
     }
 
     #[test]
-    fn the_rows_of_the_oldest_supported_release_keep_their_numbers() {
-        let released = calls().filter(|kind| kind.since() <= BASE_VERSION);
-        let released: Vec<_> = released.map(|kind| format!("{}:{kind:?}", kind.number())).collect();
+    fn the_rows_of_the_previous_release_keep_their_numbers() {
+        let rows = calls().filter(|kind| kind.since() == 0).map(|kind| format!("{}:{kind:?}", kind.number()));
         assert_eq!(
-            released.join(" "),
+            Vec::from_iter(rows).join(" "),
             "1:Append 2:Vote 3:PreVote 4:Transfer 5:Write 6:Read 7:Greet 8:Join 9:Remove 10:HandOver 11:Servers \
-             12:Ask 13:Recall 14:Version 15:Role 65:Dns 66:Rights"
+             12:Ask 13:Recall 14:Version 15:Role 16:ClusterVersion 17:Recovery 18:ExecuteQuery 19:ListKeys \
+             20:SourcePosition 28:MemoryLimit 29:Revisions 65:Dns 66:Rights 70:ResolveToken 71:SyncCatalog 72:ReadNode \
+             73:UpdateCoordinate 79:ReadNodeDelta 96:Locate 97:LocateWan"
         );
-        assert_eq!([StreamType::Append, StreamType::Snapshot, StreamType::Http].map(StreamType::number), [1, 2, 64]);
+        let streams = [StreamType::Append, StreamType::Snapshot, StreamType::Replica, StreamType::Http];
+        assert_eq!(streams.map(StreamType::number), [1, 2, 3, 64]);
         assert!(calls().all(|kind| kind.since() <= STATE_FORMAT));
     }
 
@@ -220,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_number_gets_the_errors_of_earlier_releases() {
+    fn an_unknown_number_gets_the_errors_that_peers_recognize() {
         let [to_server, to_client] = [true, false].map(|server| CallType::admit(&peer(server), 200).unwrap_err());
         assert_eq!(to_server, Error::Request("this server knows no call of kind 200: upgrade it".into()));
         assert_eq!(to_client, Error::Request("only a peer with the certificate of a server can send this".into()));

@@ -4,9 +4,9 @@
 //! The wait needs no row: the cluster's id says that it was founded for a restore, and the epoch says whether one has
 //! happened. So the wait never begins again, and a request that has passed [`Store::require_data`] needs no second check.
 //! A server that has no cluster yet cannot know whether another founder expects a restore, so it lets no request pass.
+//! Nor does a server whose state is empty, or has an old version that the leader has yet to raise.
 
 use super::Store;
-use crate::api::NO_LEADER;
 use crate::error::{Error, Result};
 use crate::state::restore::Stage;
 use crate::state::{Command, State};
@@ -19,6 +19,15 @@ impl Store {
         self.inner.raft.is_for_restore() && self.here(State::epoch) == 0
     }
 
+    /// Whether [`Store::require_data`] passes at once.
+    pub fn has_data(&self) -> bool {
+        self.has_started() && !self.awaits_restore()
+    }
+
+    fn has_started(&self) -> bool {
+        self.cluster_id().is_some() && self.here(State::is_current)
+    }
+
     /// Checks that the cluster has its data. A protocol calls this before it serves a client.
     ///
     /// # Errors
@@ -26,7 +35,7 @@ impl Store {
     /// cluster.
     pub async fn require_data(&self) -> Result<()> {
         // Boxed, so that the future of every request stays small.
-        if self.cluster_id().is_none() && !self.awaits_restore() {
+        if !self.has_started() && !self.awaits_restore() {
             Box::pin(self.wait_for_cluster()).await?;
         }
         if self.awaits_restore() { Box::pin(self.confirm_wait()).await } else { Ok(()) }
@@ -36,12 +45,12 @@ impl Store {
     async fn wait_for_cluster(&self) -> Result<()> {
         let world = self.world();
         let founded = async {
-            while self.cluster_id().is_none() {
+            while !self.has_started() {
                 world.sleep(limits::FORWARD_RETRY).await;
             }
         };
         let waited = world.timeout(world.entropy.timeout(limits::LEADER_WAIT), founded).await;
-        waited.ok_or_else(|| Error::Retry(NO_LEADER.into()))
+        waited.ok_or_else(|| self.inner.raft.not_current())
     }
 
     /// Another server may just have acknowledged the restore.
@@ -72,7 +81,7 @@ impl Store {
     /// clients have from the former cluster. It does nothing if the cluster does not wait.
     ///
     /// # Errors
-    /// As [`Store::write`].
+    /// As [`Store::submit`].
     pub async fn skip_restore(&self) -> Result<()> {
         let raft = &self.inner.raft;
         raft.linearizable().await?;

@@ -17,12 +17,11 @@ use crate::api::restore::{RestoreReport, RevivedToken};
 use crate::archive::{Archive, Capacity, Origin};
 use crate::error::{Error, Result};
 use crate::state::acl::{ANONYMOUS, Acl};
-use crate::state::cluster::KEPT_TOKEN_VERSION;
 use crate::state::fork::{BackupPosition, ForkView};
 use crate::state::refusal::{Refusal, TypedResponse};
 use crate::state::restore::{RestorePlan, Stage};
 use crate::state::users::Users;
-use crate::state::{ClusterChange, Command, FOOTPRINT_VERSION, Reply, State};
+use crate::state::{ClusterChange, Command, Reply, State};
 use crate::world::retry::Retry;
 use crate::{busy, limits};
 
@@ -117,9 +116,6 @@ impl Store {
         // The log makes its own copy, so free this one. That takes too long for a thread that serves requests.
         let _ = world.blocking(move || drop(state)).await;
         self.inner.raft.require_version(version).await?;
-        if restorer.keep_token {
-            self.inner.raft.require_version(KEPT_TOKEN_VERSION).await?;
-        }
         let kept_token = match caller {
             Some(_) if restorer.keep_token || self.keeps_token_by_default().await? => caller,
             _ => None,
@@ -177,7 +173,7 @@ impl Store {
     /// This server may lag, so the leader confirms the state that decides.
     async fn keeps_token_by_default(&self) -> Result<bool> {
         let view = Box::pin(self.inner.raft.linearizable()).await.map_err(unchanged)?;
-        Ok(view.state.cluster_ca().is_some() && view.state.cluster_version() >= KEPT_TOKEN_VERSION)
+        Ok(view.state.cluster_ca().is_some())
     }
 
     /// `None` if no leader answers.
@@ -188,10 +184,8 @@ impl Store {
 
     async fn stage(&self, id: Uuid, plan: RestorePlan, kept_token: Option<Uuid>, mut chunks: Vec<Bytes>) -> Result<()> {
         let parts = u32::try_from(chunks.len()).map_err(|_| Error::TooLarge("too many parts".into()))?;
-        if kept_token.is_some() || self.here(State::cluster_version) >= FOOTPRINT_VERSION {
-            settled(self.submit(None, Command::Cluster(ClusterChange::PlanRestore(plan))).await?)?;
-            chunks.reverse();
-        }
+        settled(self.submit(None, Command::Cluster(ClusterChange::PlanRestore(plan))).await?)?;
+        chunks.reverse();
         if let Some(accessor) = kept_token {
             settled(self.submit(None, Command::Cluster(ClusterChange::KeepToken { restore: id, accessor })).await?)?;
             probe!("a restore keeps the token of its caller");

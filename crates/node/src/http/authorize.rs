@@ -15,7 +15,7 @@ impl Call {
     /// a service.
     pub async fn admit(&self) -> Result<(), Failure> {
         if let Some(store) = self.edge.backend.store()
-            && (store.cluster_id().is_none() || store.awaits_restore())
+            && !store.has_data()
             && self.route.needs_data()
             && let Err(error) = store.require_data().await
         {

@@ -157,6 +157,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     let monitor = Monitor {
         context: context.clone(),
         members: gossip.as_ref().map(Gossip::follow),
+        wan: wan.as_ref().map(Wan::downgrade),
         ports: ports.connections.clone(),
         etcd: ExposedPort::of_etcd(config),
         data_dir: config.data_dir.clone(),

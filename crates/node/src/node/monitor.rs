@@ -1,6 +1,6 @@
 //! Looks for the problems that no failure announces: a limit that is near, a wrong clock, a missing server.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,8 @@ use super::unsafe_settings::ExposedPort;
 use crate::budget::Resource;
 use crate::context::Context;
 use crate::fork::former;
-use crate::gossip::Members;
+use crate::gossip::{Life, Member, Members};
+use crate::identity::OLDEST_RUNNING_RELEASE;
 use crate::limits;
 use crate::rpc::enrollment::hosts::Hosts;
 use crate::seats::Seats;
@@ -20,7 +21,9 @@ use crate::state::catalog::Status;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::session::SERF_HEALTH;
 use crate::state::{State, Subject};
+use crate::store::Store;
 use crate::telemetry::problems;
+use crate::wan::WeakWan;
 use crate::world::problems::Cures;
 use crate::world::{ProblemKind, Usage, World};
 
@@ -29,6 +32,7 @@ const MIB: u64 = limits::MIB as u64;
 pub(super) struct Monitor {
     pub context: Arc<Context>,
     pub members: Option<watch::Receiver<Members>>,
+    pub wan: Option<WeakWan>,
     /// The connections of each port, by its name in `ports`.
     pub ports: Vec<(&'static str, Arc<Seats>)>,
     pub etcd: Option<ExposedPort>,
@@ -102,6 +106,7 @@ impl Monitor {
                 None => world.problems().replace(ProblemKind::NoServer, self.missing_server()),
             }
             world.problems().replace(ProblemKind::LimitNear, self.near_limits(usage.as_ref()));
+            world.problems().replace(ProblemKind::HostOutdated, self.outdated_hosts());
             if let Some(store) = self.context.backend.store() {
                 rollouts.refresh(world, store.here(State::clone).into()).await;
                 world.problems().replace(ProblemKind::RolloutFailed, rollouts.causes.clone());
@@ -136,6 +141,35 @@ impl Monitor {
             .iter()
             .all(|one| one.server().is_none())
             .then(|| (self.context.identity.datacenter.clone(), cause.into()))
+    }
+
+    /// The leader names every outdated host, also those of other datacenters. Other nodes name the servers that they miss.
+    fn outdated_hosts(&self) -> BTreeMap<String, String> {
+        let store = self.context.backend.store();
+        let leads = store.is_some_and(Store::leads);
+        if !leads && store.map_or_else(|| self.missing_server().is_none(), Store::knows_leader) {
+            return BTreeMap::new();
+        }
+        // Only Raft knows of a server that does not gossip.
+        let refused = store.map(|store| store.raft().outdated_servers()).unwrap_or_default();
+        let cause = format!("this server is older than quorate {OLDEST_RUNNING_RELEASE}");
+        let mut hosts = BTreeMap::from_iter(refused.into_iter().map(|name| (name, cause.clone())));
+
+        let mut lists = Vec::from_iter(self.members.iter().map(|members| members.borrow().clone()));
+        if leads && let Some(wan) = self.wan.as_ref().and_then(WeakWan::upgrade) {
+            lists.extend(wan.datacenters().iter().map(|datacenter| datacenter.servers.borrow().clone()));
+        }
+        for member in lists.iter().flat_map(|members| members.iter()) {
+            if member.life == Life::Alive && member.is_outdated() && (leads || member.server_port.is_some()) {
+                let Member { name, datacenter, version, .. } = member;
+                let role = if member.server_port.is_some() { "server" } else { "client agent" };
+                let cause = format!(
+                    "this {role} of {datacenter} runs quorate {version}, which is older than {OLDEST_RUNNING_RELEASE}"
+                );
+                hosts.insert(name.clone(), cause);
+            }
+        }
+        hosts
     }
 
     /// The enrolled hosts that the catalog has given up, and that gossip does not know, as after a rebuild at new

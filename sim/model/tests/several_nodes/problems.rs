@@ -8,7 +8,7 @@ use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed};
 use crate::{Checked, ensure};
 
 /// Waits until a node collects exactly these problems. The ports of every testbed are unsafe.
-async fn finds(t: &Testbed, node: &'static str, seconds: u32, expected: &[&str]) -> Checked {
+pub async fn finds(t: &Testbed, node: &'static str, seconds: u32, expected: &[&str]) -> Checked {
     let mut found = Vec::new();
     for _ in 0..seconds {
         let diagnosis = t.at(node).get("/v1/operator/problems").await?;

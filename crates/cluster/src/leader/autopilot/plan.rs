@@ -64,7 +64,7 @@ pub fn next(config: &AutopilotConfig, servers: &[Standing]) -> Option<Step> {
 
     let stable = |time: Option<Duration>| time.is_some_and(|time| time >= config.server_stabilization_time);
     let dead = |server: &Standing| config.cleanup_dead_servers && !server.leader && stable(server.dead);
-    // With an older version, a leader could be without a vote.
+    // A stored membership can have a leader without a vote.
     let mut next =
         some(&|server| server.voter || server.leader || (server.replica == Some(false) && stable(server.healthy)));
     let mut newcomers: Vec<&Standing> = servers.iter().filter(|server| !next.contains(&server.id)).collect();

@@ -272,11 +272,6 @@ impl Recall {
         let client = self.links.client(peer, member)?;
         match client.request::<RecallCall>(&self.tell(state), deadline).await {
             Ok(Told { members, state }) => self.take(peer, &members, true).map(|()| state),
-            // An older version does not know this call and has nothing to tell.
-            Err(CallError::Rpc(RpcError::Answered(error))) if CallType::Recall.is_refused_as_unknown(&error) => {
-                hold(&self.heard).insert(peer);
-                Ok(None)
-            }
             Err(CallError::Rpc(
                 refusal @ RpcError::Refused { peer: at, reason: Refusal::WrongCluster { server, .. } },
             )) => {

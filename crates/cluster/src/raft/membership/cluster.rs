@@ -16,7 +16,7 @@ use uuid::{Builder, Uuid, Version};
 
 use crate::error::{Error, Result};
 use crate::rpc::Identity;
-use crate::state::{BASE_VERSION, STATE_FORMAT};
+use crate::state::STATE_FORMAT;
 use crate::storage::small;
 use crate::world::World;
 
@@ -68,9 +68,9 @@ impl Cluster {
         })
     }
 
-    /// Makes this server support no cluster version above this one, like a server of an earlier release.
+    /// Makes this server support no cluster version above this one. So tests can play an upgrade with one program.
     pub fn supporting(self, version: u8) -> Self {
-        Cluster { supported_version: version.clamp(BASE_VERSION, STATE_FORMAT), ..self }
+        Cluster { supported_version: version.min(STATE_FORMAT), ..self }
     }
 
     /// Says whether a cluster that this server helps to found waits for a restore. It changes no cluster that exists.
@@ -163,10 +163,10 @@ impl Cluster {
     }
 
     /// The version with which the cluster was created. It is part of the id, so every leader knows it before the first
-    /// entry, and can tell a new cluster from an upgraded one. The ids of older clusters are random in all parts.
+    /// entry, and can tell a new cluster from an upgraded one. It is 0 for an id that is random in all parts.
     pub(crate) fn first_version(&self) -> u8 {
         let id = self.id().filter(|id| id.get_version() == Some(Version::Custom));
-        id.map_or(BASE_VERSION, |id| id.as_bytes()[VERSION_BYTE])
+        id.map_or(0, |id| id.as_bytes()[VERSION_BYTE])
     }
 }
 

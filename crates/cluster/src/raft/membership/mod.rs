@@ -229,7 +229,7 @@ impl Raft {
         servers.collect()
     }
 
-    /// The versions of these servers. `None` for one that does not answer, or is too old to know this call.
+    /// The versions of these servers. `None` for one that does not answer.
     pub async fn versions(&self, servers: &[&Server]) -> Vec<(Uuid, Option<String>)> {
         let ask = async |server: &Server| {
             let to = (server.id, &server.member);

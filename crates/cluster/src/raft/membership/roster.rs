@@ -17,7 +17,6 @@ use crate::limits;
 use crate::raft::Raft;
 use crate::raft::message::{Role, RoleRequest, call};
 use crate::raft::types::LogId;
-use crate::rpc::CallType;
 
 /// The servers of the committed membership, as the leader sees them.
 #[derive(Debug, Clone)]
@@ -131,11 +130,9 @@ impl Raft {
                 return Some((server.id, self.inner.read_replica));
             }
             let to = (server.id, &server.member);
-            match self.inner.links.ask::<call::Role>(to, &RoleRequest::default(), limits::MEMBERS_WAIT).await {
-                Ok(Role { read_replica, .. }) => Some((server.id, read_replica)),
-                // Older versions have no read replicas.
-                Err(failed) => CallType::Role.is_refused_as_unknown(&failed.error).then_some((server.id, false)),
-            }
+            let Role { read_replica, .. } =
+                self.inner.links.ask::<call::Role>(to, &RoleRequest::default(), limits::MEMBERS_WAIT).await.ok()?;
+            Some((server.id, read_replica))
         };
         join_all(servers.iter().map(|server| ask(server))).await.into_iter().flatten().collect()
     }

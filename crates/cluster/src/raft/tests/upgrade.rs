@@ -1,5 +1,6 @@
-//! The cluster version, with servers that answer like an older release.
+//! The cluster version, with servers that answer like an outdated release.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -30,13 +31,22 @@ impl rpc::Service for Versioned {
     }
 }
 
-/// A server that says that it is old, until the flag is cleared.
-async fn start(world: &World, number: u128, discovery: Discovery) -> (Raft, Arc<AtomicBool>, rpc::Server) {
-    let world = World { disk: Arc::new(MemoryDisk::default()), ..world.clone() };
-    let cluster = Cluster::open(&world, Path::new(""), Uuid::from_u128(number)).await.unwrap();
-    let (service, old) = (Service::default(), Arc::new(AtomicBool::new(true)));
-    let versioned = Arc::new(Versioned { service: service.clone(), old: old.clone() });
-    let port = rpc::serve(&world, SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), cluster.identity(), versioned);
+struct Node {
+    raft: Raft,
+    /// Whether it says that it is outdated.
+    is_old: Arc<AtomicBool>,
+    port: rpc::Server,
+}
+
+fn new_machine(world: &World) -> World {
+    World { disk: Arc::new(MemoryDisk::default()), ..world.clone() }
+}
+
+async fn start(world: &World, number: u128, is_old: bool, discovery: Discovery) -> Result<Node> {
+    let cluster = Cluster::open(world, Path::new(""), Uuid::from_u128(number)).await.unwrap();
+    let (service, is_old) = (Service::default(), Arc::new(AtomicBool::new(is_old)));
+    let versioned = Arc::new(Versioned { service: service.clone(), old: is_old.clone() });
+    let port = rpc::serve(world, SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), cluster.identity(), versioned);
     let port = port.await.unwrap();
     let member = Member { name: format!("n{number}"), address: port.addr.to_string() };
     let checkpoints = Checkpoints::default();
@@ -44,55 +54,105 @@ async fn start(world: &World, number: u128, discovery: Discovery) -> (Raft, Arc<
         cluster,
         member,
         bootstrap: false,
-        multiplier: 3,
+        multiplier: 1,
         read_replica: false,
         checkpoints,
         discovery,
         copied: None,
     };
-    let wal = Wal::open(&world, Path::new("wal"), limits::SEGMENT_BYTES).await.unwrap();
-    let raft = Raft::start(&world, options, wal, Arc::new(MemoryCheckpoint::new()), Vec::new()).await.unwrap();
+    let wal = Wal::open(world, Path::new("wal"), limits::SEGMENT_BYTES).await.unwrap();
+    let raft = Raft::start(world, options, wal, Arc::new(MemoryCheckpoint::new()), Vec::new()).await?;
     service.open(raft.clone());
-    (raft, old, port)
+    Ok(Node { raft, is_old, port })
+}
+
+/// Gives servers what old data has: a membership, and neither in the state nor in the cluster's id a version.
+async fn give_old_data(nodes: &[&Node]) {
+    let joinings = nodes.iter().map(|node| &node.raft.inner.joining);
+    let members = BTreeMap::from_iter(joinings.map(|joining| (joining.id, joining.member.clone())));
+    for node in nodes {
+        node.raft.inner.links.cluster.adopt(Uuid::from_u128(77)).await.unwrap();
+    }
+    for node in nodes {
+        // The leader's first entry may have been faster.
+        let _ = node.raft.inner.raft.initialize(members.clone()).await;
+    }
+}
+
+async fn until(world: &World, condition: impl Fn() -> bool) {
+    while !condition() {
+        world.sleep(Duration::from_millis(5)).await;
+    }
+}
+
+fn run_bounded(test: impl AsyncFnOnce(&World)) {
+    let bounded = |world: World| async move { world.timeout(Duration::from_secs(120), Box::pin(test(&world))).await };
+    real::block_on(bounded).unwrap().expect("the test hangs");
 }
 
 #[test]
-fn a_new_command_waits_for_the_last_server_and_then_no_old_server_joins() {
-    let test = async |world: &World| {
-        let (one, one_is_old, port) = start(world, 1, Discovery { expect: 2, ..Discovery::default() }).await;
-        let discovery = Discovery { expect: 2, addresses: vec![port.addr.to_string()], ..Discovery::default() };
-        let (two, two_is_old, _port) = start(world, 2, discovery).await;
-        while one.linearizable().await.is_err() {}
-        world.sleep(limits::UPGRADE_POLL * 2).await;
-        let command = Command::Cluster(ClusterChange::Configure {
-            enforce_agent_tokens: Some(true),
-            lock_delay: None,
-            quota: None,
-        });
-        for server in [&one, &two] {
-            let refusal = server.submit(None, &command).await.unwrap_err().to_string();
-            assert!(refusal.contains("needs cluster version 8, and the cluster has version 7"), "{refusal}");
+fn a_majority_raises_the_version_of_old_data_and_sends_an_outdated_server_nothing() {
+    run_bounded(async |world| {
+        let mut nodes = Vec::new();
+        for number in 1..=3 {
+            nodes.push(start(&new_machine(world), number, number == 3, Discovery::default()).await.unwrap());
         }
+        let [one, two, old] = [0, 1, 2].map(|at| &nodes[at]);
+        give_old_data(&[one, two, old]).await;
+        until(world, || one.raft.is_leader() || two.raft.is_leader()).await;
+        let (leader, follower) = if one.raft.is_leader() { (&one.raft, &two.raft) } else { (&two.raft, &one.raft) };
+        let state = leader.view().state.clone();
+        assert!(state.is_current(), "a leader is ready only at the current version");
+        assert!(!state.enforces_agent_tokens(), "the cluster was not created with this version");
+        assert_eq!(follower.submit(None, set("a", "1")).await.unwrap().reply, Ok(Reply::Done(true)));
+        until(world, || leader.outdated_servers() == ["n3"]).await;
+        assert!(!old.raft.view().state.is_current());
 
-        [one_is_old, two_is_old].iter().for_each(|old| old.store(false, Ordering::Relaxed));
-        while two.view().state.cluster_version() < STATE_FORMAT {
-            world.sleep(Duration::from_millis(5)).await;
-        }
-        assert!(!two.view().state.enforces_agent_tokens(), "it was not created with this version");
-        assert_eq!(two.submit(None, &command).await.unwrap().reply, Ok(Reply::Done(true)));
-
-        let follower = if one.leads_in().is_some() { &two } else { &one };
         let unknown = Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT + 1, new: false });
         let refusal = follower.submit(None, unknown).await.unwrap_err().to_string();
         assert!(refusal.contains("only the leader raises the cluster version"), "{refusal}");
+        let new = start(&new_machine(world), 4, true, Discovery::default()).await.unwrap();
+        let joining = &new.raft.inner.joining;
+        let refusal = leader.join(Join { id: joining.id, member: joining.member.clone(), moves: false }).await;
+        assert!(refusal.as_ref().unwrap_err().to_string().contains("server n4 supports only"), "{refusal:?}");
 
-        let (three, _, _port) = start(world, 3, Discovery::default()).await;
-        let join = Join { id: three.inner.joining.id, member: three.inner.joining.member.clone(), moves: false };
-        let refusal = one.join(join).await.unwrap_err().to_string();
-        assert!(refusal.contains("server n3 supports only 7"), "{refusal}");
-    };
-    let bounded = |world: World| async move { world.timeout(Duration::from_secs(120), Box::pin(test(&world))).await };
-    real::block_on(bounded).unwrap().expect("the test hangs");
+        old.is_old.store(false, Ordering::Relaxed);
+        until(world, || old.raft.view().state.kv().len() == 1 && leader.outdated_servers().is_empty()).await;
+    });
+}
+
+#[test]
+fn a_server_with_old_data_neither_elects_an_outdated_one_nor_starts_beside_it() {
+    run_bounded(async |world| {
+        let machine = new_machine(world);
+        let new = start(&machine, 1, false, Discovery::default()).await.unwrap();
+        let old = start(&new_machine(world), 2, true, Discovery::default()).await.unwrap();
+        give_old_data(&[&new, &old]).await;
+        let refusal = new.raft.check_sender(Uuid::from_u128(2)).await.unwrap_err().to_string();
+        assert!(refusal.contains("server n2 is older than quorate 0.5.0"), "{refusal}");
+        world.sleep(limits::ELECTION * 4).await;
+        assert_eq!([new.raft.leader(), old.raft.leader()], [None, None]);
+
+        new.raft.shutdown().await;
+        new.port.shutdown().await;
+        let refusal = start(&machine, 1, false, Discovery::default()).await.err().unwrap().to_string();
+        assert!(refusal.contains("server n2 at") && refusal.contains("whole cluster to 0.5.0 first"), "{refusal}");
+
+        old.raft.shutdown().await;
+        old.port.shutdown().await;
+        assert!(start(&machine, 1, false, Discovery::default()).await.is_ok(), "a dead server is no obstacle");
+    });
+}
+
+#[test]
+fn no_cluster_is_founded_with_an_outdated_server() {
+    run_bounded(async |world| {
+        let new = start(&new_machine(world), 1, false, Discovery::default()).await.unwrap();
+        let old = start(&new_machine(world), 2, true, Discovery::default()).await.unwrap();
+        let founders = [&new, &old].map(|node| (node.raft.inner.joining.id, node.raft.inner.joining.member.clone()));
+        let refusal = new.raft.common_version(founders.into()).await.unwrap_err().to_string();
+        assert!(refusal.contains("server n2 is older"), "{refusal}");
+    });
 }
 
 /// A plain write names no version, but the limits and rules by which it is applied depend on the cluster's.

@@ -99,7 +99,7 @@ impl KnownHosts {
         match &row.key {
             Some(key) if *key == proof.key => Ok(Role::Client),
             Some(_) => Err(Exclusion::Unknown),
-            None => if_certified(proof, Role::Client), // Its release has no host keys.
+            None => if_certified(proof, Role::Client), // It has not enrolled since the roll began.
         }
     }
 }

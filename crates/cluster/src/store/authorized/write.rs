@@ -280,9 +280,8 @@ impl AuthorizedStore {
     /// The right is missing, or as that function.
     pub async fn renew_session(&self, caller: &Caller, id: Uuid) -> Result<Option<Alive>, AccessError> {
         let store = &self.0.store;
-        let newest = !store.here(guarded::is_supported);
         for _ in self.attempts() {
-            let Permitted { token, rights, .. } = self.permit(caller, &Command::SessionDestroy { id }, newest).await?;
+            let Permitted { token, rights, .. } = self.permit(caller, &Command::SessionDestroy { id }, false).await?;
             let guard = rights.map(|rights| Guard { token, rights });
             if let Some(renewed) = guarded::send(store.raft(), guard, requests::RenewSession(id)).await? {
                 return Ok(Alive::after(id, renewed));

@@ -52,10 +52,9 @@ impl EtcdStore {
     /// The caller may not write its keys, only the source of an import can renew it, or there is no leader.
     pub async fn renew(&self, caller: &Caller, id: i64) -> Result<Option<Lease>, EtcdError> {
         let raft = &self.store().inner.raft;
-        let needs_newest = self.authorized.may_enforce(caller) && !self.store().here(guarded::is_supported);
         for attempt in self.authorized.attempts() {
             // This server may not know the lease yet, or know an earlier one with the same id.
-            let is_newest = needs_newest || attempt > 0;
+            let is_newest = attempt > 0;
             let view = if is_newest { raft.linearizable().await? } else { raft.view() };
             let keys = view.state.etcd();
             match self.permit(caller, &view.state, |rights| acl::etcd::permit_lease(keys, rights, id, Access::Write)) {

@@ -23,7 +23,7 @@ use crate::error::Result;
 use crate::leader::{Granted, requests};
 use crate::limits;
 use crate::state::zookeeper::{Change, Session};
-use crate::state::{Command, ISOLATION_VERSION, State};
+use crate::state::{Command, State};
 use crate::store::watch::Wait;
 use crate::store::{Caller, Store};
 use crate::sync::{Mutex, MutexExt};
@@ -110,22 +110,13 @@ impl Lease {
     fn is_renewed(&self) -> bool {
         let age = self.age(&self.granted);
         let grace = self.timeout / 6;
-        age < grace || (age < 2 * grace && age < self.age(&self.heard) + grace && self.is_cluster_upgraded())
-    }
-
-    /// An older leader lets a session live for only T, and cannot condemn it.
-    fn is_cluster_upgraded(&self) -> bool {
-        self.store.store().here(State::cluster_version) >= ISOLATION_VERSION
+        age < grace || (age < 2 * grace && age < self.age(&self.heard) + grace)
     }
 
     /// Waits until [`Lease::is_valid`].
     pub async fn valid(&self) {
         while !self.is_valid() {
             probe!("a frame for a ZooKeeper client waits for a renewal");
-            // The renewal of an older leader does not last until the next ping, so an event needs one of its own.
-            if !self.is_cluster_upgraded() && self.age(&self.heard) < self.timeout / 2 {
-                self.wanted.notify_one();
-            }
             self.renewed.notified().await;
         }
     }
@@ -207,7 +198,7 @@ impl Lease {
             return Ok(true);
         }
         let has_nodes = self.store.store().here(|state| state.zookeeper().ephemerals(self.session).next().is_some());
-        if has_nodes && self.is_cluster_upgraded() {
+        if has_nodes {
             self.store.propose(None, &Command::ZooKeeper(Change::Condemn(self.timer).into())).await?;
         }
         let client = self.caller.locked().address();

@@ -163,7 +163,7 @@ fn a_late_response_does_not_confirm_a_later_request_without_entries() {
             leader.raft.submit(None, set("a", value)).await.unwrap();
             settle(&world, &servers).await;
         }
-        until(&world, || leader.raft.view().state.cluster_version() >= crate::state::FACTS_VERSION).await;
+        until(&world, || leader.raft.view().state.is_current()).await;
         settle(&world, &servers).await;
         let before = follower.raft.inner.wal.last();
         servers.iter().for_each(|server| _ = server.disk.stuck.send_replace(true));
