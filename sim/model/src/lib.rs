@@ -8,7 +8,8 @@
 //! golden scripts, and [`obligations`] lists what all of these together must reach.
 //!
 //! The simulator runs this under faults, and `tests/one_node` without them. `tests/several_nodes` has what only
-//! happens between nodes. Start with `check/mod.rs`, then `model/mod.rs`.
+//! happens between nodes. These tests and the scripts run their nodes on a [`host::Host`].
+//! Start with `check/mod.rs`, then `model/mod.rs`.
 
 mod check;
 mod choose;
@@ -18,6 +19,7 @@ mod expected;
 mod fields;
 mod generator;
 mod history;
+pub mod host;
 mod log;
 mod model;
 pub mod obligations;

@@ -11,8 +11,9 @@ use domain::base::{Message, MessageBuilder, Name};
 use domain::rdata::ZoneRecordData;
 
 use super::Result;
-use super::nodes::{Host, Nodes};
+use super::nodes::Nodes;
 use super::player::Named;
+use crate::host::Host;
 
 const PORT: u16 = 8600;
 

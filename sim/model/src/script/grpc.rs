@@ -8,8 +8,9 @@ use h2::{RecvStream, SendStream};
 use hyper::HeaderMap;
 
 use super::Result;
-use super::nodes::{Host, Nodes};
+use super::nodes::Nodes;
 use super::notation::protobuf;
+use crate::host::Host;
 use crate::obligations;
 
 pub const PORT: u16 = 2379;

@@ -9,19 +9,20 @@ use std::time::Duration;
 
 use goldenscript::{Command, Context, Runner};
 use quorate_node::codec;
+use quorate_node::config::Config;
 use quorate_node::state::folder::Stamp;
 use quorate_node::state::{self, Origin, migration};
-use quorate_node::world::OpenMode;
 use quorate_testkit::machine::Link;
 use quorate_testkit::script::{Arguments, split};
 use regex::Regex;
 
 use super::filter::Filter;
 use super::http::Options;
-use super::nodes::{DEV, Host, Nodes};
+use super::nodes::{DEV, Nodes};
 use super::notation::{Scope, Variables};
 use super::provider::{self, Provider};
 use super::{HttpRunner, Request, Response, Result, Target, dns, grpc, zookeeper};
+use crate::host::Host;
 use crate::obligations;
 
 const HTTP: u16 = 8500;
@@ -88,9 +89,9 @@ impl Player {
     pub fn new(seed: u64, is_plain: bool) -> Result<Player> {
         let nodes = Rc::new(Nodes::new(seed));
         let mut http =
-            HttpRunner::new(Port { host: nodes.host(DEV)?, nodes: nodes.clone(), number: HTTP, is_judged: true });
+            HttpRunner::new(Port { host: nodes.host(DEV), nodes: nodes.clone(), number: HTTP, is_judged: true });
         if is_plain {
-            nodes.start(DEV)?;
+            nodes.start(DEV);
             nodes.sleep(Duration::from_secs(1));
             http.count_indexes_from_here(&[])?;
         } else {
@@ -130,28 +131,27 @@ impl Player {
         self.http.target.number = HTTP;
         match (name, words) {
             ("start", [node, settings @ ..]) => {
-                let host = nodes.host(node)?;
-                host.flags.borrow_mut().hcl.extend(settings.iter().map(|it| it.to_string()));
-                self.http.target.host = host;
-                nodes.start(node)?;
+                self.http.target.host = nodes.host(node);
+                self.http.target.host.configure(settings);
+                nodes.start(node);
                 let wait = named.take("wait").map(|seconds| seconds.parse()).transpose()?;
                 nodes.sleep(wait.map_or(START, Duration::from_secs_f64));
             }
             ("stop", [node]) => {
-                nodes.host(node)?.stop.notify_one();
+                nodes.host(node).terminate.notify_one();
                 nodes.sleep(START);
             }
-            ("cut", [one, other]) => nodes.set_link(one, other, Link::Cut)?,
-            ("heal", [one, other]) => nodes.set_link(one, other, Link::Open)?,
+            ("cut", [one, other]) => nodes.set_link(one, other, Link::Cut),
+            ("heal", [one, other]) => nodes.set_link(one, other, Link::Open),
             ("pause", [seconds]) => host.machine.pause(Duration::from_secs_f64(seconds.parse()?)),
             ("clock", [seconds]) => host.machine.clock_offset.store(seconds.parse()?, Relaxed),
             ("memory", [mebibytes]) => host.machine.memory_used.store(mebibytes.parse::<u64>()? << 20, Relaxed),
-            ("write", [path, text]) => nodes.wait(host.write(path, text.as_bytes().into()))??,
-            ("write", [path]) => nodes.wait(host.write(path, self.http.last_body.clone()))??,
-            ("settings", settings) => return nodes.wait(Box::pin(host.effect_of(settings)))?,
-            ("configure", [setting]) => host.flags.borrow_mut().hcl.push(setting.to_string()),
-            ("unconfigure", [text]) => host.flags.borrow_mut().hcl.retain(|setting| !setting.contains(text)),
-            ("at", [node]) => self.http.target.host = nodes.host(node)?,
+            ("write", [path, text]) => nodes.wait(host.write(Path::new(path), text.as_bytes().into()))??,
+            ("write", [path]) => nodes.wait(host.write(Path::new(path), self.http.last_body.clone()))??,
+            ("settings", settings) => return nodes.wait(Box::pin(effect_of(&host, settings)))?,
+            ("configure", [setting]) => host.configure(&[setting]),
+            ("unconfigure", [text]) => host.unconfigure(text),
+            ("at", [node]) => self.http.target.host = nodes.host(node),
             ("sleep", [seconds]) => nodes.sleep(Duration::from_secs_f64(seconds.parse()?)),
             ("token", [secret]) => self.token = secret.to_string(),
             ("let", [name, value]) => drop(self.variables.insert(name.to_string(), value.to_string())),
@@ -162,8 +162,7 @@ impl Player {
             ("serve", [path, status, body]) => self.provider.serve(&nodes, path, status, body)?,
             ("served", []) => return Ok(self.provider.take_requests()),
             ("file", [path]) => {
-                let file = nodes.wait(host.world.disk.open(Path::new(path), OpenMode::Read))??;
-                self.http.last_body = nodes.wait(async { file.read_at(0, file.size().await? as usize).await })??;
+                self.http.last_body = nodes.wait(host.read(Path::new(path)))??;
                 return Ok(String::from_utf8_lossy(&self.http.last_body).into());
             }
             ("command", [json]) => return self.submit(&host, json, named),
@@ -215,7 +214,7 @@ impl Player {
             command = command.annotated(Stamp { message, ..Stamp::default() }, expire)?;
         }
         let request = named.take("request").map(|json| serde_json::from_str(&json)).transpose()?;
-        let store = host.store.borrow().clone().ok_or("no server runs here")?;
+        let store = host.store().ok_or("no server runs here")?;
         let submitted = host.world.enter(Box::pin(store.submit(Origin { request, rights: None }, &command)));
         Ok(match self.nodes.wait(submitted)?.map(|response| response.reply) {
             Ok(Ok(reply)) => format!("{reply:?}"),
@@ -223,6 +222,23 @@ impl Player {
             Err(error) => format!("error: {error}"),
         })
     }
+}
+
+/// The lines of the configuration that more settings would add or change, or why they are refused.
+async fn effect_of(host: &Host, settings: &[&str]) -> Result {
+    let (before, mut flags) = (format!("{:#?}", host.config().await?), host.flags.borrow().clone());
+    flags.hcl.extend(settings.iter().map(|setting| setting.to_string()));
+    let after = match Box::pin(Config::load(&host.world, &flags)).await {
+        Ok(config) => format!("{config:#?}"),
+        Err(error) => return Ok(format!("refused: {error}")),
+    };
+    let mut changed = Vec::from_iter(after.lines());
+    for line in before.lines() {
+        if let Some(position) = changed.iter().position(|own| *own == line) {
+            changed.remove(position);
+        }
+    }
+    Ok(Vec::from_iter(changed.into_iter().map(str::trim)).join(" "))
 }
 
 impl Runner for Player {

@@ -8,8 +8,9 @@ use quorate_node::zookeeper::wire::{EVENT, Hello, Malformed, Reader, Writer};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::Result;
-use super::nodes::{Host, Nodes};
+use super::nodes::Nodes;
 use super::notation::jute;
+use crate::host::Host;
 use crate::obligations::{self, Origin};
 
 pub const PORT: u16 = 2181;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use quorate_model::host::MANAGEMENT;
 use quorate_model::script::notation::{Scope, Variables, jute, protobuf};
 use quorate_node::codec;
 use quorate_node::state::{Command, Origin, migration};
@@ -14,7 +15,7 @@ use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::script::Step;
-use crate::server::{MANAGEMENT, Server};
+use crate::server::Server;
 
 /// How long a response may take to begin.
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -146,8 +146,8 @@ async fn uncharged<T>(work: impl Future<Output = T>) -> (isize, T) {
 }
 
 pub async fn run(site: &Arc<Site>) -> Findings {
-    let mut server = Server::new(site, 1, 1);
-    server.start("").await;
+    let server = Server::new(site, "s1", 1);
+    server.start(&[]).await;
     let (client, mut findings, mut tokens) = (Client::new(&server), Findings::default(), (0..).map(secret));
     create_tokens(&client).await;
     client.load(&[Step::parse(PUT)]).await;

@@ -34,8 +34,8 @@ struct Run {
 }
 
 async fn run_with(site: &Arc<Site>, tenths: usize) -> Run {
-    let [mut first, mut second, mut third] = [1, 2, 3].map(|number| Server::new(site, number, BATCH_DIVISOR));
-    first.start("").await;
+    let [first, second, third] = ["s1", "s2", "s3"].map(|name| Server::new(site, name, BATCH_DIVISOR));
+    first.start(&[]).await;
     let client = Client::new(&first);
     client.load(&Vec::from_iter(script::data("rows").iter().map(|step| step.scaled(tenths)))).await;
     // These refused writes push the rows out of the log, so the next server needs a snapshot.
@@ -47,10 +47,10 @@ async fn run_with(site: &Arc<Site>, tenths: usize) -> Run {
     first.sleep(40.0).await;
 
     first.stop().await;
-    let (restart, ()) = measure(first.start("")).await;
-    let (snapshot, ()) = measure(second.start("")).await;
+    let (restart, ()) = measure(first.start(&[])).await;
+    let (snapshot, ()) = measure(second.start(&[])).await;
     assert!(!snapshot.commands.contains("QuerySet"), "the second server has got the log, and no snapshot");
-    third.start("").await;
+    third.start(&[]).await;
     let mut rows = BTreeMap::new();
     first.store().here(|state| state.rows(&mut |row| *rows.entry(row.table).or_default() += 1));
 
@@ -70,7 +70,7 @@ async fn run_with(site: &Arc<Site>, tenths: usize) -> Run {
     .await;
     assert!(restore.commands.contains("Restore"), "no server has applied the restore");
     drop(client);
-    for server in [&mut first, &mut second, &mut third] {
+    for server in [&first, &second, &third] {
         server.stop().await;
     }
     let state = restart.retained;

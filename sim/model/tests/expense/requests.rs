@@ -74,8 +74,8 @@ struct Search<'a> {
 }
 
 pub async fn run(machines: &Arc<Machines>) -> Findings {
-    let mut server = Server::new(machines, 1, 1);
-    let (start, ()) = measure(server.start(KEYRING)).await;
+    let server = Server::new(machines, "s1", 1);
+    let (start, ()) = measure(server.start(&[KEYRING])).await;
     let client = Client::new(&server);
     client.load(&Vec::from_iter(script::data("rows").iter().map(|step| step.scaled(10)))).await;
     client.load(&script::data("shapes")).await;

@@ -21,20 +21,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join_all, join3};
+use quorate_model::host::{DEFAULT_DENY, Host, MANAGEMENT};
 use quorate_model::{
     Client, Focus, Generator, History, LONG_IDLE, REAP_INTERVAL, Request, Serial, Setup, ZooKeeperClient,
 };
-use quorate_node::config::{Config, FlagValue, Flags};
-use quorate_node::node::{self, OpenCheckpoint};
-use quorate_node::storage::CheckpointStore;
-use quorate_node::storage::checkpoint::MemoryCheckpoint;
+use quorate_node::config::Flags;
 use quorate_testkit::machine::Site;
-use serde_json::json;
 
 const SEEDS: Range<u64> = 1..40;
 /// The seeds behind this one run only until nothing is missing.
 const ALWAYS: u64 = 6;
-const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
+const SETTINGS: &str = "ports { etcd = 2379, zookeeper = 2181, dns = -1, serf_lan = -1, serf_wan = -1 }";
 const PORTS: [u16; 2] = [8500, 2379];
 const ZOOKEEPER: u16 = 2181;
 const CLIENTS: usize = 7;
@@ -72,30 +69,19 @@ struct Outcome {
 fn run(seed: u64, is_serial: bool, outcome: &mut Outcome) {
     let management = (!seed.is_multiple_of(4)).then(|| MANAGEMENT.into());
     let setup = Setup { management, etcd: true, history: u64::from(u32::MAX), alone: true, ..Setup::default() };
-    let mut keys = vec![("ports.http", json!(PORTS[0])), ("ports.etcd", json!(PORTS[1]))];
-    keys.extend(["ports.dns", "ports.serf_lan", "ports.serf_wan"].map(|key| (key, json!(-1))));
-    keys.extend([
-        ("ports.zookeeper", json!(ZOOKEEPER)),
-        ("zookeeper.reap_interval", json!(format!("{REAP_INTERVAL:?}"))),
-    ]);
-    if setup.management.is_some() {
-        keys.extend([("acl.enabled", json!(true)), ("acl.default_policy", json!("deny"))]);
-        keys.push(("acl.tokens.initial_management", json!(MANAGEMENT)));
-    }
-    let scalars = keys.into_iter().map(|(key, value)| FlagValue { flag: "-test", key, value }).collect();
+    let mut hcl = vec![SETTINGS.into(), format!("zookeeper {{ reap_interval = \"{REAP_INTERVAL:?}\" }}")];
+    hcl.extend(setup.management.is_some().then(|| DEFAULT_DENY.into()));
 
     let (runtime, site) = Site::new(seed);
-    let (_, world) = site.machine(Ipv4Addr::LOCALHOST.into());
+    let host = Host::with_flags(&site, Ipv4Addr::LOCALHOST.into(), Flags { dev: true, hcl, ..Flags::default() });
+    let world = &host.world;
     let clock = world.clock.clone();
     let history = Arc::new(History::new(move || Duration::from_nanos(clock.now().0)));
     // An even mix seldom deletes an auth method while one of its tokens is in use.
     let focus = (seed > ALWAYS && seed % 4 == 1).then_some(Focus::Login);
     let generator = Arc::new(Generator::new(&setup, || world.entropy.u64()).with_focus(focus));
     let serial = runtime.block_on(world.enter(Box::pin(async {
-        let config = Config::load(&world, &Flags { dev: true, scalars, ..Flags::default() }).await.unwrap();
-        let open: OpenCheckpoint =
-            Box::new(|_, _| Box::pin(async { Ok(Arc::new(MemoryCheckpoint::default()) as Arc<dyn CheckpointStore>) }));
-        let node = node::start_observed(world.clone(), config, open, vec![history.clone()]).await.unwrap();
+        host.start(vec![history.clone()]).await.unwrap();
         world.sleep(Duration::from_secs(5)).await;
         let half = if is_serial { DURATION / 20 } else { DURATION / 2 };
         let pause = history.now() + half;
@@ -130,7 +116,7 @@ fn run(seed: u64, is_serial: bool, outcome: &mut Outcome) {
         join3(join_all((0..CLIENTS).map(play)), join_all((0..ZOOKEEPER_CLIENTS).map(visit)), lease).await;
         history.close();
         let wrong = if is_serial { serial.run(address(ZOOKEEPER)).await } else { Vec::new() };
-        node.shutdown().await;
+        host.stop().await;
         wrong
     })));
     let verdict = history.verdict(&setup);

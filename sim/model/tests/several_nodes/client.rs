@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// Between two looks, in seconds.
 const POLL: f64 = 0.25;
 
-/// A *line* is a method and a target, such as `GET /v1/kv/a`.
+/// A *line* is a method and a target, such as `GET /v1/kv/a`. A client has the token [`MANAGEMENT`] at first.
 #[derive(Clone)]
 pub struct Client<'a> {
     testbed: &'a Testbed,

@@ -1,10 +1,9 @@
 //! Real nodes on machines in memory, which a case starts, kills and cuts off.
 //!
-//! The name of a node says what it is: `a1` is a client agent, `s1` a server of dc1, `t1` of dc2, and `u1` of dc3.
+//! A case names its nodes as [`quorate_model::host`] does: `a1` is a client agent, and `s1` a server.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,12 +11,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quorate_model::host::Host;
+pub use quorate_model::host::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, ip};
 use quorate_model::{status, text};
-use quorate_node::config::{Config, Flags};
-use quorate_node::error;
-use quorate_node::node::{self, Node, OpenCheckpoint};
-use quorate_node::storage::CheckpointStore;
-use quorate_node::storage::checkpoint::MemoryCheckpoint;
 use quorate_node::world::{Instant, OpenMode, Sleep, World};
 use quorate_testkit::disk::SimDisk;
 use quorate_testkit::machine::{Link, Machine, Site};
@@ -27,49 +23,13 @@ use quorate_testkit::time::Time;
 use crate::client::Client;
 use crate::{Checked, ensure};
 
-/// The token of every [`Client`], unless it is given another one.
-pub const MANAGEMENT: &str = "10000000-0000-4000-8000-000000000001";
-pub const DEFAULT_DENY: &str = r#"acl {
-    enabled = true
-    default_policy = "deny"
-    tokens { initial_management = "10000000-0000-4000-8000-000000000001" }
-}"#;
-pub const AGENT_TOKEN: &str = r#"acl { tokens { agent = "10000000-0000-4000-8000-000000000001" } }"#;
 pub const THREE: [&str; 3] = ["s1", "s2", "s3"];
-const EVERY_NODE: &str = r#"
-    data_dir = "/data"
-    retry_interval = "1s"
-    retry_interval_wan = "1s"
-    disable_coordinates = true
-    ports { dns = -1 }
-    raft_logstore { wal { segment_size_mb = 8 } }"#;
 
 pub struct Testbed {
     pub site: Arc<Site>,
     /// That of the clients. Its links have no faults.
     pub world: World,
     hosts: RefCell<BTreeMap<&'static str, Rc<Host>>>,
-}
-
-struct Host {
-    machine: Arc<Machine>,
-    world: World,
-    /// Before a recovery, and after it.
-    checkpoints: [Arc<MemoryCheckpoint>; 2],
-    /// In HCL. Later ones count before earlier ones.
-    settings: RefCell<Vec<String>>,
-    version: RefCell<Option<u8>>,
-    node: RefCell<Option<Node>>,
-}
-
-impl Host {
-    async fn configure(&self, settings: &[&str]) -> error::Result<Config> {
-        self.settings.borrow_mut().extend(settings.iter().map(|text| text.to_string()));
-        let flags = Flags { hcl: self.settings.borrow().clone(), ..Flags::default() };
-        let mut config = Config::load(&self.world, &flags).await?;
-        config.supported_version = self.version.borrow().unwrap_or(config.supported_version);
-        Ok(config)
-    }
 }
 
 struct DiskTime(World);
@@ -82,16 +42,6 @@ impl Time for DiskTime {
     fn sleep(&self, duration: Duration) -> Sleep {
         self.0.sleep(duration)
     }
-}
-
-pub fn ip(name: &str) -> IpAddr {
-    [10, 0, name.as_bytes()[0], name.as_bytes()[1] - b'0'].into()
-}
-
-/// A checkpoint in memory does not move when a recovery sets the old data aside.
-async fn open_checkpoint(world: World, both: [Arc<MemoryCheckpoint>; 2]) -> error::Result<Arc<dyn CheckpointStore>> {
-    let files = world.disk.list(Path::new("/data/raft")).await.unwrap_or_default();
-    Ok(both[usize::from(files.iter().any(|name| name.starts_with("replaced-")))].clone())
 }
 
 impl Testbed {
@@ -115,37 +65,34 @@ impl Testbed {
         among[self.world.entropy.below(among.len() as u64) as usize]
     }
 
-    /// A new machine has the settings of its kind, and joins the first server of its datacenter.
+    /// A new machine joins the first server of its datacenter.
     fn host(&self, name: &'static str) -> Rc<Host> {
         let create = || {
-            let (machine, world) = self.site.machine(ip(name));
-            let (first, datacenter) =
-                [("t1", 2), ("u1", 3)].into_iter().find(|it| it.0[..1] == name[..1]).unwrap_or(("s1", 1));
-            let (address, is_server) = (ip(name), !name.starts_with('a'));
-            let mut own = format!(
-                "node_name = \"{name}\"\nserver = {is_server}\ndatacenter = \"dc{datacenter}\"\n\
-                 bind_addr = \"{address}\"\nclient_addr = \"{address}\"\n"
-            );
-            own.extend((name != first).then(|| format!("retry_join = [\"{}\"]\n", ip(first))));
-            own.extend((datacenter > 1).then(|| format!("retry_join_wan = [\"{}\"]", ip("s1"))));
-            let (settings, checkpoints, version, node) =
-                (vec![EVERY_NODE.into(), own].into(), Default::default(), None.into(), None.into());
-            Rc::new(Host { machine, world, checkpoints, settings, version, node })
+            let first = ["t1", "u1"].into_iter().find(|first| first[..1] == name[..1]).unwrap_or("s1");
+            let mut settings = String::from("ports { dns = -1 }\n");
+            settings.extend((name != first).then(|| format!("retry_join = [\"{}\"]\n", ip(first))));
+            settings.extend((first != "s1").then(|| format!("retry_join_wan = [\"{}\"]", ip("s1"))));
+            Rc::new(Host::new(&self.site, name, &settings))
         };
         self.hosts.borrow_mut().entry(name).or_insert_with(create).clone()
     }
 
+    /// Changes a machine that has not started yet.
+    fn change_host(&self, name: &'static str, change: impl FnOnce(&mut Host)) {
+        self.host(name);
+        change(self.hosts.borrow_mut().get_mut(name).and_then(Rc::get_mut).expect("it is not in use"));
+    }
+
     /// A machine that has not started yet loses the settings that name other nodes.
     pub fn forget_addresses(&self, name: &'static str) {
-        for settings in self.host(name).settings.borrow_mut().iter_mut() {
+        for settings in &mut self.host(name).flags.borrow_mut().hcl {
             *settings = Vec::from_iter(settings.lines().filter(|line| !line.starts_with("retry_join"))).join("\n");
         }
     }
 
     /// Changes the world of a machine that has not started yet.
     pub fn change_world(&self, name: &'static str, change: impl FnOnce(&mut World)) {
-        self.host(name);
-        change(&mut self.hosts.borrow_mut().get_mut(name).and_then(Rc::get_mut).expect("it is not in use").world);
+        self.change_host(name, |host| change(&mut host.world));
     }
 
     /// Gives machines that have not started yet disks that can have faults.
@@ -167,34 +114,27 @@ impl Testbed {
     pub async fn start(&self, name: &'static str, settings: &[&str]) -> Checked {
         self.stop(name).await;
         let host = self.host(name);
-        let failed = |error| format!("{name} does not start: {error}");
-        let config = host.configure(settings).await.map_err(failed)?;
-        let checkpoints = host.checkpoints.clone();
-        let open: OpenCheckpoint = Box::new(move |world, _| Box::pin(open_checkpoint(world, checkpoints.clone())));
-        let node = host.world.enter(node::start_with(host.world.clone(), config, open)).await.map_err(failed)?;
-        host.node.replace(Some(node));
-        Ok(())
+        host.configure(settings);
+        host.start(Vec::new()).await.map_err(|error| format!("{name} does not start: {error}"))
     }
 
     /// Gives a running node more settings.
     pub async fn reload(&self, name: &'static str, settings: &[&str]) -> Checked {
         let host = self.host(name);
-        let node = host.node.take().expect("the node runs");
-        let outcome = host.world.enter(Box::pin(async { node.reload(&host.configure(settings).await?).await })).await;
-        host.node.replace(Some(node));
-        outcome.map_err(|error| format!("{name} does not reload: {error}"))
+        host.configure(settings);
+        host.reload().await.map_err(|error| format!("{name} does not reload: {error}"))
     }
 
     /// Restarts a node without the settings that contain this text.
     pub async fn start_without(&self, name: &'static str, text: &str) -> Checked {
-        self.host(name).settings.borrow_mut().retain(|settings| !settings.contains(text));
+        self.host(name).unconfigure(text);
         self.start(name, &[]).await
     }
 
     /// Replaces the settings that contain this text, for the next start.
     pub fn replace_settings(&self, name: &'static str, text: &str, new: &str) {
         let host = self.host(name);
-        host.settings.borrow_mut().iter_mut().filter(|old| old.contains(text)).for_each(|old| *old = new.into());
+        host.flags.borrow_mut().hcl.iter_mut().filter(|old| old.contains(text)).for_each(|old| *old = new.into());
     }
 
     /// Starts the servers of a datacenter, and waits until all have a leader.
@@ -219,7 +159,7 @@ impl Testbed {
 
     /// Its next processes support no newer cluster version.
     pub fn set_version(&self, name: &'static str, version: u8) {
-        self.host(name).version.replace(Some(version));
+        self.host(name).version.set(Some(version));
     }
 
     pub fn machine(&self, name: &'static str) -> Arc<Machine> {
@@ -237,18 +177,11 @@ impl Testbed {
 
     /// Stops a node as SIGTERM does.
     pub async fn stop(&self, name: &'static str) {
-        let host = self.host(name);
-        if let Some(node) = host.node.take() {
-            host.world.enter(Box::pin(node.shutdown())).await;
-            self.kill(name).await;
-        }
+        self.host(name).stop().await;
     }
 
     pub async fn leave(&self, name: &'static str) -> Checked {
-        let host = self.host(name);
-        let node = host.node.take().expect("it runs");
-        let left = host.world.enter(Box::pin(node.leave())).await;
-        host.node.replace(Some(node));
+        let left = self.host(name).with_node(async |node| node.leave().await).await;
         left.map_err(|error| format!("{name} cannot leave: {error}"))?;
         self.stop(name).await;
         Ok(())
@@ -257,18 +190,12 @@ impl Testbed {
     /// Waits until a node stops by itself, and returns why.
     pub async fn failure(&self, name: &'static str) -> Checked<String> {
         let host = self.host(name);
-        let mut node = host.node.take().expect("it runs");
-        let failed = host.world.enter(self.world.timeout(Duration::from_secs(30), Box::pin(node.stopped()))).await;
-        host.node.replace(Some(node));
-        failed.map(|error| error.to_string()).ok_or(format!("{name} still runs"))
+        let failed = host.with_node(async |node| self.world.timeout(Duration::from_secs(30), node.stopped()).await);
+        failed.await.map(|error| error.to_string()).ok_or(format!("{name} still runs"))
     }
 
     pub async fn kill(&self, name: &'static str) {
-        let host = self.host(name);
-        host.machine.kill();
-        host.world.enter(async { drop(host.node.take()) }).await;
-        host.machine.kill();
-        self.sleep(0.001).await;
+        self.host(name).kill().await;
     }
 
     /// Stops the process of a node for some seconds, from now on.
@@ -286,15 +213,15 @@ impl Testbed {
     pub async fn move_disk(&self, from: &'static str, to: &'static str) {
         let old = self.host(from);
         self.destroy(from).await;
-        self.host(to).settings.borrow_mut().push(format!("node_name = \"{from}\""));
-        let mut hosts = self.hosts.borrow_mut();
-        let new = hosts.get_mut(to).and_then(Rc::get_mut).expect("it is not in use");
-        (new.world.disk, new.checkpoints) = (old.world.disk.clone(), old.checkpoints.clone());
+        self.host(to).configure(&[&format!("node_name = \"{from}\"")]);
+        self.change_host(to, |new| {
+            (new.world.disk, new.checkpoints) = (old.world.disk.clone(), old.checkpoints.clone())
+        });
     }
 
     /// Copies the files of a stopped node to a machine that has not started yet. The node must have no checkpoint yet.
     pub async fn copy_disk(&self, from: &'static str, to: &'static str) {
-        self.host(to).settings.borrow_mut().push(format!("node_name = \"{from}\""));
+        self.host(to).configure(&[&format!("node_name = \"{from}\"")]);
         let (source, target) = (self.host(from).world.disk.clone(), self.host(to).world.disk.clone());
         for folder in ["", "tls/", "raft/wal/"] {
             let path = Path::new("/data").join(folder);
@@ -329,7 +256,7 @@ impl Testbed {
     }
 
     pub async fn read_bytes(&self, name: &'static str, path: &str) -> Vec<u8> {
-        self.host(name).world.disk.read_all(&Path::new("/data").join(path), usize::MAX).await.unwrap_or_default()
+        self.host(name).read(&Path::new("/data").join(path)).await.unwrap_or_default()
     }
 
     pub async fn write_file(&self, name: &'static str, path: &str, text: String) {
@@ -337,8 +264,7 @@ impl Testbed {
     }
 
     pub async fn write_bytes(&self, name: &'static str, path: &str, bytes: Vec<u8>) {
-        let file = self.host(name).world.disk.open(&Path::new("/data").join(path), OpenMode::Create).await;
-        file.unwrap().write_at(0, bytes).await.unwrap();
+        self.host(name).write(&Path::new("/data").join(path), bytes).await.unwrap();
     }
 
     pub async fn remove_file(&self, name: &'static str, path: &str) {
@@ -347,7 +273,7 @@ impl Testbed {
 
     /// Does nothing if there is no such file.
     pub async fn copy_file(&self, from: &'static str, to: &'static str, path: &str) {
-        if let Ok(bytes) = self.host(from).world.disk.read_all(&Path::new("/data").join(path), usize::MAX).await {
+        if let Ok(bytes) = self.host(from).read(&Path::new("/data").join(path)).await {
             self.write_bytes(to, path, bytes).await;
         }
     }
