@@ -116,8 +116,9 @@ fn patterns_choose_format_encoding_and_schema_also_below_an_inner_rule() {
     let files = json!([
         {"Pattern": "templates/", "Format": "none"},
         {"Pattern": "tw/*.csv", "Encoding": "big5", "Schema": price("價格")},
-        {"Pattern": "de.csv", "Schema": price("Größe")},
-        {"Pattern": "*.csv", "Schema": price("价格")},
+        {"Pattern": "de.csv", "Encoding": "windows-1252", "Schema": price("Größe")},
+        {"Pattern": "unnamed.csv", "Schema": price("价格")},
+        {"Pattern": "*.csv", "Encoding": "gbk", "Schema": price("价格")},
         {"Pattern": "*.txt", "Encoding": "utf-8"},
     ]);
     let agent = ruled(json!({"Format": "auto", "Versions": 5, "Inherit": true, "Files": files}));
@@ -127,7 +128,8 @@ fn patterns_choose_format_encoding_and_schema_also_below_an_inner_rule() {
         ("a.json", b"{{ a }}".to_vec(), "demands json"),
         ("a.csv", [GBK, b"100"].concat(), VALID),
         ("a.csv", [GBK, b"x"].concat(), "line 2: /0/价格: want integer"),
-        ("a.csv", "名称, 价格\na, 1".into(), "remove the spaces around the names"),
+        ("unnamed.csv", [GBK, b"100"].concat(), "name its encoding in the rule"),
+        ("unnamed.csv", "名称, 价格\na, 1".into(), "remove the spaces around the names"),
         ("de.csv", b"Gr\xf6\xdfe\n1".to_vec(), VALID),
         ("tw/a.csv", [BIG5, b"100"].concat(), VALID),
         ("tw/a.csv", [BIG5, b"x"].concat(), "demands csv in Big5 that fits"),

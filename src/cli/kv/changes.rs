@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use clap::Args;
-use quorate_cluster::validation::decode_text;
+use quorate_cluster::validation::display_text;
 use serde::Serialize;
 use similar::{ChangeTag, TextDiff};
 
@@ -184,25 +184,23 @@ impl<'a> Changes<'a> {
     }
 }
 
-/// The text of a value, and the name of its encoding.
-fn decoded(bytes: &[u8], encoding: &str) -> Option<(String, &'static str)> {
-    let (text, name) = decode_text(bytes, encoding)?;
-    Some((text.into(), if bytes.starts_with("\u{feff}".as_bytes()) { "UTF-8 with a byte order mark" } else { name }))
-}
-
 fn lines(out: &mut dyn Write, old: &[u8], new: &[u8], encoding: &str) -> io::Result<()> {
-    let (Some((before, was)), Some((after, is))) = (decoded(old, encoding), decoded(new, encoding)) else {
+    let (Some(before), Some(after)) = (display_text(old, encoding), display_text(new, encoding)) else {
         return writeln!(out, "  (not text: {} -> {} bytes)", old.len(), new.len());
     };
+    let (was, is, before, after) = (before.encoding, after.encoding, before.text, after.text);
+    if was.is_none() || is.is_none() {
+        writeln!(out, "  (not UTF-8; to see the letters, name the encoding in the rule)")?;
+    }
     if was != is && !old.is_empty() && !new.is_empty() {
-        writeln!(out, "  encoding: {was} -> {is}")?;
+        writeln!(out, "  encoding: {} -> {}", was.unwrap_or("unknown"), is.unwrap_or("unknown"))?;
     } else if before == after && old != new {
         writeln!(out, "  (the same text in other bytes)")?;
     }
     // A carriage return is shown only if some line lacks it.
     let is_crlf = |text: &str| text.matches('\n').count() == text.matches("\r\n").count();
     let end = if is_crlf(&before) && is_crlf(&after) { "\r\n" } else { "\n" };
-    let diff = TextDiff::configure().timeout(limits::DIFF_TIME).diff_lines(before.as_str(), after.as_str());
+    let diff = TextDiff::configure().timeout(limits::DIFF_TIME).diff_lines(&*before, &*after);
     // Most small values end without a line break. It is worth a note only if that has changed.
     let ends_differ = !before.is_empty() && !after.is_empty() && before.ends_with('\n') != after.ends_with('\n');
     for hunk in diff.unified_diff().iter_hunks() {

@@ -283,14 +283,14 @@ test('a token for a part of a folder gets the mask and the review of the rule ab
   });
 });
 
-test('quick: differences decode a table in GBK, and one in the encoding of its rule', async () => {
+test('quick: differences decode a table in the encoding of its rule, and show the bytes of any other', async () => {
   const folder = 'shop/encoded/';
   await rule(folder, { Files: [{ Pattern: 'tw/*.csv', Encoding: 'big5' }] });
   const tables = (price) => ({ 'cn.csv': `\xb3\xa4\xbd\xa3,${price}`, 'tw/a.csv': `\xaa\xf8\xbc\x43,${price}`, 'de.csv': `Größe,${price}`, image: `\0\0${price}` });
   await push(folder, tables(100));
   await push(folder, tables(120), { Draft: 'prices' });
   await at(reviewer, `keys/${folder}?show=drafts&draft=prices`, async (page) => {
-    await page.sees('长剑,100', '长剑,120', '長劍,100', '長劍,120', 'Größe,120');
+    await page.sees('\\xb3\\xa4\\xbd\\xa3,100', '\\xb3\\xa4\\xbd\\xa3,120', '長劍,100', '長劍,120', 'Gr\\xf6\\xdfe,120');
     assert.equal(await page.run('document.querySelectorAll("tr.differs").length'), 4);
   });
 });

@@ -1,10 +1,13 @@
 //! Which text the bytes of a value are. Validation and diffs decode here, and the web page's `encoding.js` does the same.
+//!
+//! A value has the encoding that its rule, its byte order mark or its XML declaration states, and otherwise UTF-8.
+//! Nothing is guessed.
 
 use std::borrow::Cow;
 
-use encoding_rs::{Encoding, GBK, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+use encoding_rs::{Encoding, UTF_8};
 
-use super::{Invalid, Syntax};
+use super::Invalid;
 
 /// The bytes in which a declaration of XML is looked for.
 const XML_DECLARATION: usize = 200;
@@ -14,55 +17,75 @@ pub fn named(label: &str) -> Option<&'static Encoding> {
     Encoding::for_label_no_replacement(label.as_bytes())
 }
 
-/// The text of a value for people, and the name of its encoding. `None` if it is no text. `label` is the encoding in its
-/// rule, or empty. The value can be older than the rule.
-pub fn decode_text<'a>(value: &'a [u8], label: &str) -> Option<(Cow<'a, str>, &'static str)> {
-    let mut candidates = named(label).into_iter().chain([detect(value, true)]);
-    candidates.find_map(|encoding| Some((decode_as(value, encoding).ok()?, encoding.name())))
+/// A value as a diff shows it.
+pub struct DisplayText<'a> {
+    pub text: Cow<'a, str>,
+    /// `None` if it is unknown. The text then has `\xNN` for each byte beyond ASCII, so that different values differ.
+    pub encoding: Option<&'static str>,
 }
 
-/// Programs read CSV and properties in the code page of their machine, so only for those one is guessed.
+/// `None` if the value is no text. `label` is the encoding in its rule, or empty. The value can be older than the rule.
+pub fn display_text<'a>(value: &'a [u8], label: &str) -> Option<DisplayText<'a>> {
+    for encoding in named(label).into_iter().chain([stated(value).unwrap_or(UTF_8)]) {
+        if let Ok(Decoded { text, is_lossy: false }) = decode_as(value, encoding) {
+            let is_marked = Encoding::for_bom(value).is_some_and(|(marked, _)| marked == UTF_8);
+            let name = if is_marked { "UTF-8 with a byte order mark" } else { encoding.name() };
+            return Some(DisplayText { text, encoding: Some(name) });
+        }
+    }
+    if value.contains(&0) {
+        return None;
+    }
+    let mut text = String::with_capacity(value.len());
+    for byte in value {
+        match byte.is_ascii() {
+            true => text.push(char::from(*byte)),
+            false => text.extend(byte.escape_ascii().map(char::from)),
+        }
+    }
+    Some(DisplayText { text: text.into(), encoding: None })
+}
+
+/// A value as a parser gets it.
+pub(super) struct Decoded<'a> {
+    pub text: Cow<'a, str>,
+    /// Whether U+FFFD stands for bytes that the encoding does not have.
+    pub is_lossy: bool,
+}
+
+/// With `allows_lossy`, a value for which nothing states an encoding need not be UTF-8.
 pub(super) fn decode<'a>(
     value: &'a [u8],
-    syntax: Option<Syntax>,
     demanded: Option<&'static Encoding>,
-) -> Result<Cow<'a, str>, Invalid> {
+    allows_lossy: bool,
+) -> Result<Decoded<'a>, Invalid> {
     // Most Chinese text in UTF-8 is also valid GBK, and all of it is valid in a code page of single bytes.
     let is_utf8 = || str::from_utf8(value).is_ok_and(|text| text.chars().any(|character| character.len_utf8() > 2));
     if let Some(demanded) = demanded.filter(|demanded| demanded.output_encoding() != UTF_8 && is_utf8()) {
         return Err(Invalid::new(1, format!("the text is UTF-8: save it as {}", demanded.name())));
     }
-    decode_as(
-        value,
-        demanded.unwrap_or_else(|| detect(value, matches!(syntax, Some(Syntax::Csv | Syntax::Properties)))),
-    )
-}
-
-fn decode_as<'a>(value: &'a [u8], encoding: &'static Encoding) -> Result<Cow<'a, str>, Invalid> {
-    let (text, is_malformed) = encoding.decode_with_bom_removal(value);
-    if let Some(offset) = text.find('\0') {
-        return Err(Invalid::at(
-            &text,
-            offset,
-            "it has a zero byte, so it is not text: save it as UTF-8, and a workbook as CSV",
-        ));
-    }
-    if is_malformed {
+    let known = demanded.or_else(|| stated(value));
+    let encoding = known.unwrap_or(UTF_8);
+    let decoded = decode_as(value, encoding)?;
+    if decoded.is_lossy && (known.is_some() || !allows_lossy) {
         let cause = format!("the text is not {0}: save it as {0}, or name its encoding in the rule", encoding.name());
-        return Err(Invalid::at(&text, text.find(char::REPLACEMENT_CHARACTER).unwrap_or(0), cause));
+        return Err(Invalid::at(&decoded.text, decoded.text.find(char::REPLACEMENT_CHARACTER).unwrap_or(0), cause));
     }
-    Ok(text)
+    Ok(decoded)
 }
 
-fn detect(value: &[u8], guesses: bool) -> &'static Encoding {
-    let stated = Encoding::for_bom(value).map(|(encoding, _)| encoding).or_else(|| declared(value));
-    stated.unwrap_or_else(|| match value {
-        [1..=255, 0, ..] => UTF_16LE,
-        [0, 1..=255, ..] => UTF_16BE,
-        _ if !guesses || str::from_utf8(value).is_ok() => UTF_8,
-        _ if is_chinese(value) => GBK,
-        _ => WINDOWS_1252,
-    })
+fn decode_as<'a>(value: &'a [u8], encoding: &'static Encoding) -> Result<Decoded<'a>, Invalid> {
+    let (text, is_lossy) = encoding.decode_with_bom_removal(value);
+    if let Some(offset) = text.find('\0') {
+        let cause = "it has a zero byte, so it is not text: save it as UTF-8, and a workbook as CSV";
+        return Err(Invalid::at(&text, offset, cause));
+    }
+    Ok(Decoded { text, is_lossy })
+}
+
+/// The encoding that the value itself names.
+fn stated(value: &[u8]) -> Option<&'static Encoding> {
+    Encoding::for_bom(value).map(|(encoding, _)| encoding).or_else(|| declared(value))
 }
 
 /// As in `<?xml version="1.0" encoding="GBK"?>`. A declaration that reads as ASCII is not in UTF-16, whatever it says.
@@ -70,12 +93,4 @@ fn declared(value: &[u8]) -> Option<&'static Encoding> {
     let head = String::from_utf8_lossy(value[..value.len().min(XML_DECLARATION)].strip_prefix(b"<?xml")?);
     let (_, rest) = head.split('>').next()?.split_once("encoding")?;
     named(rest.split(['"', '\'']).nth(1)?).map(Encoding::output_encoding)
-}
-
-/// Western words such as "Größe" are often valid GBK. But they have ASCII letters, and no four other letters in a row.
-fn is_chinese(value: &[u8]) -> bool {
-    let are_high = |bytes: &[u8]| !bytes.iter().any(u8::is_ascii);
-    let mut words = value.split(|byte| byte.is_ascii() && !byte.is_ascii_alphabetic());
-    words.any(|word| (word.len() == 2 && are_high(word)) || word.windows(4).any(are_high))
-        && GBK.decode_without_bom_handling_and_without_replacement(value).is_some()
 }

@@ -20,15 +20,19 @@ mod yaml;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use encoding_rs::Encoding;
 
 use crate::error::{Error, Result};
 use crate::limits::{INLINE_VALIDATION, MAX_CAUSE};
 use crate::state::Key;
 use crate::state::folder::{FileRule, INVALID_VALUE, Rules};
+
 use cost::Budget;
-pub use encoding::decode_text;
+use encoding::Decoded;
 use requirement::{Requirement, Syntax};
 use schema::Schema;
+
+pub use encoding::{DisplayText, display_text};
 pub(crate) use schema::SchemaCache;
 
 /// The copies of a value's text that decoding and parsing make, and the buffers and stacks of a parser.
@@ -95,9 +99,7 @@ pub(crate) fn check_cached(schemas: &SchemaCache, rules: &Rules, values: &[(Key,
             }
             let schema = requirement.schema.and(last.as_ref()).map(|(_, schema)| &**schema);
             budget.refill(key.as_bytes().len() + value.len());
-            let checked = encoding::decode(value, requirement.syntax, requirement.encoding).and_then(|text| {
-                requirement.syntax.map_or(Ok(()), |syntax| check_text(syntax, schema, &text, &mut budget))
-            });
+            let checked = check_bytes(requirement.syntax, requirement.encoding, schema, value, &mut budget);
             checked.map_err(|Invalid { line, cause }| {
                 let cause =
                     String::from_iter(cause.chars().take(MAX_CAUSE).map(|it| if it.is_control() { ' ' } else { it }));
@@ -123,6 +125,26 @@ pub(crate) fn check_rule(schema: &str, files: &[FileRule]) -> Result<()> {
 /// [`Error::Request`] with the cause.
 pub fn check_schema(text: &str) -> Result<()> {
     Schema::check_new(text)
+}
+
+fn check_bytes(
+    syntax: Option<Syntax>,
+    demanded: Option<&'static Encoding>,
+    schema: Option<&Schema>,
+    value: &[u8],
+    budget: &mut Budget,
+) -> Result<(), Invalid> {
+    // Programs read CSV and properties in the code page of their machine. Their syntax is ASCII, but a schema reads letters.
+    let allows_lossy = matches!(syntax, Some(Syntax::Csv | Syntax::Properties)) && schema.is_none();
+    let Decoded { text, is_lossy } = encoding::decode(value, demanded, allows_lossy)?;
+    let Some(syntax) = syntax else { return Ok(()) };
+    check_text(syntax, schema, &text, budget).map_err(|mut invalid| {
+        // In GBK, Big5 and Shift_JIS, the second byte of a letter can look like `|` or `\`.
+        if is_lossy {
+            invalid.cause += ". The text is not UTF-8, so if that line is right, name its encoding in the rule";
+        }
+        invalid
+    })
 }
 
 fn check_text(syntax: Syntax, schema: Option<&Schema>, text: &str, budget: &mut Budget) -> Result<(), Invalid> {

@@ -11,7 +11,7 @@ pub(super) fn check_value(
     value: &[u8],
     budget: &mut Budget,
 ) -> Result<(), Invalid> {
-    check_text(syntax, schema, &encoding::decode(value, Some(syntax), None)?, budget)
+    check_bytes(Some(syntax), None, schema, value, budget)
 }
 
 fn verdict(format: Syntax, schema: &str, value: impl AsRef<[u8]>) -> String {
@@ -58,6 +58,41 @@ fn a_mistake_has_its_line_however_the_file_is_saved() {
     assert!(verdict(Syntax::Json, "", b"[\n\"K\xf6ln\"]").starts_with("2: the text is not UTF-8"));
     assert!(verdict(Syntax::Csv, "", b"PK\x03\x04\x14\0\xb5").ends_with("a workbook as CSV"));
     assert!(verdict(Syntax::Properties, "", "# a comment\rb = C:\\users\r").starts_with("2: "));
+}
+
+#[test]
+fn an_unnamed_code_page_passes_unless_the_result_depends_on_it() {
+    // "Köln" in windows-1252, "价格" in GBK, and "цена" in windows-1251.
+    for word in [&b"K\xf6ln"[..], b"\xbc\xdb\xb8\xf1", b"\xf6\xe5\xed\xe0"] {
+        for (format, before, after) in [(Syntax::Csv, "a,b\n\"", "\",1\n"), (Syntax::Properties, "a=1\nb=", "\n")] {
+            let value = [before.as_bytes(), word, after.as_bytes()].concat();
+            assert_eq!(verdict(format, "", &value), "valid");
+            let expected = "2: the text is not UTF-8: save it as UTF-8, or name its encoding in the rule";
+            assert_eq!(verdict(format, "{}", &value), expected);
+        }
+    }
+    // The second byte of this letter of GBK is a `|`.
+    let table = b"a|b\n\x96||1\n";
+    let refusal = verdict(Syntax::Csv, "", table);
+    assert!(refusal.starts_with("2: the row has 3 fields") && refusal.ends_with("encoding in the rule"), "{refusal}");
+    check_bytes(Some(Syntax::Csv), encoding::named("gbk"), None, table, &mut Budget::full()).unwrap();
+
+    assert!(verdict(Syntax::Csv, "", b"\xef\xbb\xbfK\xf6ln").contains("not UTF-8"), "its mark says that it is");
+    assert!(verdict(Syntax::Json, "", b"{\0}\0").contains("zero byte"));
+}
+
+#[test]
+fn a_diff_shows_the_bytes_of_an_unknown_encoding() {
+    for (value, label, text, encoding) in [
+        (&b"K\xf6ln\n"[..], "", "K\\xf6ln\n", None),
+        (b"K\xf6ln", "latin1", "Köln", Some("windows-1252")),
+        (b"\xff\xfeK\0", "gbk", "K", Some("UTF-16LE")),
+        (b"\xef\xbb\xbfK", "", "K", Some("UTF-8 with a byte order mark")),
+    ] {
+        let shown = display_text(value, label).unwrap();
+        assert_eq!((&*shown.text, shown.encoding), (text, encoding));
+    }
+    assert!(display_text(b"K\0", "").is_none());
 }
 
 #[test]

@@ -11,7 +11,8 @@ import { bytes as size } from './time.js';
  */
 export function textOf(entry, encoding) {
   const { bytes } = opened(entry);
-  const text = (encoding ? decode(bytes, encoding) : undefined) ?? decode(bytes, detect(bytes, atob(entry.Value ?? '')));
+  const raw = atob(entry.Value ?? '');
+  const text = (encoding ? decode(bytes, encoding) : undefined) ?? decode(bytes, stated(raw) ?? 'utf-8') ?? escaped(raw);
   return text?.replaceAll('\r\n', '\n') ?? `${t('value.binary.short', { size: size(bytes.length) })} #${checksum(bytes)}`;
 }
 
@@ -25,15 +26,17 @@ function decode(bytes, encoding) {
   }
 }
 
-/** @param {Uint8Array} bytes @param {string} raw The same bytes, each as a character. */
-function detect(bytes, raw) {
-  if (/^(\xff\xfe|[^\0]\0)/.test(raw)) return 'utf-16le';
-  if (/^(\xfe\xff|\0[^\0])/.test(raw)) return 'utf-16be';
+/** The encoding that a value itself names. @param {string} raw Its bytes, each as a character. */
+function stated(raw) {
+  if (raw.startsWith('\xff\xfe')) return 'utf-16le';
+  if (raw.startsWith('\xfe\xff')) return 'utf-16be';
   const declared = /^<\?xml[^>]*encoding\s*=\s*["'](?!utf-16)([^"']+)/i.exec(raw.slice(0, 200))?.[1];
-  if (declared && decode(new Uint8Array(), declared) === '') return declared;
-  if (raw.startsWith('\xef\xbb\xbf') || decode(bytes, 'utf-8') !== undefined) return 'utf-8';
-  const isChinese = /[\x80-\xff]{4}|(?<![A-Za-z\x80-\xff])[\x80-\xff]{2}(?![A-Za-z\x80-\xff])/.test(raw);
-  return isChinese && decode(bytes, 'gb18030') !== undefined ? 'gb18030' : 'windows-1252';
+  return declared && decode(new Uint8Array(), declared) === '' ? declared : undefined;
+}
+
+/** A text in an unknown encoding, with `\xNN` for each byte beyond ASCII, so that different values differ. @param {string} raw */
+function escaped(raw) {
+  return raw.includes('\0') ? undefined : raw.replaceAll(/[\x80-\xff]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16)}`);
 }
 
 /** FNV-1a, so that two values of one size do not look the same. @param {Uint8Array} bytes */
