@@ -23,6 +23,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "meter",
             "seats",
             "codec",
+            "text",
             "coordinate",
             "backoff",
             "lru",

@@ -152,15 +152,23 @@ impl Context {
     /// # Errors
     /// As [`Context::data`].
     pub async fn text(&mut self, arg: &str) -> anyhow::Result<String> {
-        text::decode(&self.data(arg).await?).map_err(|why| anyhow!("{arg} {why}"))
+        quorate_base::text::decode(&self.data(arg).await?).map_err(|why| anyhow!("{arg} {why}"))
     }
 
-    /// Reads [`Context::text`]. If it is JSON, it loses its comments and trailing commas.
+    /// Reads [`Context::text`] that is JSON, without its comments and trailing commas.
     ///
     /// # Errors
     /// As [`Context::data`].
-    pub async fn document(&mut self, arg: &str) -> anyhow::Result<String> {
-        Ok(text::strict_json(&self.text(arg).await?).into_owned())
+    pub async fn json_text(&mut self, arg: &str) -> anyhow::Result<String> {
+        Ok(text::strip_json_comments(&self.text(arg).await?))
+    }
+
+    /// Reads [`Context::text`] that is HCL or JSON. If it is JSON, it loses its comments and trailing commas.
+    ///
+    /// # Errors
+    /// As [`Context::data`].
+    pub async fn hcl_text(&mut self, arg: &str) -> anyhow::Result<String> {
+        Ok(text::strip_comments_if_json(&self.text(arg).await?))
     }
 
     /// Reads a whole file.

@@ -4,13 +4,13 @@
 //! key go nowhere else. The flag `-context` wins over all variables, which `target` hides from the command.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use clap::Args;
 use quorate_world::tls;
-use quorate_world::tls::{Certificates, Files, Trust};
+use quorate_world::tls::{Certificates, Files, Trust, pem};
 
 use super::context::Context;
 use super::contexts::file::{self, Chosen, Saved};
@@ -175,14 +175,14 @@ impl HttpFlags {
         }
         let mut saved = Saved { tls_server_name: self.server_name(cx), ..Saved::default() };
         for path in authorities {
-            let text = read_text(cx, &path).await? + "\n";
+            let text = pem::encode_certificates(&tls::certificates(&cx.world, &path).await?);
             saved.ca.get_or_insert_default().push_str(&text);
         }
         if let Some(path) = cert_file {
-            saved.client_cert = Some(read_text(cx, &path).await?);
+            saved.client_cert = Some(pem::encode_certificates(&tls::certificates(&cx.world, &path).await?));
         }
         if let Some(path) = key_file {
-            saved.client_key = Some(read_text(cx, &path).await?);
+            saved.client_key = Some(pem::encode_key(&tls::key(&cx.world, &path).await?));
         }
         saved.token = self.given_token(cx).await?;
         ensure!(saved.token.is_some() || self.token_file.is_none(), "the token file is empty: put the token there");
@@ -357,7 +357,7 @@ impl HttpFlags {
             bail!("use -token or -token-file, not both");
         }
         let Some(file) = self.token_file(cx) else { return Ok(self.token_text(cx)) };
-        let text = quorate_api::text::decode(&cx.file(&file).await?).map_err(|why| anyhow!("the token file {why}"))?;
+        let text = quorate_base::text::decode(&cx.file(&file).await?).map_err(|why| anyhow!("the token file {why}"))?;
         Ok(Some(text.trim().to_owned()).filter(|token| !token.is_empty()))
     }
 
@@ -421,10 +421,6 @@ fn with_scheme(cx: &Context, mut address: Address) -> anyhow::Result<Address> {
         address.tls = Some(Arc::default());
     }
     Ok(address)
-}
-
-async fn read_text(cx: &Context, path: &Path) -> anyhow::Result<String> {
-    quorate_api::text::decode(&cx.file(path).await?).map_err(|why| anyhow!("{} {why}", path.display()))
 }
 
 /// Asks an agent for the name of its datacenter.

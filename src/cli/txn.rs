@@ -27,7 +27,7 @@ pub struct Txn {
 }
 
 pub async fn run(cx: &mut Context, txn: Txn) -> anyhow::Result<ExitCode> {
-    let operations = bytes::Bytes::from(cx.document(&txn.operations).await?);
+    let operations = bytes::Bytes::from(cx.json_text(&txn.operations).await?);
     if operations.trim_ascii().is_empty() {
         bail!("OPERATIONS is empty: give a JSON list, as in quorate txn -help");
     }

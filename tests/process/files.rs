@@ -27,19 +27,80 @@ fn files_from_windows_with_comments_or_from_a_pipe_are_read() {
     let token = format!("-token-file={}", file("token", "\u{feff}root\r\n".as_bytes()));
     let keys = format!("@{}", file("keys", &utf16(r#"[{"key": "a", "value": "MQ=="},]"#)));
     let rules = format!("@{}", file("rules", "\u{feff}{\"key\": {\"a\": {\"policy\": \"read\"},}}".as_bytes()));
+    let encoded = format!("@{}", file("encoded", &utf16("Mw==\r\n")));
     let service = file("s.json", br#"{"service": {"name": "shop", "meta": {"canary": "", "wait": "0s"}}}"#);
     for command in [
         &["kv", "import", &token, &keys][..],
         &["acl", "policy", "create", &token, "-name=p", "-rules", &rules],
         &["services", "register", &token, &service],
+        &["kv", "put", &token, "-base64", "encoded", &encoded],
         &["kv", "put", &token, "piped", "@/dev/stdin"],
     ] {
-        let output = agent.run_with(command, if command[1] == "put" { b"2" } else { b"" });
+        let output = agent.run_with(command, if command.contains(&"piped") { b"2" } else { b"" });
         assert!(output.status.success(), "{command:?}: {}", stderr(&output));
     }
-    assert_eq!(["a", "piped"].map(|key| agent.get(&format!("/v1/kv/{key}?raw&token=root")).text()), ["1", "2"]);
+    assert_eq!(
+        ["a", "piped", "encoded"].map(|key| agent.get(&format!("/v1/kv/{key}?raw&token=root")).text()),
+        ["1", "2", "3"]
+    );
     assert_eq!(agent.get("/v1/agent/service/shop?token=root").json()["Meta"], json!({"canary": "", "wait": "0s"}));
     assert_eq!(agent.get("/v1/kv/a?token=other").text().trim(), "ACL not found");
+}
+
+#[test]
+fn certificates_and_contexts_from_windows_are_read_whole_or_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let read = |name: &str| std::fs::read_to_string(path(name)).unwrap().replace('\n', "\r\n");
+    let write = |name: &str, bytes: &[u8]| std::fs::write(path(name), bytes).unwrap();
+    let run = |args: &[&str]| {
+        let mut command = Command::new(program());
+        command.current_dir(&dir).env_clear().env("QUORATE_CONTEXTS", path("contexts")).args(args).output().unwrap()
+    };
+    for args in [&["ca", "create"][..], &["ca", "create", "-domain=other"], &["cert", "create", "-server"]] {
+        assert!(run(&[&["tls"], args].concat()).status.success(), "{args:?}");
+    }
+    let (own, other) = (read("consul-agent-ca.pem"), read("other-agent-ca.pem"));
+    write("cert", format!("\u{feff}{}", read("dc1-server-consul-0.pem")).as_bytes());
+    write("key", &utf16(&read("dc1-server-consul-0-key.pem")));
+    let port = free_port();
+    let config =
+        json!({"ports": {"https": port}, "tls": {"https": {"cert_file": path("cert"), "key_file": path("key")}}});
+    let _agent = Agent::start(&["-dev", &format!("-hcl={config}")]);
+    let address = format!("-http-addr=https://127.0.0.1:{port}");
+
+    for bundle in [
+        format!("\u{feff}{own}{other}").into_bytes(),
+        format!("\u{feff}{}\u{feff}{own}", other.trim_end()).into_bytes(),
+        [other.as_bytes(), b"friendlyName: M\xfcller\r\n", own.as_bytes()].concat(),
+        [utf16(&other), utf16(&own)].concat(),
+    ] {
+        write("bundle", &bundle);
+        let output = run(&["members", &address, "-ca-file=bundle"]);
+        assert!(output.status.success(), "{}: {}", bundle.escape_ascii(), stderr(&output));
+    }
+
+    assert!(run(&["context", "add", &address, "-ca-file=bundle", "ours"]).status.success());
+    write("contexts", &utf16(&format!("// Mine\r\n{}", read("contexts"))));
+    let output = run(&["members", "-context=ours"]);
+    assert!(output.status.success(), "{}", stderr(&output));
+
+    for (bundle, cause) in [
+        ([own.as_bytes(), &other.as_bytes()[..200]].concat(), "bundle: its PEM section 2 is damaged"),
+        ([own.as_bytes(), &other.as_bytes()[1..]].concat(), "bundle: the first line of a PEM section"),
+        ([own.as_bytes(), &utf16(&other)].concat(), "bundle: it is not PEM in one encoding"),
+        ([&utf16(&own), other.as_bytes()].concat(), "bundle: it is not PEM in one encoding"),
+    ] {
+        write("bundle", &bundle);
+        for command in [
+            &["members", &address, "-ca-file=bundle"][..],
+            &["context", "add", &address, "-ca-file=bundle", "refused"],
+            &["rotate", "ca", "-context=ours", "-cert-file=bundle", "-key-file=consul-agent-ca-key.pem"],
+        ] {
+            let output = run(command);
+            assert!(!output.status.success() && stderr(&output).contains(cause), "{command:?}: {}", stderr(&output));
+        }
+    }
 }
 
 #[test]

@@ -176,7 +176,7 @@ pub const RESET: &str = "acl-bootstrap-reset";
 /// The index in the file, if there is a file.
 pub async fn reset(world: &World, dir: &Path) -> Option<u64> {
     let written = small::read(world, &dir.join(RESET)).await.ok().flatten()?;
-    str::from_utf8(&written).ok()?.trim().parse().ok()
+    quorate_base::text::decode(&written).ok()?.trim().parse().ok()
 }
 
 /// Removes the file after the new first token was created.

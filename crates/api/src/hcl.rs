@@ -39,7 +39,7 @@ pub fn document(text: &str) -> Result<Node> {
 }
 
 /// Names a byte order mark, which no editor shows.
-pub fn check_encoding(text: &str) -> Result<()> {
+fn check_encoding(text: &str) -> Result<()> {
     if text.starts_with('\u{feff}') {
         return Err("the text begins with a byte order mark: save it as UTF-8 without one".into());
     }

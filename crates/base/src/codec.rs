@@ -121,7 +121,7 @@ pub fn seal<T: Stored>(value: &T) -> Result<Vec<u8>, CodecError> {
 
 /// Two lower-case digits for each byte.
 pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    base16ct::lower::encode_string(bytes)
 }
 
 /// The version in the bytes of [`seal`].

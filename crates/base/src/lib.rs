@@ -18,4 +18,5 @@ pub mod probe;
 pub mod seats;
 pub mod secret;
 pub mod sync;
+pub mod text;
 pub mod visits;

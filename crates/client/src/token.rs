@@ -49,6 +49,6 @@ fn header(secret: &str) -> Result<HeaderValue> {
 async fn read(world: &World, file: &Path) -> Option<HeaderValue> {
     let file = world.disk.canonicalize(file).await.ok()?;
     world.disk.file_type(&file).await.ok().filter(|found| *found == FileType::File)?;
-    let text = quorate_api::text::decode(&world.disk.read_all(&file, limits::TOKEN_FILE).await.ok()?).ok()?;
+    let text = quorate_base::text::decode(&world.disk.read_all(&file, limits::TOKEN_FILE).await.ok()?).ok()?;
     header(text.trim()).ok().filter(|secret| !secret.is_empty())
 }

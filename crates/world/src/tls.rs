@@ -23,6 +23,7 @@ pub mod mesh;
 pub mod mutual;
 #[doc(hidden)]
 pub mod normalize;
+pub mod pem;
 mod subject;
 #[cfg(test)]
 mod testing;

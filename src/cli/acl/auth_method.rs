@@ -149,7 +149,7 @@ impl Content {
         method.max_token_ttl = self.max_token_ttl.or(method.max_token_ttl);
         if let Some(config) = &self.config {
             method.config =
-                Some(serde_json::from_str(&cx.document(config).await?).context("-config is no JSON object")?);
+                Some(serde_json::from_str(&cx.json_text(config).await?).context("-config is no JSON object")?);
         }
         let kubernetes = [
             ("Host", &self.kubernetes_host),

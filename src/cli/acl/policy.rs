@@ -153,7 +153,7 @@ pub async fn run(cx: &mut Context, command: Policies) -> anyhow::Result<()> {
 impl Content {
     async fn apply_to(self, cx: &mut Context, mut policy: Policy) -> anyhow::Result<Policy> {
         if let Some(rules) = self.rules {
-            policy.rules = cx.document(&rules).await?;
+            policy.rules = cx.hcl_text(&rules).await?;
         }
         policy.description = self.description.unwrap_or(policy.description);
         if !self.valid_datacenter.is_empty() {

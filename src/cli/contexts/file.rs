@@ -129,10 +129,11 @@ pub async fn read(cx: &Context) -> anyhow::Result<ContextFile> {
             Vec::new()
         }
     };
-    if bytes.is_empty() {
+    let text = quorate_base::text::decode(&bytes).map_err(|why| anyhow!("{name} {why}"))?;
+    if text.trim().is_empty() {
         return Ok(ContextFile::default());
     }
-    serde_json::from_slice(&bytes).map_err(|error| {
+    serde_json::from_str(&quorate_api::text::strip_json_comments(&text)).map_err(|error| {
         anyhow!(
             "{name} is damaged at line {}, column {}, or is from a newer quorate: repair it, or delete it and run \
              quorate context add again",

@@ -39,7 +39,9 @@ pub async fn run(cx: &mut Context, erase: Erase) -> anyhow::Result<ExitCode> {
     if key.is_empty() && !erase.recurse {
         bail!("Missing KEY argument");
     }
-    let text = cx.data(erase.text.as_deref().unwrap_or("")).await?;
+    let data = cx.data(erase.text.as_deref().unwrap_or("")).await?;
+    // A byte order mark is no part of the leak. The leak can also be binary, such as a key.
+    let text = quorate_base::text::decode(&data).map_or(data, Into::into);
     // `echo` and editors add the line break. With it, a value that has the text in the middle of a line would stay.
     let leaked = text.strip_suffix(b"\r\n").or_else(|| text.strip_suffix(b"\n")).unwrap_or(&text);
     if leaked.is_empty() && !erase.all {

@@ -47,7 +47,7 @@ pub struct Import {
 const WORTH_A_BAR: usize = 1_000;
 
 pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
-    let data = cx.document(&import.data).await?;
+    let data = cx.json_text(&import.data).await?;
     if data.trim_ascii().is_empty() {
         bail!("DATA is empty: give the JSON that kv export printed");
     }

@@ -70,13 +70,13 @@ pub async fn run(cx: &mut Context, put: Put) -> anyhow::Result<ExitCode> {
     let when = condition(&put)?;
     let positive = |expire: GoDuration| expire.to_std().filter(|expire| !expire.is_zero());
     let expire = put.expire.map(|expire| positive(expire).context("-expire must be above 0")).transpose()?;
-    let mut value = cx.data(put.data.as_deref().unwrap_or("")).await?;
-    if put.base64 {
-        value = quorate_api::text::decode_base64(value.trim_ascii())
-            .map_err(anyhow::Error::msg)
-            .context("Cannot base64 decode data")?
-            .into();
-    }
+    let data = put.data.as_deref().unwrap_or("");
+    let value = if put.base64 {
+        let decoded = quorate_api::text::decode_base64(cx.text(data).await?.trim_ascii());
+        decoded.map_err(anyhow::Error::msg).context("Cannot base64 decode data")?.into()
+    } else {
+        cx.data(data).await?
+    };
     let client = put.http.client(cx).await?;
     // With -acquire and -release, the lock is the key itself.
     let under = if put.acquire || put.release { None } else { put.under.named(cx)? };

@@ -135,7 +135,7 @@ async fn list(cx: &mut Context, list: List) -> anyhow::Result<()> {
 
 async fn set(cx: &mut Context, set: Set) -> anyhow::Result<()> {
     let schema = match &set.schema {
-        Some(schema) => cx.document(schema).await?,
+        Some(schema) => cx.json_text(schema).await?,
         None => String::new(),
     };
     if set.schema.is_some() && schema.trim().is_empty() {
@@ -170,7 +170,7 @@ async fn file_rule(cx: &mut Context, text: &str) -> anyhow::Result<FileRule> {
     let mut settings = text;
     if let Some((before, schema)) = text.split_once(",schema=") {
         settings = before;
-        file.schema = cx.document(schema).await?;
+        file.schema = cx.json_text(schema).await?;
         ensure!(!file.schema.trim().is_empty(), "-file: the schema is empty: give a JSON Schema, or leave it out");
     }
     let mut settings = settings.split(',');

@@ -237,7 +237,8 @@ fn a_file_from_windows_has_a_diff_and_its_leak_is_erased() {
     };
     push("a.yaml", &wide("a: 1\r\nb: hunter2\r\n"));
     has(&push("a.yaml", &wide("a: 1\r\nb: new\r\n")), "   a: 1\n  -b: hunter2\n  +b: new\n");
-    has(&desk.kv("erase app/a.yaml hunter2"), "Old values erased: 1");
+    fs::write(desk.path("leak"), wide("hunter2\r\n")).unwrap();
+    has(&desk.kv("erase app/a.yaml @leak"), "Old values erased: 1");
     has(&push("a.yaml", b"a: 1\r\nb: new\r\n"), "  encoding: UTF-16LE -> UTF-8\n0 added");
     has(&push("a.yaml", b"a: 1\r\nb: new\n"), "  -b: new\\r\n  +b: new\n");
     has(&push("b.csv", b"K\xf6ln;1\n"), "  +K\\xf6ln;1\n");

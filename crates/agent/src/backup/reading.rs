@@ -159,7 +159,7 @@ impl Keys {
 
 /// `None` unless the file has at least one identity, and nothing else but comments.
 fn parse_identities(bytes: &[u8]) -> Option<Vec<Box<dyn age::Identity + Send + Sync>>> {
-    let text = quorate_api::text::decode(bytes).ok().filter(|_| bytes.len() <= limits::MAX_IDENTITY_FILE)?;
+    let text = quorate_base::text::decode(bytes).ok().filter(|_| bytes.len() <= limits::MAX_IDENTITY_FILE)?;
     let identities = age::IdentityFile::from_buffer(text.trim().as_bytes()).ok()?.into_identities().ok()?;
     (!identities.is_empty()).then_some(identities)
 }

@@ -89,5 +89,5 @@ fn unreadable(path: &Path, error: &io::Error) -> Error {
 
 async fn contents(world: &World, path: &Path) -> io::Result<String> {
     let bytes = world.disk.read_all(path, limits::MAX_CONFIG_FILE as usize).await?;
-    quorate_api::text::decode(&bytes).map_err(|why| io::Error::other(format!("it {why}")))
+    quorate_base::text::decode(&bytes).map_err(|why| io::Error::other(format!("it {why}")))
 }

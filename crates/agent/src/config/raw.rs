@@ -3,6 +3,7 @@
 //! A [`Layer`] is a tree of JSON values with the name of its source. [`Layer::check`] compares it with the table of
 //! keys and their types. The meaning of a value is checked after all layers are combined.
 
+use quorate_api::text::{strip_comments_if_json, strip_json_comments};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
@@ -67,17 +68,19 @@ impl Layer {
     /// [`Layer::parse`], with a warning for each value that a later one in the same text replaces.
     pub(super) fn read(source: &str, text: &str, format: Format, warnings: &mut Vec<String>) -> Result<Layer> {
         let wrong = |why: String| Error::Operator(format!("{source}: {why}"));
-        hcl::check_encoding(text).map_err(wrong)?;
-        let text = &*quorate_api::text::strict_json(text);
+        let stripped = match format {
+            Format::Json => strip_json_comments(text),
+            Format::Hcl => strip_comments_if_json(text),
+        };
         let document = match format {
             // An empty file is valid in both formats.
             _ if text.trim().is_empty() => Node::Object(Vec::new()),
-            Format::Json => serde_json::from_str(text).map_err(|e| wrong(format!("not JSON: {e}")))?,
-            Format::Hcl => hcl::document(text).map_err(|e| wrong(format!("not HCL: {e}")))?,
+            Format::Json => serde_json::from_str(&stripped).map_err(|e| wrong(format!("not JSON: {e}")))?,
+            Format::Hcl => hcl::document(&stripped).map_err(|e| wrong(format!("not HCL: {e}")))?,
         };
         let entries =
             document.entries().ok_or_else(|| wrong("a configuration is an object: { \"key\": value }".into()))?;
-        let (mut tree, replaced) = repeated::combine(entries, hcl::is_json(text)).map_err(wrong)?;
+        let (mut tree, replaced) = repeated::combine(entries, hcl::is_json(&stripped)).map_err(wrong)?;
         weak::make_integers(&mut tree);
         let warning =
             |path| format!("{source}: \"{path}\" has several values, and the last one counts: remove the others");

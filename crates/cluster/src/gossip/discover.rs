@@ -1,5 +1,6 @@
 //! Finds the nodes to join with a command (`exec=`), and recognizes a Consul at an address.
 
+use std::io;
 use std::net::SocketAddr;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -13,9 +14,10 @@ pub(super) async fn run(world: &World, command: &str) -> Result<Vec<String>, Str
     let printed = async {
         let mut program =
             world.spawn.program(&shell_command(&format!("exec 2>/dev/null; {command}")), &Given::default()).await?;
-        let mut text = String::new();
-        (&mut program).take(limits::JOIN_COMMAND_OUTPUT).read_to_string(&mut text).await?;
-        Ok::<_, std::io::Error>((program.end().await?, text))
+        let mut bytes = Vec::new();
+        (&mut program).take(limits::JOIN_COMMAND_OUTPUT).read_to_end(&mut bytes).await?;
+        let text = quorate_base::text::decode(&bytes).map_err(|why| io::Error::other(format!("its output {why}")))?;
+        Ok::<_, io::Error>((program.end().await?, text))
     };
     let why = match world.timeout(limits::JOIN_COMMAND_TIME, printed).await {
         Some(Ok((Some(0), text))) if !text.trim().is_empty() => {

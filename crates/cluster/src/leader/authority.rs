@@ -12,7 +12,7 @@ use crate::raft::Raft;
 use crate::secret::Secret;
 use crate::state::{Authority, AuthorityChange, Command, Root, Rotation, State};
 use crate::tls::ca::{Description, RootKey, Signer};
-use crate::tls::issue;
+use crate::tls::{issue, pem};
 use crate::world::World;
 
 /// What the authority needs next.
@@ -188,7 +188,8 @@ fn make_root(world: &World, trust_domain: Uuid, key: &RootKey, settings: &Settin
         Some(own) if own.matches("-----BEGIN").count() != 1 => {
             return Err(Error::Request("RootCert must be one certificate in PEM, and nothing else".into()));
         }
-        Some(own) => format!("{}\n", own.trim()),
+        // Clients get this text, and their readers of PEM are stricter.
+        Some(own) => pem::encode_certificate(&issue::parse(own)?),
         None => key.self_signed(world, &format!("{trust_domain}.consul"), settings.root_life)?,
     };
     let signer = Signer::new(&certificate, key.clone())?;

@@ -8,13 +8,12 @@ use std::time::Duration;
 use p256::ecdsa::signature::Signer as _;
 use p256::pkcs8::{DecodePrivateKey, EncodePrivateKey};
 use rcgen::{IsCa, KeyIdMethod, KeyUsagePurpose, PublicKeyData, SerialNumber};
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use sha2::{Digest, Sha256};
 
 use super::issue::{self, Issuer, KeyPair, PublicKey, Wanted, refused};
 use super::mesh::ServiceId;
-use super::{constraints, der, expiry, subject};
+use super::{constraints, der, expiry, pem, subject};
 use crate::error::{Error, Result};
 use crate::world::World;
 
@@ -63,7 +62,7 @@ impl RootKey {
     /// # Errors
     /// [`Error::Request`] if the text has no key on P-256 or P-384.
     pub fn from_pem(text: &str) -> Result<RootKey> {
-        let key = match PrivateKeyDer::from_pem_slice(text.as_bytes()) {
+        let key = match pem::private_key(text) {
             Ok(PrivateKeyDer::Pkcs8(key)) => {
                 let key = key.secret_pkcs8_der();
                 let p384 = || p384::ecdsa::SigningKey::from_pkcs8_der(key).ok().map(Curve::P384);
@@ -86,7 +85,7 @@ impl RootKey {
             Curve::P384(key) => key.to_pkcs8_der(),
         };
         let document = document.map_err(|error| Error::Bug(format!("cannot encode a key: {error}")))?;
-        Ok(issue::pem(&PrivatePkcs8KeyDer::from(document.as_bytes()).into()))
+        Ok(pem::encode_key(&PrivatePkcs8KeyDer::from(document.as_bytes()).into()))
     }
 
     pub(super) fn into_p256(self) -> Option<p256::ecdsa::SigningKey> {

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use quorate_base::codec::hex;
 use rcgen::{CertificateParams, DistinguishedName as Name, DnType, SerialNumber};
 use rustls::crypto::ring::cipher_suite::TLS13_CHACHA20_POLY1305_SHA256;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
+use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{DistinguishedName, RootCertStore, SupportedCipherSuite};
 use sha2::{Digest, Sha256};
 
 use super::issue::Signer;
-use super::provider;
+use super::{pem, provider};
 
 /// A certificate with its key.
 #[derive(Debug, Clone)]
@@ -36,10 +36,7 @@ impl Credential {
         let made = (|| {
             let key = provider().key_provider.load_private_key(PrivatePkcs8KeyDer::from(pkcs8(secret)).into()).ok()?;
             let signer = Signer::new(key.clone())?;
-            let name: String = Sha256::digest(rcgen::PublicKeyData::der_bytes(&signer))[..8]
-                .iter()
-                .map(|byte| format!("{byte:02x}"))
-                .collect();
+            let name = hex(&Sha256::digest(rcgen::PublicKeyData::der_bytes(&signer))[..8]);
             let mut params = CertificateParams::default();
             params.serial_number = Some(SerialNumber::from(1));
             params.distinguished_name = Name::new();
@@ -55,18 +52,17 @@ impl Credential {
 
     /// From texts in PEM. `chain` has the certificate, and then its authority.
     pub fn of_pem(chain: &str, key: &str) -> Option<Credential> {
-        let chain: Vec<_> = CertificateDer::pem_slice_iter(chain.as_bytes()).collect::<Result<_, _>>().ok()?;
+        let chain = pem::certificates(chain).ok()?;
         let ([certificate, authority], mut known) = (<[_; 2]>::try_from(chain).ok()?, RootCertStore::empty());
         known.add(authority).ok()?;
-        let certified =
-            CertifiedKey::from_der(vec![certificate], PrivateKeyDer::from_pem_slice(key.as_bytes()).ok()?, &provider());
+        let certified = CertifiedKey::from_der(vec![certificate], pem::private_key(key).ok()?, &provider());
         Some(Credential { certified: certified.ok()?.into(), authorities: known.subjects() })
     }
 
     /// From texts in PEM. `chain` has the certificate, and then the intermediate ones that it shows with it.
     pub fn of_chain(chain: &str, key: &str) -> Option<Credential> {
-        let chain = CertificateDer::pem_slice_iter(chain.as_bytes()).collect::<Result<_, _>>().ok()?;
-        let certified = CertifiedKey::from_der(chain, PrivateKeyDer::from_pem_slice(key.as_bytes()).ok()?, &provider());
+        let chain = pem::certificates(chain).ok()?;
+        let certified = CertifiedKey::from_der(chain, pem::private_key(key).ok()?, &provider());
         Some(Credential { certified: certified.ok()?.into(), authorities: Vec::new() })
     }
 
@@ -104,6 +100,6 @@ mod tests {
         let derived = pkcs8(b"a secret");
         assert_eq!(derived.len(), 48);
         let sum = Sha256::digest(Credential::of_secret(b"a secret").certificate());
-        assert_eq!(sum.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), HASH);
+        assert_eq!(hex(&sum), HASH);
     }
 }

@@ -1,5 +1,7 @@
 //! Writes the subject of a certificate as in RFC 2253, and so as Java does.
 
+use quorate_base::codec::hex;
+
 use super::der::{self, OBJECT, SEQUENCE, SET};
 use super::subject::from_validity;
 
@@ -42,10 +44,7 @@ fn attribute(mut pair: &[u8]) -> Option<String> {
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == id).map(|(_, keyword)| *keyword);
     Some(match (keyword, str::from_utf8(value).ok().filter(|_| TEXTS.contains(&tag))) {
         (Some(keyword), Some(text)) => format!("{keyword}={}", escape(text)),
-        _ => {
-            let hex: String = whole.iter().map(|byte| format!("{byte:02x}")).collect();
-            format!("{}=#{hex}", keyword.map(String::from).or_else(|| dotted(id))?)
-        }
+        _ => format!("{}=#{}", keyword.map(String::from).or_else(|| dotted(id))?, hex(whole)),
     })
 }
 

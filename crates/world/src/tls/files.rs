@@ -6,13 +6,14 @@ use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use quorate_base::text;
 use rustls::RootCertStore;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
 use super::explain::MAKE_ANOTHER;
 use super::normalize::{Place, normalized};
+use super::pem::{self, PemError};
 use super::{Credential, provider};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -66,7 +67,7 @@ impl Files {
         let mut files = self.authority_files(world).await.unwrap_or_default();
         files.extend(self.cert_file.iter().chain(&self.key_file).cloned());
         for file in files {
-            text(world, &file).await.ok().hash(hasher);
+            read_bytes(world, &file).await.ok().hash(hasher);
         }
     }
 
@@ -118,38 +119,43 @@ fn wrong(file: &Path, why: impl Display) -> Error {
 }
 
 /// Reads a file, unless it is too large for certificates.
-pub async fn text(world: &World, file: &Path) -> Result<Vec<u8>> {
+async fn read_bytes(world: &World, file: &Path) -> Result<Vec<u8>> {
     world.disk.read_all(file, limits::PEM_FILE).await.map_err(|error| wrong(file, error))
+}
+
+/// The text of a file. It is lossy, because the names between the sections are often in a code page.
+async fn read_text(world: &World, file: &Path) -> Result<String> {
+    let bytes = read_bytes(world, file).await?;
+    let text = text::decode_lossy(&bytes);
+    // Behind a part in UTF-16, one in another encoding reads as Chinese letters, and its certificates would be lost.
+    let narrow = Vec::from_iter(bytes.iter().copied().filter(|byte| *byte != 0));
+    let beginnings = narrow.windows(pem::BEGIN.len()).filter(|bytes| *bytes == pem::BEGIN.as_bytes()).count();
+    if beginnings > text.matches(pem::BEGIN).count() {
+        return Err(wrong(file, PemError::NotText));
+    }
+    Ok(text.into_owned())
 }
 
 /// The authorities in a text.
 ///
 /// # Errors
 /// It has none, or one that cannot be read.
-pub fn authorities_in(pem: &str) -> Result<RootCertStore, String> {
+pub fn authorities_in(text: &str) -> Result<RootCertStore, String> {
     let mut store = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
-        let certificate = certificate.map_err(|error| error.to_string())?;
+    for certificate in pem::certificates(text).map_err(|error| error.to_string())? {
         store.add(normalized(&certificate, Place::Authority)).map_err(|error| error.to_string())?;
     }
-    if store.is_empty() { Err("there is no certificate in it".into()) } else { Ok(store) }
+    Ok(store)
 }
 
-/// The certificates in a file, at least one.
+/// All certificates in a file, at least one.
 pub async fn certificates(world: &World, file: &Path) -> Result<Vec<CertificateDer<'static>>> {
-    let text = text(world, file).await?;
-    let all = CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
-    match all {
-        Ok(all) if !all.is_empty() => Ok(all),
-        Ok(_) => Err(wrong(file, "there is no certificate in it: it begins with -----BEGIN CERTIFICATE-----")),
-        Err(error) => Err(wrong(file, error)),
-    }
+    pem::certificates(&read_text(world, file).await?).map_err(|error| wrong(file, error))
 }
 
 /// The private key in a file.
 pub async fn key(world: &World, file: &Path) -> Result<PrivateKeyDer<'static>> {
-    let text = text(world, file).await?;
-    PrivateKeyDer::from_pem_slice(&text).map_err(|error| wrong(file, format!("there is no private key in it: {error}")))
+    pem::private_key(&read_text(world, file).await?).map_err(|error| wrong(file, error))
 }
 
 async fn certified(world: &World, certificate: &Path, key_file: &Path) -> Result<CertifiedKey> {

@@ -5,21 +5,18 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use p256::ecdsa::SigningKey as Secret;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, GeneralSubtree, IsCa,
     KeyIdMethod, KeyUsagePurpose, NameConstraints, SanType, SerialNumber,
 };
 use rustls::SignatureScheme;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivateSec1KeyDer, ServerName};
 use rustls::sign::SigningKey;
 use sha2::{Digest, Sha256};
 use time::OffsetDateTime;
 
-use super::{der, provider, subject};
+use super::{der, pem, provider, subject};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::World;
@@ -57,7 +54,7 @@ pub fn authority(world: &World, wanted: Wanted) -> Result<Issued> {
     let signer = signer(key.clone_key())?;
     params.key_identifier_method = KeyIdMethod::PreSpecified(Sha256::digest(&signer.public)[..20].to_vec());
     let certificate = params.self_signed(&signer).map_err(|error| refused(&error))?;
-    Ok(Issued { certificate: certificate.pem(), key: pem(&key) })
+    Ok(Issued { certificate: certificate.pem(), key: pem::encode_key(&key) })
 }
 
 /// Creates a certificate for clients and servers, signed by an authority.
@@ -86,7 +83,7 @@ impl KeyPair {
     /// The library refuses it, which is a bug.
     pub fn new(world: &World) -> Result<KeyPair> {
         let key = new_key(world);
-        Ok(KeyPair { public: signer(key.clone_key())?.public, private: pem(&key) })
+        Ok(KeyPair { public: signer(key.clone_key())?.public, private: pem::encode_key(&key) })
     }
 }
 
@@ -106,9 +103,9 @@ impl rcgen::PublicKeyData for PublicKey {
 /// The first certificate in a text.
 ///
 /// # Errors
-/// There is none.
-pub fn parse(pem: &str) -> Result<CertificateDer<'static>> {
-    CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|error| refused(&error))
+/// There is none, or one cannot be read.
+pub fn parse(text: &str) -> Result<CertificateDer<'static>> {
+    Ok(pem::certificates(text).map_err(|error| refused(&error))?.swap_remove(0))
 }
 
 fn sign(
@@ -153,7 +150,7 @@ impl<K: rcgen::SigningKey> Issuer<K> {
         // The first byte is the number of unused bits.
         let content = [&signed[..], algorithm, &der::write(der::BITS, &[&[0], &signature[..]].concat())].concat();
         u16::try_from(content.len()).map_err(|_| too_large())?;
-        Ok(pem_of("CERTIFICATE", &der::write(der::SEQUENCE, &content)))
+        Ok(pem::encode_certificate(&der::write(der::SEQUENCE, &content)))
     }
 }
 
@@ -255,18 +252,6 @@ pub(super) fn signer(key: PrivateKeyDer<'static>) -> Result<Signer> {
     Signer::new(key).ok_or_else(|| refused(&"this kind of key cannot sign certificates"))
 }
 
-/// The format of RFC 7468.
-pub(super) fn pem(key: &PrivateKeyDer<'_>) -> String {
-    let label = if matches!(key, PrivateKeyDer::Sec1(_)) { "EC PRIVATE KEY" } else { "PRIVATE KEY" };
-    pem_of(label, key.secret_der())
-}
-
-pub(super) fn pem_of(label: &str, der: &[u8]) -> String {
-    let text = STANDARD.encode(der);
-    let lines = text.as_bytes().chunks(64).map(|line| String::from_utf8_lossy(line) + "\n");
-    format!("-----BEGIN {label}-----\n{}-----END {label}-----\n", lines.collect::<String>())
-}
-
 /// Adapts a private key of rustls to rcgen.
 pub struct Signer {
     key: Arc<dyn SigningKey>,
@@ -324,13 +309,13 @@ mod tests {
         let day = Duration::from_secs(86400);
         let wanted = Wanted { name: "an authority".into(), life: day, ..Wanted::default() };
         let made = authority(&world, wanted).unwrap();
-        let root = CertificateDer::from_pem_slice(made.certificate.as_bytes()).unwrap();
-        let key = PrivateKeyDer::from_pem_slice(made.key.as_bytes()).unwrap();
+        let root = parse(&made.certificate).unwrap();
+        let key = pem::private_key(&made.key).unwrap();
         let found = subject::read(&root).unwrap();
         assert!(found.name.ends_with(b"an authority") && found.key_id.len() == 20);
         let wanted = Wanted { name: "a".into(), names: vec!["a.test".into()], life: day, ..Wanted::default() };
         let leaf = certificate(&world, (&root, key.clone_key()), &wanted).unwrap();
-        let leaf = CertificateDer::from_pem_slice(leaf.certificate.as_bytes()).unwrap();
+        let leaf = parse(&leaf.certificate).unwrap();
         assert!(leaf.windows(20).any(|part| part == found.key_id), "it says which key has signed it");
         for bad in
             [Wanted { names: vec!["no name".into()], ..wanted.clone() }, Wanted { uri: Some("ü".into()), ..wanted }]

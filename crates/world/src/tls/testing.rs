@@ -7,13 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{RootCertStore, ServerConfig};
 use tokio_rustls::TlsAcceptor;
 
 use crate::tls::issue::{self, Wanted};
-use crate::tls::provider;
+use crate::tls::{pem, provider};
 use crate::world::{BoxListener, BoxStream, Interface, Network, World};
 
 /// A certificate with its key and its authority.
@@ -28,8 +27,8 @@ impl Issued {
     pub fn new(world: &World, names: &[&str]) -> Issued {
         let (life, name) = (Duration::from_secs(3600), "a test".to_owned());
         let made = issue::authority(world, Wanted { name: name.clone(), life, ..Wanted::default() }).unwrap();
-        let certificate = |text: &str| CertificateDer::from_pem_slice(text.as_bytes()).unwrap();
-        let key = |text: &str| PrivateKeyDer::from_pem_slice(text.as_bytes()).unwrap();
+        let certificate = |text: &str| issue::parse(text).unwrap();
+        let key = |text: &str| pem::private_key(text).unwrap();
         let authority = certificate(&made.certificate);
         let names = names.iter().map(|name| name.to_string()).collect();
         let wanted = Wanted { name, names, life, ..Wanted::default() };

@@ -21,6 +21,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use hyper::Method;
+use quorate_world::tls::{self, pem};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -214,13 +215,11 @@ async fn request(
     let mut request = RotationRequest::default();
     (request.secrets, request.compromised) = (secrets, compromised);
     (request.self_signed, request.overlap) = (ca.self_signed, ca.overlap);
-    for (text, file) in [(&mut request.certificate, ca.cert_file), (&mut request.key, ca.key_file)] {
-        let Some(file) = file else { continue };
-        // An empty text would ask for a CA of the cluster's own.
-        match quorate_api::text::decode(&cx.file(&file).await?) {
-            Ok(read) if read.contains("-----BEGIN") => *text = read,
-            _ => bail!("{} is not in PEM, which begins with -----BEGIN", file.display()),
-        }
+    if let Some(file) = ca.cert_file {
+        request.certificate = pem::encode_certificates(&tls::certificates(&cx.world, &file).await?);
+    }
+    if let Some(file) = ca.key_file {
+        request.key = pem::encode_key(&tls::key(&cx.world, &file).await?);
     }
     Ok(request)
 }

@@ -1,5 +1,7 @@
 //! Takes a stolen CA out of the saved contexts, where it would let the thief pose as a server and collect the new token.
 
+use quorate_world::tls::pem;
+
 use crate::cli::context::Context;
 use crate::cli::contexts;
 use crate::cli::http_flags::HttpFlags;
@@ -36,13 +38,10 @@ pub(super) async fn replace_in_contexts(
     Ok(())
 }
 
+/// A text that cannot be read has none, and no command connects with it.
 fn share_a_certificate(one: &str, other: &str) -> bool {
-    let bodies = |pem: &str| {
-        let blocks = pem.split("-----BEGIN CERTIFICATE-----").skip(1).filter_map(|block| block.split('-').next());
-        Vec::from_iter(blocks.map(|body| String::from_iter(body.split_whitespace())))
-    };
-    let others = bodies(other);
-    bodies(one).iter().any(|body| others.contains(body))
+    let [ones, others] = [one, other].map(|text| pem::certificates(text).unwrap_or_default());
+    ones.iter().any(|certificate| others.contains(certificate))
 }
 
 #[cfg(test)]
@@ -52,8 +51,8 @@ mod tests {
     #[test]
     fn certificates_are_compared_without_their_line_breaks() {
         let pem = |body| format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n");
-        let bundle = pem("AAAA") + &pem("BB\r\nBB");
-        assert!(share_a_certificate(&pem("BBBB"), &bundle));
-        assert!(!share_a_certificate(&pem("CCCC"), &bundle) && !share_a_certificate("", &bundle));
+        let bundle = pem("MAEB") + &pem("MA\r\nEC");
+        assert!(share_a_certificate(&pem("MAEC"), &bundle));
+        assert!(!share_a_certificate(&pem("MAED"), &bundle) && !share_a_certificate("", &bundle));
     }
 }

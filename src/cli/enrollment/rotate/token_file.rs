@@ -39,7 +39,7 @@ impl TokenFile {
         ensure!(is_regular, "{name} is no regular file, so it cannot keep a token");
         disk.open(path, OpenMode::Write).await.with_context(|| format!("cannot write {name}"))?;
         let bytes = disk.read_all(path, limits::MIB).await.with_context(|| format!("cannot read {name}"))?;
-        let text = String::from_utf8(bytes).with_context(|| format!("{name} is no text in UTF-8"))?;
+        let text = String::from_utf8(bytes).with_context(|| format!("{name} is no text in UTF-8: save it as UTF-8"))?;
         Ok(TokenFile { path: path.into(), text: Some(text) })
     }
 

@@ -202,7 +202,7 @@ async fn secret_file<T: FromStr<Err = &'static str>>(
         bytes => bytes.map_err(|error| read.not_yet(key, format!("cannot read {path}: {error}")))?,
     };
     let wrong = |why: &str| read.wrong(key, format!("{path}: {why}"));
-    match quorate_api::text::decode(&bytes).map_err(wrong)?.trim() {
+    match quorate_base::text::decode(&bytes).map_err(wrong)?.trim() {
         "" if is_optional => Ok(None),
         "" => {
             let why = "is empty, and this host has not joined a cluster yet: write the secret into it";

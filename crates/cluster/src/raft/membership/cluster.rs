@@ -180,7 +180,7 @@ pub async fn read_id(world: &World, dir: &Path, name: &str) -> Result<Option<Uui
     let Some(text) = read.map_err(|e| Error::io(format!("cannot read {}", path.display()), &e))? else {
         return Ok(None);
     };
-    let id = Uuid::try_parse(String::from_utf8_lossy(&text).trim()).map_err(|_| {
+    let id = Uuid::try_parse(quorate_base::text::decode_lossy(&text).trim()).map_err(|_| {
         let (path, what) = (path.display(), name.replace('-', " "));
         Error::Operator(format!("{path} does not hold a {what} (a UUID): put back the file that belongs to this data"))
     })?;

@@ -50,9 +50,9 @@ impl Peers {
         Ok(Peers(peers))
     }
 
-    pub fn parse(text: &[u8], own: Uuid) -> Result<Peers, String> {
-        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
-        let peers = serde_json::from_slice(text).map_err(|error| format!("{error}. It must look like {EXAMPLE}"))?;
+    pub fn parse(bytes: &[u8], own: Uuid) -> Result<Peers, String> {
+        let text = quorate_base::text::decode(bytes).map_err(|why| format!("it {why}"))?;
+        let peers = serde_json::from_str(&text).map_err(|error| format!("{error}. It must look like {EXAMPLE}"))?;
         Peers::new(peers, own)
     }
 
@@ -84,6 +84,8 @@ mod tests {
         let text = r#"[{"id": "OWN", "address": "a:1"}, {"ID": "OTHER", "Address": "[::1]:2", "non_voter": true}]"#;
         let peers = parse(&format!("\u{feff}{text}\r\n")).unwrap();
         assert_eq!(peers.roles().into_values().collect::<Vec<_>>(), [true, false]);
+        let utf16 = Vec::from_iter(format!("\u{feff}{}", peers.to_json()).encode_utf16().flat_map(u16::to_le_bytes));
+        assert_eq!(Peers::parse(&utf16, Uuid::from_u128(1)).as_ref(), Ok(&peers));
         assert_eq!(parse(&peers.to_json()), Ok(peers));
     }
 

@@ -23,6 +23,7 @@ use crate::error::{Error, Result};
 use crate::limits::{MAX_CAUSE, MAX_SCHEMA_DEPTH, SCHEMA_CACHE_BYTES};
 use crate::lru::Lru;
 use crate::sync::{Mutex, MutexExt};
+
 use keyword::Keyword;
 
 pub struct Schema {
@@ -77,7 +78,7 @@ impl Schema {
 
 fn parse(text: &str, budget: &mut Budget) -> Result<Node, Invalid> {
     budget.allocate(formats::json_memory(text) + 4 * text.len())?;
-    let document = serde_json::from_str::<Node>(text.trim_start_matches('\u{feff}'));
+    let document = serde_json::from_str::<Node>(&quorate_base::text::decode_lossy(text.as_bytes()));
     let document = document.map_err(|error| Invalid::new(1, format!("it is not JSON: {error}")))?;
     if document.depth() > MAX_SCHEMA_DEPTH + 1 {
         let cause = format!("it is nested more than {MAX_SCHEMA_DEPTH} levels deep: move parts into its $defs");

@@ -26,6 +26,7 @@ use crate::secret::Secret;
 use crate::sync::{Mutex, MutexExt};
 use crate::tls::ca::Description;
 use crate::tls::issue::KeyPair;
+use crate::tls::pem;
 use crate::world::{FaultPoint, Instant, WallTime};
 
 pub static ROUTES: &[Route] = &[Route {
@@ -125,11 +126,11 @@ async fn generation_ended(call: &Call, generation: u64) {
 /// A chain without its expired cross-signed certificates. Some TLS libraries refuse a chain that has one, even if they
 /// trust the leaf's own root.
 fn without_expired(chain: &str, now: WallTime) -> String {
-    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
-    let mut certificates = chain.split(BEGIN).skip(1).map(|rest| format!("{BEGIN}{rest}"));
+    let Ok(certificates) = pem::certificates(chain) else { return chain.into() };
+    let mut certificates = certificates.iter().map(|certificate| pem::encode_certificate(certificate));
     let leaf = certificates.next();
-    let has_expired = |pem: &str| Description::of(pem).is_ok_and(|own| own.not_after <= now.0 / 1000);
-    leaf.into_iter().chain(certificates.filter(|pem| !has_expired(pem))).collect()
+    let has_expired = |text: &str| Description::of(text).is_ok_and(|own| own.not_after <= now.0 / 1000);
+    leaf.into_iter().chain(certificates.filter(|text| !has_expired(text))).collect()
 }
 
 /// The index of the roots and the id of the active one, as far as this agent knows them.

@@ -10,7 +10,6 @@ use p256::ecdsa::signature::{Signer as _, Verifier as _};
 use p256::ecdsa::{Signature, SigningKey, VerifyingKey};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ResolvesClientCert, Resumption};
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -27,7 +26,7 @@ use crate::tls::issue::{self, refused};
 use crate::tls::mutual::{Name, Shown, Side};
 use crate::tls::normalize::{Place, normalized};
 use crate::tls::verifier::{self, OfServers, Pinned};
-use crate::tls::{Credential, Time, der, fast_provider, provider, subject};
+use crate::tls::{Credential, Time, der, fast_provider, pem, provider, subject};
 use crate::world::World;
 
 /// The beginning of the last entry of a chain, if that is an attachment. No certificate begins like this.
@@ -62,7 +61,7 @@ impl HostKey {
     }
 
     pub fn pem(&self) -> String {
-        issue::pem(&issue::sec1(&self.0))
+        pem::encode_key(&issue::sec1(&self.0))
     }
 
     /// The point, uncompressed.
@@ -102,7 +101,7 @@ impl HostCertificate {
     /// The library refuses the key, which is a bug.
     pub fn new(key: &HostKey, chain: &str, attachment: &[u8], is_server: bool) -> Result<HostCertificate> {
         let mut chain = match key.fits(chain) {
-            true => Vec::from_iter(CertificateDer::pem_slice_iter(chain.as_bytes()).map_while(Result::ok)),
+            true => pem::certificates(chain).map_err(|error| refused(&error))?,
             false => {
                 let mut params = rcgen::CertificateParams::default();
                 params.serial_number = Some(1.into());

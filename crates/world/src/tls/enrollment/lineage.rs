@@ -5,10 +5,11 @@ use rustls::pki_types::CertificateDer;
 
 use super::authority::Authority;
 use super::paths::{Handshake, Library};
-use super::succession::{self, Parts, certificates, pem_of};
+use super::succession::{self, Parts, certificates};
 use crate::error::Result;
 use crate::limits;
 use crate::tls::issue::Wanted;
+use crate::tls::pem;
 use crate::world::World;
 
 /// The CA that signs, with the next and the former ones. Each is a text in PEM, as in `succession.rs`.
@@ -39,12 +40,12 @@ impl<'a> Lineage<'a> {
     /// The content of `tls/ca.pem`.
     pub fn trusted(&self) -> String {
         let all = [self.present, self.next].into_iter().chain(self.former.iter().map(|former| former.ca));
-        pem_of(&distinct(all.flat_map(|ca| Parts::of(ca).trusted())))
+        pem::encode_certificates(&distinct(all.flat_map(|ca| Parts::of(ca).trusted())))
     }
 
     /// What a host sends behind its own certificate, in PEM.
     pub fn chain(&self) -> String {
-        pem_of(&self.sent())
+        pem::encode_certificates(&self.sent())
     }
 
     fn sent(&self) -> Vec<CertificateDer<'static>> {

@@ -6,8 +6,7 @@
 use std::time::Duration;
 
 use rcgen::{KeyIdMethod, PublicKeyData, SigningKey};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, TrustAnchor, UnixTime};
+use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 
 use super::{authority, cluster_ca};
 use crate::error::{Error, Result};
@@ -15,7 +14,7 @@ use crate::limits;
 use crate::tls::ca::RootKey;
 use crate::tls::issue::{self, Issued, Issuer, KeyPair, Wanted, refused};
 use crate::tls::normalize::{Place, normalized, with_chain};
-use crate::tls::{constraints, distinguished, expiry, mutual, subject};
+use crate::tls::{constraints, distinguished, expiry, mutual, pem, subject};
 use crate::world::World;
 
 /// The key of a CA. Keys on the usual curves sign without randomness, so that a simulated run repeats.
@@ -29,7 +28,7 @@ impl CaKey {
         if let Ok(key) = RootKey::from_pem(text) {
             return Ok(CaKey::Curve(key.into()));
         }
-        let other = PrivateKeyDer::from_pem_slice(text.as_bytes()).ok().and_then(|key| issue::signer(key).ok());
+        let other = pem::private_key(text).ok().and_then(|key| issue::signer(key).ok());
         other.map(CaKey::Other).ok_or_else(|| {
             unusable(
                 "its key must be in PEM without a password, and of RSA (2048 to 4096 bits), P-256, P-384 or Ed25519",
@@ -65,13 +64,9 @@ fn unusable(why: impl std::fmt::Display) -> Error {
     Error::Request(format!("this CA cannot be used: {why}"))
 }
 
-/// The certificates of a text, up to the first one that cannot be read.
-pub fn certificates(pem: &str) -> Vec<CertificateDer<'static>> {
-    CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok).collect()
-}
-
-pub(super) fn pem_of(certificates: &[CertificateDer<'_>]) -> String {
-    certificates.iter().map(|one| issue::pem_of("CERTIFICATE", one)).collect()
+/// The certificates of a text that quorate has written. An empty or damaged text has none.
+pub fn certificates(text: &str) -> Vec<CertificateDer<'static>> {
+    pem::certificates(text).unwrap_or_default()
 }
 
 /// The certificates of a CA, by what they are for.
@@ -143,9 +138,9 @@ pub fn have_same_key(one: &str, other: &str) -> bool {
 /// # Errors
 /// [`Error::Request`] with what the CA lacks.
 pub fn accept(world: &World, (ca, key): (&str, &str), needed: &Wanted) -> Result<Issued> {
-    let chain = CertificateDer::pem_slice_iter(ca.as_bytes()).collect::<Result<Vec<_>, _>>().unwrap_or_default();
-    let own = chain.first().ok_or_else(|| unusable("its certificate must be in PEM"))?;
-    let ca = pem_of(&chain);
+    let chain = pem::certificates(ca).map_err(unusable)?;
+    let own = &chain[0];
+    let ca = pem::encode_certificates(&chain);
     if chain.len() > limits::CLUSTER_CA_CERTIFICATES {
         return Err(unusable(format!("it has more than {} certificates", limits::CLUSTER_CA_CERTIFICATES)));
     }
@@ -157,11 +152,8 @@ pub fn accept(world: &World, (ca, key): (&str, &str), needed: &Wanted) -> Result
     }
     authority::check_chain(&chain, world.clock.wall())
         .map_err(|(number, defect)| unusable(format!("certificate {number}: {defect}")))?;
-    let (public, key) = (KeyPair::new(world)?.public, PrivateKeyDer::from_pem_slice(key.as_bytes()));
-    let key = match key.map_err(unusable)? {
-        PrivateKeyDer::Pkcs1(rsa) => issue::pem_of("RSA PRIVATE KEY", rsa.secret_pkcs1_der()),
-        other => issue::pem(&other),
-    };
+    let public = KeyPair::new(world)?.public;
+    let key = pem::encode_key(&pem::private_key(key).map_err(unusable)?);
     let (root, between) = chain.split_last().unwrap_or((own, &[]));
     let root = anchor(root).map_err(unusable)?;
     let check = |wanted: &Wanted| {
@@ -263,7 +255,7 @@ pub fn isolate(world: &World, ca: Issued) -> Result<Issued> {
     // As a root, the CA would otherwise count for every name. The nearest constraints are usually the narrowest.
     let constraints = chain.iter().find_map(|certificate| constraints::copy(certificate));
     let copy = certify(world, (&ca.certificate, &ca.key), &ca, constraints)?;
-    Ok(Issued { certificate: pem_of(&chain) + &copy, key: ca.key })
+    Ok(Issued { certificate: pem::encode_certificates(&chain) + &copy, key: ca.key })
 }
 
 fn read_subject(ca: &str) -> Result<subject::Subject> {
@@ -326,10 +318,10 @@ mod tests {
         let KeyPair { public, private } = KeyPair::new(world).unwrap();
         let leaf = cluster_ca::sign(world, pair(&other), &names(&["a.test"]), public).unwrap();
         let expired = issue::authority(world, Wanted { life: Duration::ZERO, ..names(&[]) }).unwrap();
-        let rootless = pem_of(&certificates(&ca.certificate)[..1]);
+        let rootless = pem::encode_certificates(&certificates(&ca.certificate)[..1]);
         let unrelated = other.certificate.clone() + &root.certificate;
         for (given, name, words) in [
-            (("", &*ca.key), "corp.test", "must be in PEM"),
+            (("", &*ca.key), "corp.test", "there is no certificate"),
             ((&*ca.certificate, "text"), "corp.test", "without a password"),
             ((&*ca.certificate, &*root.key), "corp.test", "not that of the first certificate"),
             ((&*leaf, &*private), "corp.test", "CA:TRUE"),

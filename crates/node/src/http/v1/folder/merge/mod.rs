@@ -12,9 +12,11 @@ mod shape;
 mod tests;
 
 use bytes::Bytes;
+use encoding_rs::{Encoding, UTF_16BE, UTF_16LE};
 
 use crate::limits;
 use crate::state::folder::Value;
+
 use entries::Census;
 use outline::{Line, Outline, Three};
 
@@ -138,11 +140,11 @@ fn bytes_of<'a>(lines: &[Line<'a>]) -> Vec<&'a [u8]> {
 
 /// The encoded line feed, if all values are text in one encoding.
 fn newline(texts: [&[u8]; 3]) -> Option<&'static [u8]> {
-    let all_begin = |mark: &[u8]| texts.iter().all(|text| text.starts_with(mark));
-    if all_begin(b"\xff\xfe") {
+    let marked = texts.map(|text| Encoding::for_bom(text).map(|(encoding, _)| encoding));
+    if marked == [Some(UTF_16LE); 3] {
         return Some(b"\n\0");
     }
-    if all_begin(b"\xfe\xff") {
+    if marked == [Some(UTF_16BE); 3] {
         return Some(b"\0\n");
     }
     let has = |is_utf8: bool| texts.iter().any(|text| !text.is_ascii() && str::from_utf8(text).is_ok() == is_utf8);

@@ -1,5 +1,7 @@
 //! What the indentation and the punctuation of one line say about its place in a text. So no format needs a parser.
 
+use encoding_rs::Encoding;
+
 use super::setting::Setting;
 
 /// A line encloses the deeper ones that follow it. The second number orders the lines of one indentation.
@@ -13,7 +15,7 @@ pub(super) struct Shape {
 
 impl Shape {
     pub fn of(line: &[u8]) -> Shape {
-        let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line);
+        let line = Encoding::for_bom(line).map_or(line, |(_, length)| &line[length..]);
         let narrow = Vec::from_iter(line.iter().copied().filter(|byte| !is_padding(*byte)));
         Shape { indentation: narrow.len() - narrow.trim_ascii_start().len(), text: narrow.trim_ascii().to_vec() }
     }
