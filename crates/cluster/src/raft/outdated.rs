@@ -105,6 +105,10 @@ impl Raft {
     /// The names of the members that this server refuses as outdated.
     pub fn outdated_servers(&self) -> Vec<String> {
         let is_outdated = |id| self.inner.links.outdated.of(id) == Some(true);
-        self.servers_here().into_iter().filter(|server| is_outdated(server.id)).map(|server| server.member.name).collect()
+        self.servers_here()
+            .into_iter()
+            .filter(|server| is_outdated(server.id))
+            .map(|server| server.member.name)
+            .collect()
     }
 }
